@@ -131,12 +131,28 @@ pub fn run(options: &ConfigCommandOptions) -> ExitCode {
     let result = act(options, &mut io::stdout().lock());
     exit_code(result, |failure| match failure {
         ToolError::Client(error) => {
-            let words = join(std::env::args().skip(2), " ");
+            let mut words = join(std::env::args().skip(2), " ");
+            // Kafka's tool repeats passwords too.
+            if let Some(added) = options.add_config.as_deref().filter(|it| has_secret(it)) {
+                words = words.replace(added, "[hidden]");
+            }
             note!("Error while executing config command with args '{words}'");
             note!("{}: {error}", error.java_class());
         }
         failure => note!("{failure}"),
     })
+}
+
+/// Whether the text of `--add-config` may contain a password or a key.
+fn has_secret(added: &str) -> bool {
+    let marks = [
+        "password",
+        "secret",
+        "jaas.config",
+        "keystore.key",
+        "SCRAM-",
+    ];
+    marks.iter().any(|mark| added.contains(mark))
 }
 
 fn act(options: &ConfigCommandOptions, out: &mut dyn Write) -> ToolResult {

@@ -87,7 +87,11 @@ fn parse(mechanism: ScramMechanism, value: &str) -> ToolResult<(i32, &str)> {
     let invalid = || {
         // Kafka prints the name of the Java constant.
         let constant = name.replace('-', "_");
-        ToolError::usage(format!("Invalid credential property {constant}={value}"))
+        let shown = match value.split_once("password=") {
+            Some((before, _)) => format!("{before}password=[hidden]"),
+            None => value.to_owned(),
+        };
+        ToolError::usage(format!("Invalid credential property {constant}={shown}"))
     };
     let (iterations, password) = match value.strip_prefix("iterations=") {
         Some(rest) => rest.split_once(',').ok_or_else(invalid)?,
@@ -189,7 +193,7 @@ mod tests {
             ),
             (
                 "iterations=few,password=x",
-                "Invalid credential property SCRAM_SHA_256=iterations=few,password=x",
+                "Invalid credential property SCRAM_SHA_256=iterations=few,password=[hidden]",
             ),
             ("iterations=,password=x", "For input string: \"\""),
             (
