@@ -1,17 +1,23 @@
 //! Brokers replicate over SASL_SSL, and the controller reaches them over SSL with certificates.
 
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use chiplog_tests::certificates::path;
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::fetched::{Isolation, fetch};
-use chiplog_tests::node::{Node, Setup};
+use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
-use chiplog_tests::state::{SOON, reach_in_steps};
+use chiplog_tests::raw::{Body, FETCH};
+use chiplog_tests::state::{SOON, reach, reach_in_steps};
 
 use super::run_time::alter;
+use super::tls_client::TlsClient;
 use super::with_stores;
 
+const SASL_HANDSHAKE: i16 = 17;
+const DESCRIBE_ACLS: i16 = 29;
+const SASL_AUTHENTICATE: i16 = 36;
 const JAAS: &str = "listener.name.brokers.plain.sasl.jaas.config";
 /// Kafka refuses a second login within one second.
 const SESSION_LIFETIME: Duration = Duration::from_millis(1500);
@@ -43,6 +49,7 @@ fn secured(setup: Setup) -> Setup {
         .set("connections.max.reauth.ms", &lifetime_ms)
         .set(JAAS, &login("secret"))
         .set("num.shards", "2")
+        .variable("RUST_LOG", "info,server::connection::authentication=debug")
 }
 
 /// Starts brokers 1 and 2, and replicates in both directions for several lifetimes of a session.
@@ -75,8 +82,76 @@ fn replicating(kinds: [BrokerKind; 2]) -> Cluster {
         let output = cluster[id].output();
         let is_cut_off = output.contains("could not secure a connection");
         assert!(!is_cut_off, "{output}");
+        if cluster.kind(id) == BrokerKind::Chiplog {
+            reach("a connection has logged in twice", SOON, || {
+                has_repeated_login(&cluster[id].output()).then_some(())
+            });
+        }
     }
     cluster
+}
+
+fn has_repeated_login(output: &str) -> bool {
+    let logins = output.lines().filter(|it| it.contains("has authenticated"));
+    let mut peers = logins.flat_map(|line| line.split(' ').find(|it| it.starts_with("peer=")));
+    let mut seen = HashSet::new();
+    peers.any(|peer| !seen.insert(peer))
+}
+
+/// Logs in as `broker`, or does so again.
+fn log_in(client: &mut TlsClient) {
+    let mechanism = Body::new().string("PLAIN");
+    let token = Body::new().bytes(b"\0broker\0secret");
+    for (api, body) in [(SASL_HANDSHAKE, mechanism), (SASL_AUTHENTICATE, token)] {
+        assert_eq!(client.ask(api, 1, &body).unwrap()[..2], [0, 0], "API {api}");
+    }
+}
+
+#[test]
+fn a_connection_that_moves_to_another_shard_keeps_its_keys_and_its_login() {
+    let (port, jaas) = (free_port(), login("secret"));
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let settings = [
+        (
+            "listener.security.protocol.map",
+            "PLAINTEXT:PLAINTEXT,SSL:SASL_SSL",
+        ),
+        ("sasl.enabled.mechanisms", "PLAIN"),
+        ("listener.name.ssl.plain.sasl.jaas.config", &jaas),
+        ("connections.max.reauth.ms", "3600000"),
+        ("authorizer.class.name", authorizer),
+        ("super.users", "User:broker"),
+        ("num.shards", "2"),
+    ];
+    let _node = Node::start_with(super::setup(port, &settings).of(Target::Chiplog));
+    // The two partitions belong to different shards, and so do two connections in a row.
+    for partition in [0, 0, 1, 1] {
+        let mut client = TlsClient::of(port, None);
+        log_in(&mut client);
+        // A full fetch of version 15, after the header's tagged fields. Its last field names follower 2.
+        let fetch = Body::new()
+            .i8(0)
+            .i32(0)
+            .i32(0)
+            .i32(1000)
+            .i8(0)
+            .i32(0)
+            .i32(0);
+        let fetch = fetch
+            .i8(2)
+            .raw(&[7; 16])
+            .i8(2)
+            .i32(partition)
+            .i32(-1)
+            .i64(0);
+        let fetch = fetch.i32(-1).i64(-1).i32(1000).raw(&[0, 0, 1, 1]);
+        let fetch = fetch.raw(&[1, 1, 13]).i32(2).i64(1).i8(0);
+        client.ask(FETCH, 15, &fetch).unwrap();
+        let all_acls = Body::new().i8(1).i16(-1).i8(1).i16(-1).i16(-1).i8(1).i8(1);
+        let response = client.ask(DESCRIBE_ACLS, 1, &all_acls).unwrap();
+        assert_eq!(response[4..6], [0, 0], "it is the super user");
+        log_in(&mut client);
+    }
 }
 
 #[test]
