@@ -2,6 +2,7 @@
 //! created automatically only for clients that may create them.
 
 use std::sync::mpsc::{Sender, channel};
+use std::time::Duration;
 
 use chiplog_tests::node::{Setup, Target};
 use chiplog_tests::raw::{
@@ -189,7 +190,8 @@ fn librdkafka_needs_only_the_documented_rights() {
             .create()
             .unwrap();
         consumer.subscribe(&["^.*"]).unwrap();
-        let message = consumer.poll(SOON).expect("a record or an error");
+        let poll = || consumer.poll(Duration::from_millis(100));
+        let message = reach("a record or an error arrives", SOON, poll);
         message.map(|it| it.topic().to_owned())
     };
     assert_eq!(first_of("g"), Ok("t".to_owned()));
