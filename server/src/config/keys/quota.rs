@@ -36,7 +36,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("authorizer.class.name", Text, Some(""), Any, READ_ONLY,
         "Enables ACLs: `org.apache.kafka.metadata.authorizer.StandardAuthorizer` on a standalone node, `kafka.security.authorizer.AclAuthorizer` with zookeeper.connect. It reads super.users and allow.everyone.if.no.acl.found."),
     row("principal.builder.class", Class, Some(PRINCIPAL_BUILDER), ClassOf(&[PRINCIPAL_BUILDER]), PER_BROKER,
-        "Accepted without effect. What makes principals: Kafka's own; a Java class cannot be loaded."),
+        "What makes principals. With any class but Kafka's own the node does not start."),
     row("security.providers", Text, None, Any, READ_ONLY,
-        "Accepted without effect. Java security providers; not supported."),
+        "Java security providers. With any a TLS listener does not start."),
 ];

@@ -45,7 +45,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("ssl.endpoint.identification.algorithm", Text, Some("https"), Any, PER_BROKER,
         "Whether a server's host name is checked against its certificate: https, or empty for not."),
     row("ssl.secure.random.implementation", Text, None, Any, PER_BROKER,
-        "Accepted without effect: a Java random generator."),
+        "A Java random generator. That of the TLS library is used instead, with a warning."),
     row("ssl.principal.mapping.rules", Text, Some("DEFAULT"), Any, READ_ONLY,
         "How a certificate's name becomes a principal."),
     row("ssl.engine.factory.class", Class, None, Any, PER_BROKER,
