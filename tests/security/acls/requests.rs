@@ -159,7 +159,7 @@ mod long {
 
     #[test]
     fn kafka_and_chiplog_read_each_others_acls_in_the_metadata_log() {
-        let mut node = Node::start_with(standalone().of(Target::Kafka));
+        let mut node = Node::start_with(standalone().set("node.id", "1").of(Target::Kafka));
         let [kept, removed] = ["a", "b"].map(|user| Acl::reading(user, LITERAL, "t"));
         create(&node, &[kept.clone(), removed.clone()]);
         node.stop();
