@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{API_VERSIONS, Body, FETCH, METADATA};
 use chiplog_tests::state::{SOON, reach};
 
@@ -86,31 +87,55 @@ fn connections_beyond_the_rate_of_their_address_are_closed() {
     });
 }
 
-#[test]
-fn authenticated_users_have_their_own_quotas() {
-    let users = r#"org.apache.kafka.common.security.plain.PlainLoginModule required
-        username="admin" password="secret" user_admin="secret" user_ann="secret" user_bob="secret";"#;
+/// A node with an authorizer but no ACLs. Returns it with a port where ann, bob and the super user admin log in.
+fn node_with_users() -> (Node, u16) {
+    let users = "org.apache.kafka.common.security.plain.PlainLoginModule required \
+                 user_admin=\"secret\" user_ann=\"secret\" user_bob=\"secret\";";
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let port = free_port();
+    let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},SASL_PLAINTEXT://127.0.0.1:{port}");
     let setup = sharded()
         .of(Target::Chiplog)
-        .set("listeners", "SASL_PLAINTEXT://127.0.0.1:{port}")
-        .set("security.inter.broker.protocol", "SASL_PLAINTEXT")
-        .set("sasl.mechanism.inter.broker.protocol", "PLAIN")
+        .set("listeners", &listeners)
+        .set("advertised.listeners", &listeners)
         .set("sasl.enabled.mechanisms", "PLAIN")
-        .set(
-            "listener.name.sasl_plaintext.plain.sasl.jaas.config",
-            &users.replace('\n', " "),
-        );
-    let node = Node::start_with(setup);
-    let client = |user| Client::new(&node, "app").logged_in(user, "secret");
-    let (mut admin, key) = (client("admin").connection, "producer_byte_rate");
+        .set("listener.name.sasl_plaintext.plain.sasl.jaas.config", users)
+        .set("authorizer.class.name", authorizer)
+        .set("super.users", "User:ANONYMOUS;User:admin");
+    (Node::start_with(setup), port)
+}
+
+#[test]
+fn authenticated_users_have_their_own_quotas() {
+    let (node, port) = node_with_users();
+    let client = |user| Client::logged_in(port, user, "secret");
+    let (mut admin, key) = (node.connect(), "producer_byte_rate");
     set_quota(&mut admin, &[("user", None)], key, Some(1000.0));
     set_quota(&mut admin, &[("user", Some("admin"))], key, Some(1e9));
-    // Bytes count even if their topic does not exist.
+    // Bytes count even if they are refused.
     assert!(client("ann").produce("t", 200_000).1 > 0);
     assert!(client("ann").produce("t", 1).1 > 0);
     assert_eq!(client("bob").produce("t", 1).1, 0);
     assert_eq!(client("admin").produce("t", 200_000).1, 0);
-    node.wait_for_line(&["exceeds its quota", "\"ann\"", key]);
+    node.wait_for_line(&["exceeds its quota", "ann", key]);
+}
+
+#[test]
+fn only_authorized_followers_are_exempt() {
+    let (node, port) = node_with_users();
+    set_quota(
+        &mut node.connect(),
+        &[("user", None)],
+        "request_percentage",
+        Some(1e-6),
+    );
+    let fetch = fetch_body(5, (0, -1), 0);
+    let throttle_time_ms = |user| {
+        Client::logged_in(port, user, "secret")
+            .ask(FETCH, 7, &fetch)
+            .i32()
+    };
+    assert_eq!(["admin", "ann"].map(throttle_time_ms), [0, 1000]);
 }
 
 #[test]

@@ -134,6 +134,27 @@ fn a_batch_larger_than_the_burst_is_fetched_after_a_delay() {
     assert_rate(records.len(), began, 1e5, 1.1);
 }
 
+#[test]
+fn a_fetch_of_very_many_unknown_partitions_is_throttled_too() {
+    const PARTITIONS: i32 = 5000;
+    let node = Node::start_with(sharded());
+    node.create_topic("t", 1);
+    let mut client = Client::new(&node, "app");
+    client.produce("t", 100_000);
+    set_quota(
+        &mut node.connect(),
+        &[ANONYMOUS],
+        CONSUMER_RATE,
+        Some(1000.0),
+    );
+    let head = Body::new().i32(-1).i32(0).i32(0).i32(1 << 20).i8(0);
+    let topic = head.i32(0).i32(-1).i32(1).string("t").i32(PARTITIONS);
+    let partition = |body: Body, index| body.i32(index).i64(0).i64(-1).i32(1 << 20);
+    let fetch = (0..PARTITIONS).fold(topic, partition).i32(0);
+    let fetched = Fetched::of(client.ask(FETCH, 7, &fetch));
+    assert!(fetched.records.is_none() && fetched.throttle_time_ms >= 80_000);
+}
+
 mod long {
     use std::time::Duration;
 

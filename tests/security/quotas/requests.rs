@@ -43,7 +43,7 @@ pub fn set_quota(admin: &mut Connection, entity: &[EntityPart<'_>], key: &str, v
 
 /// A connection whose requests have a client id. All have the correlation id 1.
 pub struct Client {
-    pub connection: Connection,
+    connection: Connection,
     id: &'static str,
 }
 
@@ -53,13 +53,18 @@ impl Client {
         Client { connection, id }
     }
 
-    /// Logs in with PLAIN.
-    pub fn logged_in(mut self, user: &str, password: &str) -> Client {
+    /// Connects to a listener and logs in with PLAIN.
+    pub fn logged_in(port: u16, user: &str, password: &str) -> Client {
+        let connection = Connection::open(port).expect("the node listens");
+        let mut client = Client {
+            connection,
+            id: "app",
+        };
         let mechanism = Body::new().string("PLAIN");
-        assert_eq!(self.ask(SASL_HANDSHAKE, 1, &mechanism).i16(), 0);
+        assert_eq!(client.ask(SASL_HANDSHAKE, 1, &mechanism).i16(), 0);
         let token = Body::new().bytes(format!("\0{user}\0{password}").as_bytes());
-        assert_eq!(self.ask(SASL_AUTHENTICATE, 0, &token).i16(), 0);
-        self
+        assert_eq!(client.ask(SASL_AUTHENTICATE, 0, &token).i16(), 0);
+        client
     }
 
     /// Sends requests in one write.
