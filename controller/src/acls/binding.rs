@@ -1,7 +1,7 @@
 //! One ACL: a pattern of resources, and an entry that says who may do what with them.
 
+use core::net::IpAddr;
 use std::fmt;
-use std::net::IpAddr;
 
 use protocol::ids::Uuid;
 

@@ -4,8 +4,8 @@
 //! prefixes. A matching Deny among them wins over a matching Allow, whatever their patterns. No
 //! decision allocates memory.
 
+use core::net::IpAddr;
 use std::fmt;
-use std::net::IpAddr;
 
 use super::index::PatternAcls;
 use super::{

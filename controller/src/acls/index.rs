@@ -3,8 +3,8 @@
 //! An index is a value like the image: a clone shares everything, and a change copies the path to
 //! one ACL. Invariant: every ACL of `by_id` is in `by_resource`, and no level of that is empty.
 
+use core::net::IpAddr;
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use protocol::ids::Uuid;

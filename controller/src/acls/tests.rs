@@ -1,6 +1,6 @@
 //! Compares the index with rules that are applied to a plain list, and checks changes of ACLs.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 use std::sync::Arc;
 
 use proptest::prelude::*;
