@@ -79,11 +79,13 @@ pub enum ServeError {
     #[error(
         "{error}. It was set at run time, and is in ZooKeeper at /config/brokers/{broker}. To use the \
          listeners of the file, remove it there: kafka-configs.sh --zookeeper SERVERS --entity-type brokers \
-         --entity-name {broker} --alter --delete-config listeners,advertised.listeners,listener.security.protocol.map"
+         --entity-name {broker} --alter --delete-config {keys}"
     )]
     DynamicListener {
         /// The id of this broker.
         broker: protocol::ids::BrokerId,
+        /// The dynamic settings of its listeners, separated by commas.
+        keys: String,
         /// Why the dynamic listener settings are refused.
         error: crate::config::ConfigError,
     },

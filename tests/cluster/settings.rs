@@ -226,9 +226,11 @@ fn listeners_in_zookeeper_replace_those_of_the_file() {
             .zookeeper
             .write("/config/brokers/1", &settings("SSL"));
         let output = rejection(&cluster);
-        let reason = "security protocol SSL is not supported";
+        let reason = "listener PLAINTEXT: ";
         assert!(output.contains(reason), "{output}");
         assert!(output.contains("/config/brokers/1"), "{output}");
+        let keys = "advertised.listeners,listener.security.protocol.map,listeners";
+        assert!(output.contains(keys), "{output}");
     }
 }
 

@@ -22,7 +22,7 @@ use super::load_logs::{self, is_kept_by_zk_broker};
 use super::reconcile_standalone_logs::RejoiningBroker;
 use super::{PreparedNode, ServeError, load_listener_security, log_loss_check};
 use crate::clock;
-use crate::config::{ConfigError, ServerConfig, ZooKeeperSettings};
+use crate::config::{ServerConfig, ZooKeeperSettings};
 use crate::directories::ZkDirectoryOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
@@ -129,10 +129,6 @@ fn bind(
     config: &ServerConfig,
     image: &MetadataImage,
 ) -> Result<(Vec<BoundListener>, Vec<AdvertisedEndpoint>), ServeError> {
-    if let Err(error @ ConfigError::ListenerSecurity { .. }) = config.try_with_dynamic(image) {
-        let broker = config.node_id;
-        return Err(ServeError::DynamicListener { broker, error });
-    }
     config.report_ignored(image);
     let live = config.with_dynamic(image);
     let listeners = accept::bind(&live)?;
