@@ -12,6 +12,12 @@
       <artifactId>kafka-clients</artifactId>
       <version>4.1.2</version>
     </dependency>
+    <!-- The client needs it for OAUTHBEARER, and does not bring it. -->
+    <dependency>
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>2.16.2</version>
+    </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>

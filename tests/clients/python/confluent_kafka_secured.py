@@ -18,6 +18,11 @@ OUTCOMES = {
 }
 
 
+def outcome_of(error):
+    """With TLS 1.3 the broker's alert arrives after the client's handshake, as an error of the transport."""
+    return "HandshakeFailed" if "SSL alert number" in error.str() else OUTCOMES.get(error.code())
+
+
 def settings_of(bootstrap, words):
     settings = dict(word.split("=", 1) for word in words)
     settings.update({"bootstrap.servers": bootstrap, "log_level": 0})
@@ -42,7 +47,7 @@ def write(settings, topic, value, seconds):
     deadline = time.monotonic() + seconds
     while not offsets and time.monotonic() < deadline:
         producer.poll(0.05)
-        if any(error.code() in OUTCOMES for error in errors):
+        if any(map(outcome_of, errors)):
             break
     producer.purge()
     return (offsets[0] if offsets else None), errors
@@ -65,8 +70,8 @@ def main(bootstrap, topic, timeout_ms, *words):
         assert read(settings, topic, offset, seconds) == value
         return f"Accepted: offset {offset}"
     for error in errors:
-        if error.code() in OUTCOMES:
-            return f"{OUTCOMES[error.code()]}: {error.str()}"
+        if outcome_of(error):
+            return f"{outcome_of(error)}: {error.str()}"
     return f"NotConnected: {errors[:1]}"
 
 

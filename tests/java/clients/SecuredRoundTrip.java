@@ -28,6 +28,7 @@ public final class SecuredRoundTrip {
         settings.put("max.block.ms", arguments[2]);
         // A plain client takes a TLS alert for a size, and allocates 352 MB with each attempt.
         settings.put("reconnect.backoff.ms", "2000");
+        settings.put("reconnect.backoff.max.ms", "2000");
         settings.put("fetch.max.wait.ms", "10");
         for (String setting : List.of(arguments).subList(3, arguments.length)) {
             String[] pair = setting.split("=", 2);

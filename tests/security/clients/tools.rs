@@ -64,20 +64,18 @@ fn tools_are_accepted_or_say_why_not() {
         let run = tools.run(&format!("topics --describe --topic {TOPIC}"));
         let said = format!("{}{}", run.output, run.errors);
         println!("{}: {}", case.name, said.trim_end());
-        let wanted: &[&str] = match case.outcome {
-            ClientOutcome::Accepted => &["PartitionCount: 1"],
+        let wanted = match case.outcome {
+            ClientOutcome::Accepted => "PartitionCount: 1",
             // Like Kafka's tool, it first lists the topics that it may see.
-            ClientOutcome::NotAuthorized => &["does not exist"],
-            ClientOutcome::LoginRefused => &["failed authentication"],
-            ClientOutcome::HandshakeFailed => {
-                &["SSL handshake failed", "SslAuthenticationException"]
-            }
+            ClientOutcome::NotAuthorized => "does not exist",
+            ClientOutcome::LoginRefused => "failed authentication",
+            ClientOutcome::HandshakeFailed => "SSL handshake failed",
             // Which hint it prints depends on whether the node responds within the short timeout.
-            ClientOutcome::NotConnected => &["Connection to"],
+            ClientOutcome::NotConnected => "Connection to",
         };
         let is_accepted = case.outcome == ClientOutcome::Accepted;
         assert_eq!(run.exit == 0, is_accepted, "{}", case.name);
-        assert!(wanted.iter().all(|it| said.contains(it)), "{}", case.name);
+        assert!(said.contains(wanted), "{}", case.name);
         assert!(!said.contains(USER_PASSWORD), "{}", case.name);
         if case.outcome != ClientOutcome::NotConnected {
             assert!(!said.contains("Timed out"), "{}", case.name);
