@@ -15,6 +15,10 @@ use super::retry::{self, FetchError, OwnerDropped, RetryBackoff};
 use super::setting_lookup::SettingLookup;
 
 pub const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const BACKOFF_KEYS: [&str; 2] = [
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
+    "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+];
 /// The least time between two fetches that tokens cause: anybody can send one with an unknown key.
 const EARLY_FETCH_INTERVAL: Duration = Duration::from_secs(10);
 /// The longest time until a failed fetch is repeated.
@@ -56,7 +60,7 @@ impl KeyEndpointSettings {
         Ok(KeyEndpointSettings {
             endpoint: ProviderEndpoint::parse(settings, URL_KEY, options)?,
             interval,
-            backoff: RetryBackoff::parse(settings, "sasl.oauthbearer.jwks.endpoint")?,
+            backoff: RetryBackoff::parse(settings, BACKOFF_KEYS)?,
         })
     }
 }

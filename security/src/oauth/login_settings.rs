@@ -16,6 +16,10 @@ use super::setting_lookup::{HandlerKind, HandlerRole, SettingLookup};
 use crate::secret::Secret;
 
 pub const URL_KEY: &str = "sasl.oauthbearer.token.endpoint.url";
+const BACKOFF_KEYS: [&str; 2] = [
+    "sasl.login.retry.backoff.ms",
+    "sasl.login.retry.backoff.max.ms",
+];
 
 /// How a client logs in with OAUTHBEARER.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +89,7 @@ impl LoginSettings {
             origin,
             subject_claim,
             extensions,
-            backoff: RetryBackoff::parse(settings, "sasl.login")?,
+            backoff: RetryBackoff::parse(settings, BACKOFF_KEYS)?,
             refresh: RefreshWindow::parse(settings)?,
         })
     }

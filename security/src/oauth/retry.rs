@@ -42,14 +42,14 @@ impl FetchError {
 }
 
 impl RetryBackoff {
-    /// Reads the two settings that begin with `prefix`.
-    pub fn parse(settings: SettingLookup<'_>, prefix: &str) -> Result<RetryBackoff, String> {
-        let first = settings.millis(&format!("{prefix}.retry.backoff.ms"), 100)?;
-        let total = settings.millis(&format!("{prefix}.retry.backoff.max.ms"), 10_000)?;
+    pub fn parse(
+        settings: SettingLookup<'_>,
+        [first_key, total_key]: [&str; 2],
+    ) -> Result<RetryBackoff, String> {
+        let first = settings.millis(first_key, 100)?;
+        let total = settings.millis(total_key, 10_000)?;
         if total < first {
-            return Err(format!(
-                "{prefix}.retry.backoff.max.ms is less than {prefix}.retry.backoff.ms"
-            ));
+            return Err(format!("{total_key} is less than {first_key}"));
         }
         Ok(RetryBackoff { first, total })
     }

@@ -147,11 +147,13 @@ mod long {
         let mut cluster = start("password.encoder.secret=first");
         set(&cluster[1], KEY, PASSWORD).succeeded();
         let by_chiplog = encrypted(&cluster);
-        let secrets = "password.encoder.old.secret=first\npassword.encoder.secret=second";
-        stop_and_add(&mut cluster[1], &format!("{KEY}=wrong\n{secrets}"));
+        stop_and_add(&mut cluster[1], &format!("{KEY}=wrong"));
         cluster.replace(1, BrokerKind::Kafka);
+        // Kafka changes no settings without a controller.
+        cluster.controller();
+        set(&cluster[1], KEY, PASSWORD).succeeded();
         assert_ne!(encrypted(&cluster), by_chiplog);
-        stop_and_add(&mut cluster[1], "password.encoder.old.secret=");
+        cluster[1].stop();
         cluster.replace(1, BrokerKind::Chiplog);
     }
 }
