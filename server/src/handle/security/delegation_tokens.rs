@@ -27,14 +27,16 @@ use protocol::messages::renew_delegation_token::{
 use security::principal::KafkaPrincipal;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::clock;
 use crate::config::delegation_tokens::DelegationTokenSettings;
 use crate::config::listeners::SecurityProtocol;
+use crate::delegation_tokens;
+use crate::entropy;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::{clock, delegation_tokens, entropy};
 
 const USER: &str = "User";
 const NEVER_MS: i64 = -1;
