@@ -111,6 +111,9 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
             _,
         ) => again::<AclChangeNotification>,
         Znode::Acls(_) => again::<ResourceAcls>,
+        Znode::DelegationToken(_) => again::<controller::delegation_tokens::DelegationToken>,
+        // It is the id of a token.
+        Znode::Notification(NotificationKind::TokenChanges, _) => return data.to_vec(),
         Znode::Reassignments => again::<AdminReassignments>,
         Znode::PreferredElections => again::<AdminPreferredElections>,
         Znode::ProducerIds => again::<ProducerIdBlock>,
@@ -124,6 +127,7 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
         | Znode::Partition(..)
         | Znode::ConfigEntities(_)
         | Znode::AclPatterns(..)
+        | Znode::DelegationTokens
         | Znode::Notifications(_)
         | Znode::DeletedTopics
         | Znode::DeletedTopic(_) => panic!("{znode} is empty"),
