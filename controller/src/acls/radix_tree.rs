@@ -204,16 +204,19 @@ mod tests {
 
     #[test]
     fn a_deep_tree_needs_no_deep_stack() {
-        let work = || {
-            let (mut tree, name) = (RadixTree::default(), "a".repeat(2_000));
-            for length in (1..=name.len()).rev() {
-                *tree.entry(&name[..length]) = 1_u8;
-            }
-            tree.remove(&name);
-            assert_eq!(tree.prefixes_of(&name).count(), 1_999);
-            assert_eq!(tree.values().count(), 1_999);
-        };
-        let thread = std::thread::Builder::new().stack_size(64 * 1024);
-        thread.spawn(work).unwrap().join().unwrap();
+        const DEPTH: usize = 50_000;
+        let mut tree = RadixTree::default();
+        // The keys are `a`, `aa` and so on. Inserting them one by one takes quadratic time.
+        for _ in 0..DEPTH {
+            let mut node = RadixNode::new(b"a");
+            node.value = Some(1_u8);
+            node.children = mem::take(&mut tree.root.children);
+            tree.root.children.push((b'a', Arc::new(node)));
+        }
+        let (before, name) = (tree.clone(), "a".repeat(DEPTH));
+        *tree.entry(&name) = 2;
+        tree.remove(&name);
+        assert_eq!(tree.prefixes_of(&name).count(), DEPTH - 1);
+        assert_eq!(before.values().count(), DEPTH);
     }
 }
