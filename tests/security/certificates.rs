@@ -7,15 +7,17 @@ use chiplog_tests::certificates::{key_store, path, text, trust_store};
 use chiplog_tests::java::{Tool, ToolOutput, run};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
+use tempfile::NamedTempFile;
 
 /// A node whose certificate is an authority's, with the host name only in its CN. Its settings have PEM
 /// without line breaks. It requires a certificate of the authority, or that of `stranger` itself.
-fn start() -> (Node, u16) {
+fn start() -> (Node, u16, NamedTempFile) {
     let port = free_port();
     let advertised = format!("PLAINTEXT://127.0.0.1:{{port}},SSL://localhost:{port}");
     let listeners = advertised.replace("localhost", "127.0.0.1");
     let joined = |file: &str| text(file).replace('\n', " ");
-    let trusted = joined("ca.pem") + &joined("stranger.crt");
+    let trusted = NamedTempFile::new().unwrap();
+    std::fs::write(&trusted, text("ca.pem") + &text("stranger.crt")).unwrap();
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let rules = "RULE:^CN=(.*),OU=Sales,O=Example., Inc.,C=US$/$1/U,DEFAULT";
     let mut setup = Setup::new()
@@ -26,7 +28,7 @@ fn start() -> (Node, u16) {
         .set("ssl.keystore.key", &joined("self-signed.key"))
         .set("ssl.keystore.certificate.chain", &joined("self-signed.crt"))
         .set("ssl.truststore.type", "PEM")
-        .set("ssl.truststore.certificates", &trusted)
+        .set("ssl.truststore.location", trusted.path().to_str().unwrap())
         .set("ssl.client.auth", "required")
         .set("ssl.principal.mapping.rules", rules)
         .set("authorizer.class.name", authorizer)
@@ -42,7 +44,7 @@ fn start() -> (Node, u16) {
             .set("listener.security.protocol.map", map)
             .set("controller.quorum.voters", &format!("1@{controller}"));
     }
-    (Node::start_with(setup), port)
+    (Node::start_with(setup), port, trusted)
 }
 
 fn create_topic_as(identity: &str, port: u16) -> ToolOutput {
@@ -52,7 +54,7 @@ fn create_topic_as(identity: &str, port: u16) -> ToolOutput {
     let lines: Vec<String> = settings
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
-    let file = tempfile::NamedTempFile::new().unwrap();
+    let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, lines.join("\n") + "\nsecurity.protocol=SSL\n").unwrap();
     let (server, file) = (format!("localhost:{port}"), file.path().to_str().unwrap());
     let connection = ["--bootstrap-server", &server, "--command-config", file];
@@ -64,7 +66,7 @@ fn create_topic_as(identity: &str, port: u16) -> ToolOutput {
 
 #[test]
 fn the_subject_of_a_java_client_is_mapped_to_its_principal() {
-    let (_node, port) = start();
+    let (_node, port, _trust_store) = start();
     create_topic_as("carol.pem", port).succeeded();
     create_topic_as("alice.jks", port).succeeded();
     let denied = format!("{:?}", create_topic_as("bob.p12", port));
@@ -74,7 +76,7 @@ fn the_subject_of_a_java_client_is_mapped_to_its_principal() {
 /// In TLS 1.2 the client learns during the handshake whether it is accepted.
 #[test]
 fn openssl_connects_with_version_1_and_with_a_trusted_certificate() {
-    let (_node, port) = start();
+    let (_node, port, _trust_store) = start();
     for (identity, is_accepted) in [
         ("carol", true),
         ("stranger", true),
