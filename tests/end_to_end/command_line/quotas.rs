@@ -30,7 +30,7 @@ impl Configs {
     }
 
     /// Checks that both tools fail with the same message, except for the class of the Java
-    /// exception.
+    /// exception and for passwords, which only Kafka's tool repeats.
     fn rejected(&self, arguments: &[&[&str]]) {
         let all = self.all(arguments);
         let kafkas = java::run(Tool::Configs, &all);
@@ -43,8 +43,13 @@ impl Configs {
         let mut lines = ours.errors.lines().zip(kafkas.errors.lines());
         let is_same = |(ours, kafkas): (&str, &str)| {
             let wrapper = "java.util.concurrent.ExecutionException: ";
-            ours == kafkas.strip_prefix(wrapper).unwrap_or(kafkas)
+            let kafkas = kafkas.strip_prefix(wrapper).unwrap_or(kafkas);
+            match ours.split_once("[hidden]") {
+                Some((before, after)) => kafkas.starts_with(before) && kafkas.ends_with(after),
+                None => ours == kafkas,
+            }
         };
+        assert!(!ours.errors.contains("password=x"), "{ours:?}");
         assert!(lines.all(is_same), "{ours:?}\n{kafkas:?}");
     }
 }
