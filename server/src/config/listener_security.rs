@@ -111,9 +111,10 @@ pub(super) fn warnings(
         let Some(key) = keys::find(name).filter(|key| keys::has_effect(key)) else {
             return false;
         };
-        let needs = match key.name.split('.').next() {
-            Some("ssl") => SecurityProtocol::has_tls,
-            Some("sasl") => SecurityProtocol::has_sasl,
+        let needs = match (key.name.split('.').next(), key.name) {
+            (Some("ssl"), _) | (_, "security.providers") => SecurityProtocol::has_tls,
+            (Some("sasl"), _) | (_, "connections.max.reauth.ms") => SecurityProtocol::has_sasl,
+            (Some("delegation"), _) => |it: SecurityProtocol| it != SecurityProtocol::Plaintext,
             _ => return false,
         };
         let applies_to = |it: &ListenerEndpoint| {
@@ -225,5 +226,13 @@ mod tests {
         }
         let plain = ServerConfig::local([("ssl.client.auth", "required")]).unwrap();
         assert!(plain.warnings[0].ends_with("protocol: ssl.client.auth."));
+        for key in [
+            "connections.max.reauth.ms",
+            "delegation.token.secret.key",
+            "security.providers",
+        ] {
+            let plain = ServerConfig::local([(key, "1")]).unwrap();
+            assert!(plain.warnings.concat().contains(key), "{key}");
+        }
     }
 }

@@ -392,7 +392,7 @@ fn build(
         listener_security: listener_security::read(v, &listeners, inter_broker)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
-        password_codec: PasswordCodec::of(v)?,
+        password_codec: PasswordCodec::of(v),
         delegation_tokens: DelegationTokenSettings::of(v),
         rack: v.text("broker.rack"),
         authorizer: AuthorizerSettings::of(v)?,

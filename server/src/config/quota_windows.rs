@@ -53,12 +53,10 @@ mod tests {
     }
 
     #[test]
-    fn a_class_that_sets_quotas_is_refused() {
-        let given = [("client.quota.callback.class", "org.example.Quotas")];
-        let refusal = ServerConfig::local(given).unwrap_err().to_string();
-        assert!(
-            refusal.starts_with("client.quota.callback.class=org.example.Quotas: "),
-            "{refusal}"
-        );
+    fn a_class_that_sets_quotas_causes_a_warning() {
+        let key = "client.quota.callback.class";
+        let config = ServerConfig::local([(key, "org.example.Quotas")]).unwrap();
+        let expected = format!("These settings are accepted without effect: {key}.");
+        assert_eq!(config.warnings, [expected]);
     }
 }

@@ -11,13 +11,13 @@ use std::sync::{Arc, Mutex};
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
 use controller::image::ConfigOverrides;
-use security::password_encoder::{self, EncodingParameters, is_encoded};
+use security::password_encoder::{self, EncodingParameters, PasswordEncoderError, is_encoded};
 use security::secret::Secret;
 
 use super::dynamic::DynamicConfigScope;
 use super::listeners::SecurityProtocol;
 use super::load::reject;
-use super::{ConfigError, ServerConfig, ValidatedConfigValues};
+use super::{ConfigError, ServerConfig, ValidatedConfigValues, keys};
 
 /// The number of passwords among the dynamic settings of a broker.
 pub const PASSWORDS_MAX: usize = 100;
@@ -38,6 +38,40 @@ pub fn is_password(name: &str) -> bool {
     PASSWORD_KEYS.iter().any(|key| name.ends_with(key))
 }
 
+/// The warning about the settings `password.encoder.*`, if some have no effect.
+pub(super) fn warning(values: &ValidatedConfigValues) -> Option<String> {
+    if values.text("zookeeper.connect").is_none() {
+        let mut given = values.given().keys();
+        return given
+            .any(|name| name.starts_with("password.encoder."))
+            .then(|| {
+                "The settings password.encoder.* have no effect on a standalone node.".to_owned()
+            });
+    }
+    let error = parameters(values).err()?;
+    Some(format!(
+        "{error}. The algorithms, key length and iterations of password.encoder.* have no effect: \
+         passwords are encrypted with their defaults."
+    ))
+}
+
+fn parameters(values: &ValidatedConfigValues) -> Result<EncodingParameters, PasswordEncoderError> {
+    let key_factory = values.text("password.encoder.keyfactory.algorithm");
+    let cipher = values.text("password.encoder.cipher.algorithm");
+    EncodingParameters::new(
+        key_factory.as_deref(),
+        &cipher.unwrap_or_default(),
+        values.whole("password.encoder.key.length"),
+        values.whole("password.encoder.iterations"),
+    )
+}
+
+/// A stored password names its parameters, so Kafka decodes it whatever its own settings are.
+fn default_parameters() -> EncodingParameters {
+    let defaults = ValidatedConfigValues::new(Default::default(), keys::find);
+    parameters(&defaults.expect("no value is given")).expect("the defaults are supported")
+}
+
 /// Encodes and decodes the passwords of a broker in ZooKeeper mode.
 pub struct PasswordCodec {
     secret: Option<(Secret, EncodingParameters)>,
@@ -55,30 +89,15 @@ struct DecodedPassword {
 
 impl PasswordCodec {
     /// `None` on a standalone node.
-    pub(super) fn of(values: &ValidatedConfigValues) -> Result<Option<Arc<Self>>, ConfigError> {
-        if values.text("zookeeper.connect").is_none() {
-            return Ok(None);
-        }
-        let parameters = EncodingParameters::new(
-            values
-                .text("password.encoder.keyfactory.algorithm")
-                .as_deref(),
-            &values
-                .text("password.encoder.cipher.algorithm")
-                .unwrap_or_default(),
-            values.whole("password.encoder.key.length"),
-            values.whole("password.encoder.iterations"),
-        );
-        let secret = match (values.text("password.encoder.secret"), parameters) {
-            (None, _) => None,
-            (Some(secret), Ok(parameters)) => Some((Secret(secret), parameters)),
-            (Some(_), Err(error)) => return reject(error.to_string()),
-        };
-        Ok(Some(Arc::new(PasswordCodec {
-            secret,
+    pub(super) fn of(values: &ValidatedConfigValues) -> Option<Arc<Self>> {
+        values.text("zookeeper.connect")?;
+        let parameters = parameters(values).unwrap_or_else(|_| default_parameters());
+        let secret = values.text("password.encoder.secret");
+        Some(Arc::new(PasswordCodec {
+            secret: secret.map(|secret| (Secret(secret), parameters)),
             old_secret: values.text("password.encoder.old.secret").map(Secret),
             kept: Mutex::default(),
-        })))
+        }))
     }
 
     /// Returns the text to store; `None` without a secret. Not for shards.
@@ -293,11 +312,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_cipher_stops_the_start_if_it_would_be_used() {
+    fn an_unknown_cipher_is_replaced_by_the_default() {
         let cipher = ("password.encoder.cipher.algorithm", "DES/CBC/PKCS5Padding");
-        assert!(config(&[cipher]).is_ok());
-        let error = config(&[cipher, ("password.encoder.secret", "s")]).unwrap_err();
-        assert!(error.to_string().starts_with(cipher.0));
+        let config = config(&[cipher, ("password.encoder.secret", "s")]).unwrap();
+        assert!(config.warnings.iter().any(|it| it.starts_with(cipher.0)));
+        let encoded = config.password_codec.unwrap().encode("p").unwrap();
+        assert!(encoded.contains("AES/CBC/PKCS5Padding"), "{encoded}");
+        let standalone = ServerConfig::local([cipher]).unwrap();
+        assert!(standalone.warnings[0].contains("no effect on a standalone node"));
     }
 
     #[test]

@@ -10,15 +10,8 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
         None => check_stands_alone(values)?,
     }
     check_values_are_written_out(values)?;
-
     if values.flag("remote.log.storage.system.enable") {
         return reject("remote.log.storage.system.enable: tiered storage is not supported");
-    }
-    if let Some(class) = values.text("client.quota.callback.class") {
-        return reject(format!(
-            "client.quota.callback.class={class}: a Java class cannot be loaded, so its quotas would \
-             not be enforced; set them with AlterClientQuotas and remove the key"
-        ));
     }
     for key in [
         "create.topic.policy.class.name",

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::coordinators::offsets_codec;
 use super::{
     ListenerEndpoint, ValidatedConfigValues, authorizer, keys, misspelled_keys, replication,
-    zk_mode_hints,
+    stored_passwords, zk_mode_hints,
 };
 
 /// All warnings. `inter_broker` is the name of the listener between brokers.
@@ -20,6 +20,7 @@ pub(super) fn all(
         .filter(|name| !authorizer::is_authorizer_key(name));
     let mut warnings: Vec<String> = unknown.map(unknown_key).collect();
     warnings.extend(authorizer::warnings(values));
+    warnings.extend(stored_passwords::warning(values));
     if values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
     }

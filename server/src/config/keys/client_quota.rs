@@ -17,5 +17,5 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("controller.quota.window.size.seconds", Int, Some("1"), AtLeast(1), READ_ONLY,
         "The length of such a window."),
     row("client.quota.callback.class", Class, None, Any, READ_ONLY,
-        "Refused at the start: a Java class cannot be loaded."),
+        "Accepted without effect. A Java class that sets quotas cannot be loaded: only the stored quotas apply."),
 ];
