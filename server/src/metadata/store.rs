@@ -3,7 +3,6 @@
 //!
 //! Invariant: everything in an image is stored.
 
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -29,8 +28,6 @@ pub enum MetadataStoreStartupError {
     Open(#[from] LogOpenError),
     #[error("the metadata log cannot be replayed: {0}")]
     Replay(#[from] MetadataReplayError),
-    #[error("{} cannot be read: {cause}. Format the directory again", path.display())]
-    Bootstrap { path: PathBuf, cause: String },
     #[error("this node cannot lead the metadata quorum: {0}")]
     Quorum(#[from] QuorumLeadershipError),
     #[error("the metadata log cannot be written: {0}")]

@@ -11,10 +11,8 @@ use controller::{MetadataRecord, record_codec};
 use engine::metadata_log_files::snapshot;
 use protocol::batch::BatchView;
 
-use crate::metadata::store::MetadataStoreStartupError;
-
-/// The credentials for the metadata log in `log_directory`; none without the file. Blocking.
-pub fn credentials(log_directory: &Path) -> Result<Vec<MetadataRecord>, MetadataStoreStartupError> {
+/// The credentials for the metadata log in `log_directory`; none if the file is missing or cannot be read. Blocking.
+pub fn credentials(log_directory: &Path) -> Vec<MetadataRecord> {
     let path = log_directory.with_file_name("bootstrap.checkpoint");
     let (mut credentials, mut failure) = (Vec::new(), None);
     let read = snapshot::read_file(&path, &mut |batch| {
@@ -26,13 +24,18 @@ pub fn credentials(log_directory: &Path) -> Result<Vec<MetadataRecord>, Metadata
     });
     let read = read.err().filter(|it| it.kind() != io::ErrorKind::NotFound);
     if let Some(cause) = failure.or(read.map(|error| error.to_string())) {
-        return Err(MetadataStoreStartupError::Bootstrap { path, cause });
+        tracing::warn!(
+            file = %path.display(),
+            cause,
+            "ignoring a file that cannot be read. If it has SCRAM credentials, give them with --add-scram"
+        );
+        return Vec::new();
     }
     if !credentials.is_empty() {
         let (file, credentials) = (path.display(), credentials.len());
         tracing::info!(%file, credentials, "the new cluster begins with SCRAM credentials");
     }
-    Ok(credentials)
+    credentials
 }
 
 fn collect(batch: &BatchView<'_>, credentials: &mut Vec<MetadataRecord>) -> Result<(), String> {
@@ -48,4 +51,18 @@ fn collect(batch: &BatchView<'_>, credentials: &mut Vec<MetadataRecord>) -> Resu
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::metadata::store::StandaloneMetadataStore;
+    use crate::metadata::testing::{kraft_log, registration};
+
+    #[test]
+    fn a_damaged_file_does_not_stop_the_first_start() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("bootstrap.checkpoint"), [7; 100]).unwrap();
+        let mut log = kraft_log(directory.path());
+        log.register(registration(1)).unwrap();
+    }
 }

@@ -202,7 +202,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
     ) -> Result<(), MetadataStoreStartupError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
         let credentials = match self.loader.get_mut().image().feature(METADATA_VERSION) {
-            None => bootstrap::credentials(log.directory())?,
+            None => bootstrap::credentials(log.directory()),
             Some(_) => Vec::new(),
         };
         let (epoch, leader_change) =
