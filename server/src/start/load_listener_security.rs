@@ -5,7 +5,8 @@ use controller::config_source::dynamic_overrides;
 use security::sasl::JaasFile;
 
 use super::ServeError;
-use crate::config::{ConfigError, ServerConfig};
+use crate::config::listeners::SecurityProtocol;
+use crate::config::{ConfigError, ListenerEndpoint, ServerConfig};
 use crate::listeners::accept::BoundListener;
 use crate::node::listener_security::ListenerSecurity;
 
@@ -20,7 +21,10 @@ pub fn load(
     JaasFile::of_process();
     // The settings of the file may be less strict, so they do not replace dynamic ones that are not valid.
     if let Err(error @ ConfigError::ListenerSecurity { .. }) = config.try_with_dynamic(image) {
-        return Err(of_dynamic_settings(config, image, error));
+        if !concerns_only_an_added_listener(config, image, &error) {
+            return Err(of_dynamic_settings(config, image, error));
+        }
+        tracing::warn!(%error, "this node's dynamic settings have no effect until they are corrected");
     }
     let live = config.with_dynamic(image);
     let names = bound.iter().map(|it| &it.listener.name);
@@ -34,6 +38,28 @@ pub fn load(
         })
     };
     names.map(load).collect()
+}
+
+/// Whether the file of a standalone node opens nothing that its dynamic settings would secure or close. It then
+/// starts with the file, since only a running node can change its metadata log.
+fn concerns_only_an_added_listener(
+    config: &ServerConfig,
+    image: &MetadataImage,
+    error: &ConfigError,
+) -> bool {
+    let ConfigError::ListenerSecurity { listener, .. } = error else {
+        return false;
+    };
+    let (own, _) = dynamic_overrides(image, config.node_id);
+    let stored = own.get("listeners").map_or("", String::as_str).split(',');
+    let names = stored.filter_map(|it| Some(it.split_once("://")?.0.trim().to_uppercase()));
+    let names: Vec<String> = names.collect();
+    let is_unaffected = |it: &ListenerEndpoint| {
+        it.protocol == SecurityProtocol::Plaintext
+            && it.name != *listener
+            && names.contains(&it.name)
+    };
+    config.zookeeper.is_none() && config.listeners.iter().all(is_unaffected)
 }
 
 /// The error for settings that are not in the file. In ZooKeeper mode it has the command that removes them.
@@ -56,5 +82,49 @@ fn of_dynamic_settings(
         broker: config.node_id,
         keys: keys.collect::<Vec<_>>().join(","),
         error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::MetadataRecord;
+    use controller::image::ConfigResourceType;
+    use controller::record::ConfigRecord;
+
+    use super::*;
+
+    /// The default mechanism is GSSAPI, with which no listener can be opened.
+    fn starts_with_stored(listeners: &'static str, protocols: &'static str) -> bool {
+        let advertised = ("advertised.listeners", "PLAINTEXT://a:1");
+        let config = ServerConfig::local([advertised]).unwrap();
+        let mut image = MetadataImage::new("c");
+        for (name, value) in [
+            ("listeners", listeners),
+            ("listener.security.protocol.map", protocols),
+        ] {
+            let record = MetadataRecord::Config(ConfigRecord {
+                resource_type: ConfigResourceType::Broker as i8,
+                resource_name: config.node_id.to_string().into(),
+                name: name.into(),
+                value: Some(value.into()),
+            });
+            image.apply(&record).unwrap();
+        }
+        let rejection = config.try_with_dynamic(&image).unwrap_err();
+        assert!(
+            matches!(rejection, ConfigError::ListenerSecurity { .. }),
+            "{rejection}"
+        );
+        load(&config, &image, &[]).is_ok()
+    }
+
+    #[test]
+    fn an_unusable_stored_listener_stops_the_start_only_if_the_file_is_less_strict() {
+        let added = "PLAINTEXT:PLAINTEXT,B:SASL_PLAINTEXT";
+        assert!(starts_with_stored("PLAINTEXT://:1,B://:2", added));
+        assert!(!starts_with_stored(
+            "PLAINTEXT://:1",
+            "PLAINTEXT:SASL_PLAINTEXT"
+        ));
     }
 }
