@@ -173,6 +173,13 @@ pub fn serve(config: ServerConfig, credentials: &FirstCredentials) -> Result<(),
 
 fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
     let (node, image) = (prepared.node, prepared.store.image());
+    let authorizer = node.config.authorizer.as_ref();
+    if authorizer.is_some_and(|it| it.allows_everything(image.acls())) {
+        tracing::warn!(
+            "there are no ACLs and allow.everyone.if.no.acl.found is true: every client may do \
+             everything. After a recovery or a migration, add the ACLs again"
+        );
+    }
     let (senders, mailboxes): (Vec<_>, Vec<_>) = (0..node.shards)
         .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX))
         .unzip();

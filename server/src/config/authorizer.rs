@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::acls::{AuthorizerKind, DefaultResult};
+use controller::acls::{AclIndex, AuthorizerKind, DefaultResult};
 use controller::image::ConfigOverrides;
 use security::principal::KafkaPrincipal;
 
@@ -46,6 +46,11 @@ impl AuthorizerSettings {
             super_users: super_users(values)?,
             default_result: default_result(values)?,
         }))
+    }
+
+    /// Whether every client may do everything, as after a recovery of ZooKeeper that has lost the ACLs.
+    pub fn allows_everything(&self, acls: &AclIndex) -> bool {
+        self.default_result == DefaultResult::Allow && acls.is_empty()
     }
 
     /// Whether ACLs do not apply to the principal.
@@ -303,6 +308,19 @@ mod tests {
             let warnings = load(settings).unwrap().warnings;
             let is_expected = matches!(&warnings[..], [only] if only.contains(expected));
             assert!(is_expected, "{warnings:?}");
+        }
+    }
+
+    #[test]
+    fn without_acls_the_default_result_decides_everything() {
+        let class = (
+            "authorizer.class.name",
+            class_name(AuthorizerKind::Standard),
+        );
+        for (text, expected) in [("true", true), ("false", false)] {
+            let config = ServerConfig::local([class, (ALLOW_EVERYONE, text)]);
+            let settings = config.unwrap().authorizer.unwrap();
+            assert_eq!(settings.allows_everything(&AclIndex::default()), expected);
         }
     }
 }
