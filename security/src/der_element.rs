@@ -1,5 +1,10 @@
 //! Splits DER into its elements, where their exact bytes are needed or their types are not known.
 
+use x509_parser::der_parser::oid::Oid;
+
+/// The longest object identifier. The time to print one grows with the square of its size.
+const IDENTIFIER_BYTES_MAX: usize = 256;
+
 pub(crate) const OBJECT_IDENTIFIER: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
@@ -50,4 +55,15 @@ impl<'d> DerElement<'d> {
         let whole = DerElement::first(bytes).filter(|it| it.encoded.len() == bytes.len())?;
         whole.children(SEQUENCE)
     }
+}
+
+/// The content of an object identifier as `2.5.4.3`; `None` if it is too long or not valid. A number that is
+/// padded or incomplete would give it the text of another identifier.
+pub(crate) fn identifier_text(content: &[u8]) -> Option<String> {
+    let is_last_digit = |byte: &u8| byte & 0x80 == 0;
+    let mut numbers = content.split_inclusive(is_last_digit);
+    let is_valid = content.len() <= IDENTIFIER_BYTES_MAX
+        && content.last().is_some_and(is_last_digit)
+        && numbers.all(|digits| digits[0] != 0x80);
+    is_valid.then(|| Oid::new(content.into()).to_id_string())
 }

@@ -15,7 +15,7 @@ use x509_parser::x509::SubjectPublicKeyInfo;
 
 use super::distinguished_name::X500Name;
 use super::{Peer, printable};
-use crate::der_element::DerElement;
+use crate::der_element::{DerElement, identifier_text};
 
 /// The algorithms of signatures in handshakes and certificates.
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
@@ -206,7 +206,7 @@ impl PublicKey {
             Ok(ParsedPublicKey::DSA(_)) => Some("a DSA key".to_owned()),
             Ok(ParsedPublicKey::EC(_)) => Some("an EC key of another curve".to_owned()),
             _ => {
-                let number = printable(&info.algorithm.algorithm.to_id_string());
+                let number = printable(&identifier_text(info.algorithm.algorithm.as_bytes())?);
                 Some(format!("a key of type {number}"))
             }
         };
@@ -247,7 +247,7 @@ impl Extensions {
     }
 
     fn add(&mut self, extension: &X509Extension<'_>) -> Option<()> {
-        let number = || extension.oid.to_id_string();
+        let number = identifier_text(extension.oid.as_bytes())?;
         match extension.parsed_extension() {
             ParsedExtension::BasicConstraints(constraints) => {
                 self.is_authority = constraints.ca;
@@ -277,15 +277,15 @@ impl Extensions {
                 });
             }
             ParsedExtension::PolicyConstraints(it) if it.require_explicit_policy.is_some() => {
-                self.unsupported = Some(number());
+                self.unsupported = Some(number);
             }
             // These have no effect as long as no policy is required.
             ParsedExtension::CertificatePolicies(_)
             | ParsedExtension::PolicyConstraints(_)
             | ParsedExtension::PolicyMappings(_)
             | ParsedExtension::InhibitAnyPolicy(_) => {}
-            _ if RESTRICTIONS.contains(&number().as_str()) => return None,
-            _ if extension.critical => self.unsupported = Some(printable(&number())),
+            _ if RESTRICTIONS.contains(&number.as_str()) => return None,
+            _ if extension.critical => self.unsupported = Some(printable(&number)),
             _ => {}
         }
         Some(())
@@ -316,7 +316,10 @@ impl AlternativeName {
             GeneralName::RFC822Name(name) => AlternativeName::Other(format!("email:{name}")),
             GeneralName::URI(name) => AlternativeName::Other(format!("URI:{name}")),
             GeneralName::DirectoryName(name) => other("directory", name.as_raw()),
-            GeneralName::OtherName(kind, bytes) => other(&kind.to_id_string(), bytes),
+            GeneralName::OtherName(kind, bytes) => {
+                let kind = identifier_text(kind.as_bytes());
+                other(kind.as_deref().unwrap_or("invalid"), bytes)
+            }
             GeneralName::RegisteredID(id) => other("id", id.as_bytes()),
             GeneralName::X400Address(it) | GeneralName::EDIPartyName(it) => other("other", it.data),
             GeneralName::Invalid(_, bytes) => other("invalid", bytes),

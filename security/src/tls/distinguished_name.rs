@@ -3,9 +3,8 @@
 //! ACLs and mapping rules compare this text, so each character matters.
 
 use data_encoding::HEXLOWER;
-use x509_parser::der_parser::oid::Oid;
 
-use crate::der_element::{DerElement, OBJECT_IDENTIFIER, SEQUENCE, SET};
+use crate::der_element::{DerElement, OBJECT_IDENTIFIER, SEQUENCE, SET, identifier_text};
 
 /// The types that have a keyword. Others are printed as numbers, with their values in hexadecimal.
 const KEYWORDS: [(&str, &str); 9] = [
@@ -41,10 +40,10 @@ impl X500Name {
                 let [kind, value] = attribute.children(SEQUENCE)?[..] else {
                     return None;
                 };
-                if kind.tag != OBJECT_IDENTIFIER || kind.content.is_empty() {
+                if kind.tag != OBJECT_IDENTIFIER {
                     return None;
                 }
-                let number = Oid::new(kind.content.into()).to_id_string();
+                let number = identifier_text(kind.content)?;
                 let keyword = KEYWORDS.iter().find(|(known, _)| *known == number);
                 let name = keyword.map_or(number.as_str(), |(_, keyword)| keyword);
                 let string = string_of(value);

@@ -32,6 +32,24 @@ fn invalid_strings_keep_their_bytes() {
 }
 
 #[test]
+fn identifiers_are_short_and_have_one_encoding() {
+    let element = |tag: u8, content: &[u8]| {
+        let length = u16::try_from(content.len()).unwrap().to_be_bytes();
+        [&[tag, 0x82], &length[..], content].concat()
+    };
+    let text = |kind: &[u8]| {
+        let attribute = element(0x30, &[element(0x06, kind), element(0x0c, b"a")].concat());
+        X500Name::parse(&element(0x30, &element(0x31, &attribute))).map(|name| name.text)
+    };
+    assert_eq!(text(b"\x55\x04\x03").as_deref(), Some("CN=a"));
+    assert!(text(b"\x55\x81\x80\x03").is_some_and(|it| it.starts_with("2.5.16387=#")));
+    let long = [&[0x55][..], &[0xff; 255], &[0x01]].concat();
+    for kind in [&b""[..], b"\x55\x04\x80\x03", b"\x55\x04\x83", &long] {
+        assert_eq!(text(kind), None, "{kind:?}");
+    }
+}
+
+#[test]
 fn rules_give_the_names_that_kafka_gives() {
     for [rules, subject, expected] in rows(include_str!("../../../samples/tls/rules.txt")) {
         let outcome = match SslPrincipalMapper::parse(rules).map(|it| it.name(subject)) {
