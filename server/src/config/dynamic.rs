@@ -92,6 +92,26 @@ impl ServerConfig {
         }
     }
 
+    /// Fails if [`Self::with_dynamic`] ignores settings that may decide on the TLS or SASL of a listener. The
+    /// settings of the file may be less strict, so a start must not fall back to them.
+    pub fn check_dynamic_security(&self, image: &MetadataImage) -> Result<(), ConfigError> {
+        let Err(error) = self.try_with_dynamic(image) else {
+            return Ok(());
+        };
+        // Each listener with TLS or SASL needs such a key.
+        let is_security = |name: &String| {
+            let first_word = find(name).and_then(|key| key.name.split('.').next());
+            matches!(first_word, Some("ssl" | "sasl"))
+        };
+        let (own, _) = usable_overrides(image, self.node_id);
+        let has_listeners =
+            own.contains_key("listeners") || own.contains_key("listener.security.protocol.map");
+        let is_needed = matches!(error, ConfigError::ListenerSecurity { .. })
+            || own.keys().any(is_security)
+            || (has_listeners && self.values.given().keys().any(is_security));
+        if is_needed { Err(error) } else { Ok(()) }
+    }
+
     /// Logs the dynamic settings of an image that have no effect on this node, each with the reason.
     pub fn report_ignored(&self, image: &MetadataImage) {
         let (own, all) = dynamic_overrides(image, self.node_id);
@@ -402,6 +422,28 @@ mod tests {
         ]);
         assert!(config().try_with_dynamic(&image).is_err());
         assert_eq!(config().with_dynamic(&image).log_cleaner_threads, 2);
+    }
+
+    #[test]
+    fn inconsistent_settings_are_not_ignored_if_they_secure_a_listener() {
+        let inconsistent = ("0", "advertised.listeners", "OTHER://a:1");
+        let listeners = ("0", "listeners", "PLAINTEXT://:1,SSL://:2");
+        let client_auth = ("0", "listener.name.ssl.ssl.client.auth", "required");
+        let with_store = ServerConfig::local([
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.location", "/keys"),
+        ]);
+        let with_store = with_store.unwrap();
+        for (file, settings, is_accepted) in [
+            (&config(), &[inconsistent][..], true),
+            (&config(), &[inconsistent, client_auth], false),
+            (&with_store, &[inconsistent], true),
+            (&with_store, &[inconsistent, listeners], false),
+            (&with_store, &[client_auth], true),
+        ] {
+            let checked = file.check_dynamic_security(&image(settings));
+            assert_eq!(checked.is_ok(), is_accepted, "{settings:?}");
+        }
     }
 
     #[test]

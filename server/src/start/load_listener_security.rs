@@ -19,8 +19,7 @@ pub fn load(
 ) -> Result<Vec<ListenerSecurity>, ServeError> {
     // Otherwise a shard would read the file when the first SASL listener is added.
     JaasFile::of_process();
-    // The settings of the file may be less strict, so they do not replace dynamic ones that are not valid.
-    if let Err(error @ ConfigError::ListenerSecurity { .. }) = config.try_with_dynamic(image) {
+    if let Err(error) = config.check_dynamic_security(image) {
         if !concerns_only_an_added_listener(config, image, &error) {
             return Err(of_dynamic_settings(config, image, error));
         }
@@ -54,10 +53,21 @@ fn concerns_only_an_added_listener(
     let stored = own.get("listeners").map_or("", String::as_str).split(',');
     let names = stored.filter_map(|it| Some(it.split_once("://")?.0.trim().to_uppercase()));
     let names: Vec<String> = names.collect();
+    // The error names only the first listener that is not valid.
+    let protocols = own.get("listener.security.protocol.map");
+    let is_secured = |name: &str| {
+        let pairs = protocols.map_or("", String::as_str).split(',');
+        let mut pairs = pairs.filter_map(|pair| pair.rsplit_once(':'));
+        pairs.any(|(of, protocol)| {
+            of.trim().eq_ignore_ascii_case(name)
+                && !protocol.trim().eq_ignore_ascii_case("PLAINTEXT")
+        })
+    };
     let is_unaffected = |it: &ListenerEndpoint| {
         it.protocol == SecurityProtocol::Plaintext
             && it.name != *listener
             && names.contains(&it.name)
+            && !is_secured(&it.name)
     };
     config.zookeeper.is_none() && config.listeners.iter().all(is_unaffected)
 }
@@ -122,6 +132,8 @@ mod tests {
     fn an_unusable_stored_listener_stops_the_start_only_if_the_file_is_less_strict() {
         let added = "PLAINTEXT:PLAINTEXT,B:SASL_PLAINTEXT";
         assert!(starts_with_stored("PLAINTEXT://:1,B://:2", added));
+        let both = "PLAINTEXT:SASL_PLAINTEXT,B:SASL_PLAINTEXT";
+        assert!(!starts_with_stored("B://:2,PLAINTEXT://:1", both));
         assert!(!starts_with_stored(
             "PLAINTEXT://:1",
             "PLAINTEXT:SASL_PLAINTEXT"
