@@ -147,6 +147,8 @@ fn epoll_run(program: &TestProgram, coverage: TestCoverage) -> Option<CheckJob> 
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
         ("engine", TestCoverage::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        // With this variable every call of the disk fails once.
+        ("engine", TestCoverage::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "10")),
         _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }
