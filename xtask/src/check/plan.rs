@@ -148,7 +148,7 @@ fn epoll_run(program: &TestProgram, coverage: TestCoverage) -> Option<CheckJob> 
         }
         ("engine", TestCoverage::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         // With this variable every call of the disk fails once.
-        ("engine", TestCoverage::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "10")),
+        ("engine", TestCoverage::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
         _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }
