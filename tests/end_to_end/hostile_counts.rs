@@ -77,9 +77,13 @@ fn assert_bounded_on(node: &Node, cases: Vec<Case>) -> io::Result<()> {
 /// Checks requests that are decoded completely. Accepted ones stay within the limit; a frame of 16
 /// MiB is refused and its connection closed before it is decoded.
 fn assert_bounded_decoding(all: Vec<Many>) -> io::Result<()> {
+    assert_bounded_decoding_on(node_with_coordinators, all)
+}
+
+fn assert_bounded_decoding_on(start: fn() -> Node, all: Vec<Many>) -> io::Result<()> {
     for many in all {
         // Uses a new node: memory released by an earlier request would be reused and not counted.
-        let node = node_with_coordinators();
+        let node = start();
         let case = Case {
             what: many.what,
             api_key: many.api_key,
@@ -353,5 +357,16 @@ mod long {
     #[test]
     fn administration_of_many_resources() -> io::Result<()> {
         assert_bounded_decoding(fully_decoded::administration())
+    }
+
+    #[test]
+    fn many_acls_with_an_authorizer() -> io::Result<()> {
+        let start = || {
+            let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+            let setup = Setup::new().set("num.shards", "1");
+            let setup = setup.set("authorizer.class.name", class);
+            Node::start_with(setup.set("super.users", "User:ANONYMOUS"))
+        };
+        assert_bounded_decoding_on(start, fully_decoded::acls())
     }
 }

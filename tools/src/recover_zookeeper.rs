@@ -12,6 +12,9 @@ use crate::join::join;
 use crate::note::note;
 use crate::{log_lines, serve};
 
+const ACLS_NOTE: &str = "The ACLs are those of the backup, or none without a backup: repeat all later changes. \
+    With allow.everyone.if.no.acl.found=true, what has lost its ACLs is open to all users.";
+
 /// The options of `chiplog recover-zookeeper`.
 #[derive(Args)]
 #[group(skip)]
@@ -46,7 +49,8 @@ pub fn run(options: RecoverZooKeeperOptions) -> ExitCode {
             let last =
                 "ZooKeeper is recovered. Start the brokers, and check the settings of all topics.";
             let notes = notes.iter().map(ToString::to_string);
-            notes.chain([last.to_owned()]).collect()
+            let acls = config.has_authorizer().then(|| ACLS_NOTE.to_owned());
+            notes.chain(acls).chain([last.to_owned()]).collect()
         }
         Err(error) => {
             note!("chiplog: {error}");

@@ -104,6 +104,17 @@ impl ServerConfig {
         }
     }
 
+    /// Whether `authorizer.class.name` is set.
+    pub fn has_authorizer(&self) -> bool {
+        self.authorizer.is_some()
+    }
+
+    /// Whether a listener has TLS or SASL.
+    pub(crate) fn has_secured_listener(&self) -> bool {
+        let mut protocols = self.listeners.iter().map(|it| it.protocol);
+        protocols.any(|it| it.has_tls() || it.has_sasl())
+    }
+
     /// The configuration of a node without a file.
     #[cfg(test)]
     pub fn local<'a>(

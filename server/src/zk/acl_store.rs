@@ -41,6 +41,11 @@ pub(super) use follow::follow_acls;
 
 /// The number of patterns that are changed or compared in one step. Notifications are followed in between.
 const PATTERNS_TOGETHER_MAX: usize = 250;
+/// The number of a request's ACLs that are changed in one step, unless they have the same pattern.
+const ACLS_TOGETHER_MAX: usize = 10_000;
+/// More ACLs than this fit into no znode: each has more than 50 bytes.
+const ACLS_OF_PATTERN_MAX: usize = WRITE_BYTES_MAX / 50;
+const TOO_LARGE: &str = "ZooKeeper cannot store the ACLs of this resource: they exceed 1 MB.";
 
 /// The patterns whose ACLs were not changed, each with the reason.
 pub type RejectedPatterns = BTreeMap<ResourcePattern, ApiError>;
@@ -155,7 +160,10 @@ impl ZkAclStore {
         let bindings: Vec<&AclBinding> = change.bindings.iter().map(|it| &**it).collect();
         let by_pattern: Vec<_> = bindings.chunk_by(|a, b| a.pattern == b.pattern).collect();
         let mut rejected = RejectedPatterns::new();
-        for patterns in by_pattern.chunks(PATTERNS_TOGETHER_MAX) {
+        let mut remaining = &by_pattern[..];
+        while !remaining.is_empty() {
+            let (patterns, later) = remaining.split_at(patterns_of_step(remaining));
+            remaining = later;
             let write = async || self.write_until_first(change.action, patterns).await;
             rejected.extend(with_retries(&*self.zookeeper, write).await?);
         }
@@ -287,6 +295,8 @@ impl StoredAcls {
                     "The ACLs of this resource in ZooKeeper cannot be read. Remove all of them first.",
                 );
             }
+            // Before they are copied and encoded, which would hold the shard.
+            AclAction::Create if exceed_a_znode(bindings) => return invalid(TOO_LARGE),
             AclAction::Create => entries.0.extend(bindings.iter().map(|it| it.entry.clone())),
             AclAction::Delete => {
                 for binding in bindings {
@@ -309,11 +319,29 @@ impl StoredAcls {
         let notification = AclChangeNotification(self.pattern.clone());
         steps.push(ZkWriteOp::Notify(kind, notification.to_bytes()));
         if bytes_of(&steps) > WRITE_BYTES_MAX {
-            return invalid("ZooKeeper cannot store the ACLs of this resource: they exceed 1 MB.");
+            return invalid(TOO_LARGE);
         }
         self.entries = entries;
         Ok(steps)
     }
+}
+
+/// How many of the first patterns are changed together: at least one.
+fn patterns_of_step(patterns: &[&[&AclBinding]]) -> usize {
+    let mut acls = 0;
+    let first = patterns.iter().take(PATTERNS_TOGETHER_MAX);
+    let fitting = first.take_while(|bindings| {
+        acls += bindings.len();
+        acls <= ACLS_TOGETHER_MAX
+    });
+    fitting.count().max(1)
+}
+
+/// Whether these different ACLs of one pattern are certain to be too large.
+fn exceed_a_znode(bindings: &[&AclBinding]) -> bool {
+    let bytes = |it: &&AclBinding| it.entry.principal.len() + it.entry.host.len();
+    bindings.len() > ACLS_OF_PATTERN_MAX
+        || bindings.iter().map(bytes).sum::<usize>() > WRITE_BYTES_MAX
 }
 
 fn bytes_of(steps: &[ZkWriteOp]) -> usize {

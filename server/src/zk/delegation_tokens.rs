@@ -1,11 +1,13 @@
-//! Keeps the delegation tokens of the live image equal to those in ZooKeeper, if the broker has a secret key.
+//! Keeps the delegation tokens of the live image equal to those in ZooKeeper, if the broker has a secret key and
+//! a listener with TLS or SASL.
 //!
 //! All are read at the start and in each new session. In between, a notification names each token that a
-//! broker has changed. A token whose znode cannot be read does not exist.
+//! broker has changed; if one is missing, all are read. A token whose znode cannot be read does not exist.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use controller::MetadataRecord;
 use controller::delegation_tokens::{DelegationToken, removal};
@@ -14,11 +16,12 @@ use controller::zookeeper::{NotificationKind, Znode, ZnodeContent};
 use super::PAUSE_AFTER_ERROR;
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::reregister_and_reload::{is_old, newest, number};
+use super::reregister_and_reload::{has_gap, is_old, newest, number};
 use super::startup_session::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{VersionedZnode, ZkResult, ZkWriteOp};
 use crate::clock;
 use crate::config::ServerConfig;
+use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 
@@ -27,6 +30,8 @@ const CHANGES: NotificationKind = NotificationKind::TokenChanges;
 const READ_TOGETHER_MAX: usize = 500;
 /// The number of old notifications that are deleted after each change.
 const DELETED_TOGETHER_MAX: usize = 100;
+/// How often a broker with only PLAINTEXT listeners checks whether it has got another one.
+const CHECK_LISTENERS_EVERY: Duration = Duration::from_secs(1);
 
 impl StartupZkSession {
     /// Reads the tokens, so that their logins succeed as soon as the broker serves.
@@ -38,6 +43,9 @@ impl StartupZkSession {
         let (Some(_), Some(settings)) = (&config.delegation_tokens, &config.zookeeper) else {
             return Ok(());
         };
+        if !config.with_dynamic(&live.newest()).has_secured_listener() {
+            return Ok(());
+        }
         let (live, requests_max) = (live.clone(), settings.requests_max);
         self.with_zookeeper(async move |zookeeper| {
             let reader = ZkMetadataReader::new(zookeeper, requests_max, &live);
@@ -50,10 +58,15 @@ impl StartupZkSession {
 /// Runs on the metadata shard until the node stops.
 pub(super) async fn follow_forever(shard: &Rc<Shard>, reader: ZkMetadataReader<'_>) {
     while shard.config.delegation_tokens.is_some() && !shard.is_stopping() {
-        if let Err(error) = follow(shard, &reader).await
+        if !shard.live().has_secured_listener() {
+            // One may be added at run time.
+            ring::timer::sleep(CHECK_LISTENERS_EVERY).await;
+        } else if let Err(error) = follow(shard, &reader).await
             && !shard.is_stopping()
         {
-            tracing::warn!(%error, "could not read the delegation tokens; retrying");
+            if let Some(more) = repeated::due(format!("delegation tokens: {error}")) {
+                tracing::warn!(%error, "could not read the delegation tokens; retrying{more}");
+            }
             ring::timer::sleep(PAUSE_AFTER_ERROR).await;
         }
     }
@@ -73,16 +86,29 @@ async fn follow(shard: &Rc<Shard>, reader: &ZkMetadataReader<'_>) -> ZkResult<()
         let (mut found, next) = zookeeper.watch_children(&notifications).await?;
         changed = next;
         found.sort_by_key(number);
-        let unseen = found.iter().filter(|it| number(it) > seen).cloned();
-        let mut ids = Vec::new();
-        let take = |_: &Znode, stored: VersionedZnode| ids.extend(String::from_utf8(stored.data));
-        reader.read_each(unseen.collect(), take).await?;
-        read(reader, &ids).await?;
+        read_notified(reader, seen, &found).await?;
         seen = seen.max(newest(&found));
         publish(shard).await;
         delete_old(reader, &found).await?;
     }
     Ok(())
+}
+
+/// Reads the tokens that the notifications after the number `seen` name, or all if one of those is gone.
+async fn read_notified(
+    reader: &ZkMetadataReader<'_>,
+    seen: Option<i32>,
+    notifications: &[Znode],
+) -> ZkResult<()> {
+    let unseen = notifications.iter().filter(|it| number(it) > seen);
+    let unseen: Vec<Znode> = unseen.cloned().collect();
+    let (count, mut ids) = (unseen.len(), Vec::new());
+    let take = |_: &Znode, stored: VersionedZnode| ids.extend(String::from_utf8(stored.data));
+    reader.read_each(unseen, take).await?;
+    match ids.len() < count || has_gap(seen, notifications) {
+        true => read_all(reader).await,
+        false => read(reader, &ids).await,
+    }
 }
 
 async fn create_znodes(reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
@@ -177,4 +203,41 @@ pub(super) async fn read_stored(
     };
     reader.read_each(znodes.collect(), take).await?;
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::MetadataImage;
+
+    use super::*;
+    use crate::zk::zookeeper::ZooKeeper;
+    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
+
+    #[test]
+    fn all_tokens_are_read_if_a_notification_is_missing() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let zookeeper = InMemoryZooKeeper::new();
+            for id in ["a", "b"] {
+                let token = DelegationToken {
+                    owner: "User:a".into(),
+                    requester: "User:a".into(),
+                    token_id: id.into(),
+                    ..Default::default()
+                };
+                let steps = vec![
+                    ZkWriteOp::put(Znode::DelegationToken(id.into()), token.to_bytes(), None),
+                    ZkWriteOp::Notify(CHANGES, id.into()),
+                ];
+                zookeeper.write(steps).await.unwrap();
+            }
+            for (seen, listed, tokens) in [(Some(0), 1, 1), (None, 1, 2), (Some(1), 2, 2)] {
+                let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
+                let reader = ZkMetadataReader::new(&zookeeper, 10, &live);
+                let listed = [Znode::Notification(CHANGES, listed)];
+                read_notified(&reader, seen, &listed).await.unwrap();
+                assert_eq!(live.newest().delegation_tokens().len(), tokens, "{seen:?}");
+            }
+        });
+    }
 }

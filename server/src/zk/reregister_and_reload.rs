@@ -267,3 +267,13 @@ pub(super) fn number(notification: &Znode) -> Option<i32> {
 pub(super) fn newest(notifications: &[Znode]) -> Option<i32> {
     notifications.iter().filter_map(number).max()
 }
+
+/// Whether one that followed the number `seen` may have been deleted before these were listed. ZooKeeper numbers the
+/// children of a znode consecutively from 0, and a deletion uses no number.
+pub(super) fn has_gap(seen: Option<i32>, notifications: &[Znode]) -> bool {
+    let seen = seen.map_or(-1, i64::from);
+    let numbers = notifications.iter().filter_map(number).map(i64::from);
+    let later = numbers.filter(|number| *number > seen);
+    let count = later.clone().count() as i64;
+    later.max().is_some_and(|last| last - seen != count)
+}

@@ -242,14 +242,6 @@ impl StartupZkSession {
         })
     }
 
-    fn read_acls(&self, live: Arc<LiveMetadataImage>) -> Result<(), JoinClusterError> {
-        let (session, requests_max) = (self.session.clone(), self.settings.requests_max);
-        run(&self.control, async move || {
-            let store = ZkAclStore::new(session, live, requests_max);
-            Ok(retry_until_response(async || store.load().await).await?)
-        })
-    }
-
     /// Has every later connection checked, and checks the present one again.
     fn guard(
         &self,
@@ -312,14 +304,19 @@ impl StartupZkSession {
     ) -> Result<(RegisteredZkBroker, BrokerEpoch, Option<BrokerId>), JoinClusterError> {
         let id = config.node_id;
         let verifier = self.guard(id, live.clone())?;
-        // As late as possible, since the first requests are decided by them.
-        if config.authorizer.is_some() {
-            self.read_acls(live.clone())?;
-        }
+        let of_acls = config
+            .authorizer
+            .as_ref()
+            .map(|_| (self.session.clone(), live.clone()));
+        let requests_max = self.settings.requests_max;
         let timeout = registration_timeout(&self.settings);
         let listener = self.settings.inter_broker_listener.clone();
         let (registration, epoch, registered_in, (controller, controller_epoch)) = self
             .with_session(async move |session| {
+                let acls = of_acls.map(|(it, live)| ZkAclStore::new(it, live, requests_max));
+                if let Some(acls) = &acls {
+                    retry_until_response(async || acls.load().await).await?;
+                }
                 // All of it is repeated, since the session may have expired with the registration.
                 let register = async || {
                     let fitted = registration::fit(session, id, &listener, &mut registration);
@@ -333,7 +330,12 @@ impl StartupZkSession {
                     Ok((epoch, session.session(), read_controller(session).await?))
                 };
                 let (epoch, registered_in, controller) = retry_until_response(register).await?;
-                Ok((registration, epoch?, registered_in, controller))
+                let epoch = epoch?;
+                // The registration may have waited for long, and the first requests are decided by these ACLs.
+                if let Some(acls) = &acls {
+                    retry_until_response(async || acls.catch_up_with_all().await).await?;
+                }
+                Ok((registration, epoch, registered_in, controller))
             })?;
         let own = broker_record(id, epoch, registration.clone());
         let changed = live.change(|_| vec![own]);

@@ -357,3 +357,24 @@ pub fn administration() -> Vec<Many> {
         },
     ]
 }
+
+/// Requests that change ACLs, for a node with an authorizer.
+pub fn acls() -> Vec<Many> {
+    fn rule(body: Body, n: i32, principal: &str) -> Body {
+        let pattern = named(body.i8(2), n).i8(3);
+        pattern.string(principal).string("*").i8(3).i8(3)
+    }
+    let valid = |what, api_key| Many {
+        in_memory: &[80],
+        element: |body, n| rule(body, n, "User:a"),
+        ..fixed(what, api_key, 1)
+    };
+    vec![
+        valid("valid rules of CreateAcls 1", 30),
+        Many {
+            element: |body, n| rule(body, n, ""),
+            ..valid("invalid rules of CreateAcls 1", 30)
+        },
+        valid("filters of DeleteAcls 1", 31),
+    ]
+}

@@ -3,6 +3,7 @@
 use std::thread;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
+use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool};
 
 use super::*;
@@ -111,6 +112,27 @@ mod long {
         wait_for_acls(&cluster[2], &[for_everyone]);
         assert!(is_denied(&cluster[2], "damaged") && !is_denied(&cluster[2], "opened"));
         cluster[2].wait_for_line(&["cannot be read", "/kafka-acl/Topic/damaged"]);
+    }
+
+    #[test]
+    fn a_plaintext_broker_reads_no_tokens_and_its_recovery_mentions_the_acls() {
+        let mut cluster = Cluster::start(ClusterOptions {
+            brokers: BrokerKind::Chiplog.with_ids([1]),
+            settings: SETTINGS,
+            adapt: &|_, setup| setup.set("delegation.token.secret.key", "left over"),
+            ..ClusterOptions::default()
+        });
+        create(&cluster[1], &[Acl::denying_all(LITERAL, "t")]);
+        cluster[1].stop();
+        cluster.zookeeper.wait_until_deleted("/brokers/ids/1");
+        let znodes = cluster.zookeeper.znodes();
+        assert!(!znodes.contains_key("/delegation_token/tokens"));
+
+        let options = cluster[1].options();
+        let mut arguments = vec!["recover-zookeeper", "--brokers", "1"];
+        arguments.extend(options.iter().map(String::as_str));
+        let output = chiplog(&arguments).succeeded();
+        assert!(output.contains("ACLs are those of the backup"), "{output}");
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! Follows the ACLs that other brokers and tools change, and deletes old notifications. Literal and prefixed
 //! patterns have notifications of their own.
 //!
-//! Where a notification may have been missed, all patterns are read: in a new session, after an error, and if one
-//! is gone or cannot be read. Kafka keeps outdated ACLs then. While ZooKeeper is unavailable the last ones apply.
+//! Where a notification may have been missed, all patterns are read: in a new session, after an error, if a number is
+//! missing, and if one is gone or cannot be read. Kafka keeps outdated ACLs then. While ZooKeeper is unavailable the
+//! last ones apply.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -17,13 +18,15 @@ use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 use crate::zk::PAUSE_AFTER_ERROR;
-use crate::zk::reregister_and_reload::{is_old, number};
+use crate::zk::reregister_and_reload::{has_gap, is_old, newest, number};
 use crate::zk::zookeeper::{VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, read_all};
 
 /// The notifications that existed when the image was last brought up to date.
 pub(super) struct SeenNotifications {
     session: ZkSessionId,
     numbers: BTreeSet<i32>,
+    /// The highest number so far, whose notification may have been deleted since.
+    newest: Option<i32>,
 }
 
 /// Follows the ACLs until the node stops, if it has an authorizer.
@@ -78,7 +81,7 @@ impl ZkAclStore {
     }
 
     /// Reads what was changed before this call.
-    pub(super) async fn catch_up_with_all(&self) -> ZkResult<()> {
+    pub async fn catch_up_with_all(&self) -> ZkResult<()> {
         for &pattern_type in PatternType::VALUES {
             let session = self.zookeeper.session();
             let parent = Znode::Notifications(AclChangeNotification::kind(pattern_type));
@@ -107,18 +110,27 @@ impl ZkAclStore {
         let stored = self.read(patterns.into_iter()).await?;
         self.apply(&stored).await;
         let numbers = notifications.iter().filter_map(number).collect();
-        let seen = SeenNotifications { session, numbers };
-        self.seen.borrow_mut().insert(pattern_type, seen);
+        let mut all_seen = self.seen.borrow_mut();
+        let before = all_seen.get(&pattern_type);
+        let before = before.filter(|it| it.session == session);
+        let seen = SeenNotifications {
+            session,
+            numbers,
+            newest: newest(notifications).max(before.and_then(|it| it.newest)),
+        };
+        all_seen.insert(pattern_type, seen);
         Ok(())
     }
 
-    /// `None` if nothing was seen in the current session.
+    /// `None` if nothing was seen in the current session, or if a notification is missing.
     fn unseen(&self, pattern_type: PatternType, notifications: &[Znode]) -> Option<Vec<Znode>> {
         let seen = self.seen.borrow();
         let seen = seen.get(&pattern_type)?;
         let is_new = |znode: &&Znode| number(znode).is_some_and(|it| !seen.numbers.contains(&it));
         let unseen = notifications.iter().filter(is_new).cloned();
-        (seen.session == self.zookeeper.session()).then(|| unseen.collect())
+        let is_complete =
+            seen.session == self.zookeeper.session() && !has_gap(seen.newest, notifications);
+        is_complete.then(|| unseen.collect())
     }
 
     /// `None` if one of the notifications is gone or cannot be read.

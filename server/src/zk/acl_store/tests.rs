@@ -163,3 +163,39 @@ fn writes_are_split_and_only_a_pattern_that_is_too_large_is_rejected() {
         assert_eq!((known(first).len(), zookeeper.largest_write()), (40, 2));
     });
 }
+
+#[test]
+fn everything_is_read_if_a_notification_was_deleted_before_it_was_listed() {
+    with_two_brokers(async |zookeeper, first, second| {
+        let delete = async |number| {
+            let notification = Znode::Notification(NotificationKind::LiteralAclChanges, number);
+            let steps = vec![ZkWriteOp::Delete(notification)];
+            zookeeper.write(steps).await.unwrap();
+        };
+        let acls = ["a", "b", "c", "d"].map(|topic| reading("a", topic));
+        change(first, AclAction::Create, acls[..3].to_vec()).await;
+        delete(1).await;
+        second.catch_up_with_all().await.unwrap();
+        assert_eq!(known(second), acls[..3]);
+
+        // The deletion of those that were seen is no gap.
+        delete(0).await;
+        delete(2).await;
+        second.catch_up_with_all().await.unwrap();
+        let data = ResourceAcls([reading("a", "").entry].into()).to_bytes();
+        write_silently(zookeeper, "unread", data).await;
+        change(first, AclAction::Create, acls[3..].to_vec()).await;
+        second.catch_up_with_all().await.unwrap();
+        assert_eq!(known(second), acls);
+    });
+}
+
+#[test]
+fn a_step_has_a_limited_number_of_acls() {
+    let acl = reading("a", "t");
+    let many = vec![&acl; ACLS_OF_PATTERN_MAX + 1];
+    assert_eq!(patterns_of_step(&[&many[..1]; 300]), PATTERNS_TOGETHER_MAX);
+    assert_eq!(patterns_of_step(&[&many[..4000]; 300]), 2);
+    assert_eq!(patterns_of_step(&[&many[..]; 2]), 1);
+    assert!(exceed_a_znode(&many) && !exceed_a_znode(&many[1..]));
+}
