@@ -29,6 +29,8 @@ use crate::principal::KafkaPrincipal;
 
 /// The time between the beginnings of two re-authentications, as in Kafka.
 const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// The time for a re-authentication, which is that of a first login. It is checked at each frame.
+const REAUTHENTICATION_WITHIN: Duration = Duration::from_secs(30);
 /// The longest session: a hundred years. Clients compute with its nanoseconds in 64 bits.
 const SESSION_MS_MAX: i64 = 100 * 365 * 24 * 60 * 60 * 1000;
 /// Clients try a second version if the first is not supported.
@@ -135,6 +137,13 @@ impl ServerSession {
             }
             self.reauthentication_began = Some(now);
             self.state = SessionState::VersionsSent;
+        } else if let Some(began) = self.reauthentication_began
+            && context.now().duration_since(began) > REAUTHENTICATION_WITHIN
+        {
+            self.state = SessionState::Failed;
+            let ms = REAUTHENTICATION_WITHIN.as_millis();
+            let cause = format!("the re-authentication took longer than {ms} ms");
+            return SessionStep::Fail(None, AuthenticationFailure::because(cause));
         }
         // A step that succeeds sets the next state.
         let step = match std::mem::replace(&mut self.state, SessionState::Failed) {

@@ -189,6 +189,28 @@ fn no_request_is_served_during_reauthentication() {
 }
 
 #[test]
+fn a_reauthentication_has_a_deadline() {
+    let (server, alice) = (
+        server("connections.max.reauth.ms=1000"),
+        client("PLAIN", ALICE),
+    );
+    for (took_ms, is_accepted) in [(30_000, true), (30_001, false)] {
+        let mut connection = TestConnection::to(&server);
+        let session = connection.log_in(&alice).unwrap();
+        connection.node.elapsed_ms.set(60_000);
+        let (mut login, request) = ClientLogin::reauthenticate(&alice, "test", &session);
+        let response = connection.ask(without_size(&request)).unwrap();
+        let Ok(LoginStep::Send(request)) = login.on_response(&response) else {
+            panic!("the handshake is rejected");
+        };
+        connection.node.elapsed_ms.set(60_000 + took_ms);
+        connection.ask(without_size(&request));
+        assert_eq!(connection.session.is_open(), is_accepted);
+        assert_eq!(connection.failure.is_none(), is_accepted);
+    }
+}
+
+#[test]
 fn sessions_end_with_their_delegation_token() {
     let token = client(
         "SCRAM-SHA-256",
