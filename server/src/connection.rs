@@ -19,7 +19,7 @@ mod shard_affinity;
 mod throttle;
 
 use std::cell::{Cell, RefCell};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -34,6 +34,7 @@ use crate::connection::response_queue::ResponseQueue;
 use crate::connection::secure::SaslState;
 use crate::connection::shard_affinity::PreferredShardHint;
 use crate::handle::RequestOrdering;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::repeated;
 use crate::quota::connection_throttle::ConnectionThrottle;
 use crate::request::ConnectionCloseReason;
@@ -128,9 +129,12 @@ impl ClientConnection {
     /// Serves the connection until it is closed or continues on another shard. That one gets what is
     /// returned.
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
-        let writer = self.write_responses(&shard);
-        let reader = self.read_requests(&shard);
-        ring::event::first_of(reader, writer).await;
+        // One that was closed on its arrival does not serve the request that it has brought.
+        if self.reason.borrow().is_none() {
+            let writer = self.write_responses(&shard);
+            let reader = self.read_requests(&shard);
+            ring::event::first_of(reader, writer).await;
+        }
         if let Some(to) = self.moves_to.get() {
             return Some(MovedConnection {
                 to,
@@ -144,7 +148,7 @@ impl ClientConnection {
         self.transport.shutdown();
         self.ended.notify();
         if let Some(reason) = self.reason.take()
-            && let Some(more) = repeated::due(format!("{} {reason}", self.peer.ip()))
+            && let Some(more) = close_line_due(self.peer.ip(), &reason)
         {
             tracing::info!(peer = %self.peer, reason, "connection closed{more}");
         }
@@ -370,5 +374,29 @@ impl ClientConnection {
                 return;
             }
         }
+    }
+}
+
+/// Returns `None` if the line about a closed connection is to be suppressed, otherwise a text to append to it.
+/// Reasons may have text from the peer, so different ones are limited too.
+fn close_line_due(peer: IpAddr, reason: &str) -> Option<String> {
+    static LINES: LogLineLimiter = LogLineLimiter::new(1000, 100);
+    let equal = repeated::due(format!("{peer} {reason}"))?;
+    Some(equal + &LINES.due(peer)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_that_varies_the_reason_gets_a_limited_number_of_lines() {
+        let due = |host, size: u32| {
+            let peer = IpAddr::from([127, 0, 9, host]);
+            close_line_due(peer, &format!("a frame of {size} bytes"))
+        };
+        assert_eq!(due(1, 0).as_deref(), Some(""));
+        assert!((1..150).filter_map(|size| due(1, size)).count() < 149);
+        assert!(due(2, 0).is_some());
     }
 }

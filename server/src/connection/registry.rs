@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use crate::connection::ClientConnection;
 use crate::connection::pending_logins::PendingLogins;
+use crate::connection::{ClientConnection, MovedConnection};
 use crate::node::connection_limits::ConnectionPermit;
 use crate::shard::Shard;
 
@@ -17,6 +17,7 @@ const PARTIAL_REQUEST_IDLE_MAX: Duration = Duration::from_secs(30);
 /// The connection is closed if the client has not received its responses for this time and other requests
 /// wait for memory.
 const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
+const LISTENER_CLOSED: &str = "its listener was closed";
 
 /// A connection with its permit.
 struct RegisteredConnection {
@@ -29,6 +30,8 @@ struct RegisteredConnection {
 pub struct ConnectionRegistry {
     all: RefCell<HashMap<u64, RegisteredConnection>>,
     next: Cell<u64>,
+    /// How often each listener was closed, by its number. Every shard is told of each time.
+    closings: RefCell<HashMap<usize, u64>>,
     pub(super) logins: PendingLogins,
 }
 
@@ -54,14 +57,29 @@ impl ConnectionRegistry {
         let moved = connection.run(shard.clone()).await;
         let served = connections.all.borrow_mut().remove(&number);
         if let (Some(moved), Some(RegisteredConnection { permit, .. })) = (moved, served) {
+            let closings = connections.closings_of(moved.listener);
             shard.post_to(moved.to, move |there| {
-                ring::spawn(ConnectionRegistry::serve(
-                    there.clone(),
-                    moved.arrive(),
-                    permit,
-                ));
+                let there = there.clone();
+                ring::spawn(async move {
+                    let connection = ConnectionRegistry::of(&there).arrive(moved, closings);
+                    ConnectionRegistry::serve(there, connection, permit).await;
+                });
             });
         }
+    }
+
+    /// Takes a connection from a shard that knew of `closings` of its listener. It is closed if there was
+    /// another one while it was in neither registry, even if the listener is open again.
+    fn arrive(&self, moved: MovedConnection, closings: u64) -> Rc<ClientConnection> {
+        let connection = moved.arrive();
+        if self.closings_of(connection.listener) > closings {
+            connection.close(LISTENER_CLOSED);
+        }
+        connection
+    }
+
+    fn closings_of(&self, listener: usize) -> u64 {
+        self.closings.borrow().get(&listener).copied().unwrap_or(0)
     }
 
     /// Whether all connections have ended.
@@ -80,7 +98,8 @@ impl ConnectionRegistry {
 
     /// Closes the connections of a listener.
     pub fn close_of_listener(&self, listener: usize) {
-        self.close("its listener was closed", |served| {
+        *self.closings.borrow_mut().entry(listener).or_default() += 1;
+        self.close(LISTENER_CLOSED, |served| {
             served.connection.listener == listener
         });
     }
@@ -132,5 +151,42 @@ pub async fn close_forever(shard: Rc<Shard>) {
         let connections = ConnectionRegistry::of(&shard);
         connections.close_stalled(&shard, ring::timer::now());
         connections.close_surplus(&shard);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::net::{TcpListener, connect};
+    use security::principal::KafkaPrincipal;
+
+    use super::*;
+    use crate::connection::MovedReaderState;
+    use crate::shard::ShardId;
+    use crate::transport::Transport;
+
+    #[test]
+    fn a_connection_is_closed_on_arrival_if_its_listener_was_closed_meanwhile() {
+        let runtime = ring::Runtime::new(ring::RuntimeOptions::default());
+        runtime.unwrap().block_on(async {
+            let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap(), 16).unwrap();
+            let peer = socket.local_addr().unwrap();
+            let registry = ConnectionRegistry::default();
+            registry.close_of_listener(1);
+            for (listener, closings, is_closed) in [(0, 0, false), (1, 0, true), (1, 1, false)] {
+                let moved = MovedConnection {
+                    to: ShardId(0),
+                    listener,
+                    peer,
+                    principal: KafkaPrincipal::anonymous(),
+                    transport: Transport::new(connect(peer).await.unwrap()),
+                    reader_state: MovedReaderState {
+                        request: bytes::Bytes::new(),
+                        authentication: None,
+                    },
+                };
+                let connection = registry.arrive(moved, closings);
+                assert_eq!(connection.reason.borrow().is_some(), is_closed);
+            }
+        });
     }
 }
