@@ -97,7 +97,8 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
         {
             let ports = open.iter().map(|it| (it.name.clone(), it.port)).collect();
             advertising = live.clone();
-            let found = on_own_thread(move || advertised::endpoints(&live, &ports)).await;
+            let found =
+                ring::offload_concurrent(move || advertised::endpoints(&live, &ports)).await;
             changed = Some(update_endpoints::ChangedEndpoints::new(found));
         }
         if let Some(changed) = &mut changed {
@@ -114,7 +115,8 @@ async fn load_and_bind(
     listener: ListenerEndpoint,
 ) -> Result<BoundListener, String> {
     let is_loaded = shard.node.listener_security.of(&listener.name).is_some();
-    let opened = on_own_thread(move || {
+    // Not on a thread of low priority, which the threads of OAUTHBEARER would inherit.
+    let opened = ring::offload_concurrent(move || {
         let security = (!is_loaded).then(|| ListenerSecurity::load(&config, &listener.name));
         let security = security.transpose().map_err(|error| error.to_string())?;
         let bound = accept::bind_one(&listener, &config).map_err(|error| error.to_string())?;
@@ -125,12 +127,6 @@ async fn load_and_bind(
         shard.node.listener_security.insert(security);
     }
     Ok(bound)
-}
-
-/// Loading, binding and resolving may block for seconds.
-async fn on_own_thread<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
-    let thread = ring::LowPriorityThreadPool::start("binding", 1);
-    thread.run(call).await
 }
 
 fn close(shard: &Rc<Shard>, closed: &OpenListener) {
