@@ -4,6 +4,8 @@
 //! In order of precedence: the settings of this broker, the default of all brokers, the file, the
 //! built-in defaults. Error messages are Kafka's.
 
+mod ignored_security;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -13,7 +15,10 @@ use controller::config_source::{broker_synonyms, dynamic_overrides};
 use controller::image::ConfigOverrides;
 use protocol::ids::BrokerId;
 
-use super::{ConfigError, ListenerEndpoint, ServerConfig, authorizer, keys, warnings};
+use super::listeners::parse_protocol_map;
+use super::{
+    ConfigError, ListenerEndpoint, ServerConfig, authorizer, keys, listener_security, warnings,
+};
 
 /// The TLS settings that can only be changed for a single listener.
 const PER_LISTENER_ONLY: [&str; 10] = [
@@ -83,13 +88,15 @@ impl ServerConfig {
     }
 
     /// Applies the dynamic settings of an image without those that are invalid. Fails if the others are
-    /// inconsistent or not supported.
+    /// inconsistent or not supported, or if an invalid one is for the TLS or SASL of a listener.
     pub fn try_with_dynamic(&self, image: &MetadataImage) -> Result<ServerConfig, ConfigError> {
         let (own, all) = usable_overrides(image, self.node_id);
-        match own.is_empty() && all.is_empty() {
+        let live = match own.is_empty() && all.is_empty() {
             true => Ok(self.clone()),
             false => self.merged(&[&all, &own]),
-        }
+        };
+        ignored_security::check(self, image, &live.as_ref().unwrap_or(self).listeners)?;
+        live
     }
 
     /// Fails if [`Self::with_dynamic`] ignores settings that may decide on the TLS or SASL of a listener. The
@@ -98,7 +105,6 @@ impl ServerConfig {
         let Err(error) = self.try_with_dynamic(image) else {
             return Ok(());
         };
-        // Each listener with TLS or SASL needs such a key.
         let is_security = |name: &String| {
             let first_word = find(name).and_then(|key| key.name.split('.').next());
             matches!(first_word, Some("ssl" | "sasl"))
@@ -107,9 +113,30 @@ impl ServerConfig {
         let has_listeners =
             own.contains_key("listeners") || own.contains_key("listener.security.protocol.map");
         let is_needed = matches!(error, ConfigError::ListenerSecurity { .. })
-            || own.keys().any(is_security)
-            || (has_listeners && self.values.given().keys().any(is_security));
+            || (self.has_secured_listener() && (has_listeners || own.keys().any(is_security)))
+            || self.would_have_secured_listener(&own);
         if is_needed { Err(error) } else { Ok(()) }
+    }
+
+    /// Whether a listener has TLS or SASL if these settings of the broker apply, or if that cannot be told.
+    fn would_have_secured_listener(&self, own: &ConfigOverrides) -> bool {
+        let stored = (
+            own.get("listeners"),
+            own.get("listener.security.protocol.map"),
+        );
+        let map = match stored {
+            (None, None) => return false,
+            (_, Some(map)) => Some(map.clone()),
+            (_, None) => self.values.text("listener.security.protocol.map"),
+        };
+        let Ok(protocols) = parse_protocol_map(&map.unwrap_or_default()) else {
+            return true;
+        };
+        let stored = stored.0.iter().flat_map(|text| text.split(','));
+        let stored = stored.filter_map(|it| Some(it.split_once("://")?.0.trim().to_uppercase()));
+        let names = stored.chain(self.listeners.iter().map(|it| it.name.clone()));
+        let mut protocols = names.filter_map(|name| protocols.get(&name));
+        protocols.any(|it| it.has_tls() || it.has_sasl())
     }
 
     /// Logs the dynamic settings of an image that have no effect on this node, each with the reason.
@@ -132,8 +159,16 @@ impl ServerConfig {
         for (name, reason) in self.undecodable_passwords(image) {
             tracing::error!(name, reason, "ignoring a password that cannot be decrypted");
         }
-        if let Err(error) = self.try_with_dynamic(image) {
-            tracing::error!(%error, "the dynamic settings of this broker cannot be applied");
+        match self.try_with_dynamic(image) {
+            Ok(next) => {
+                let all = listener_security::warnings(&next.values, &next.listeners);
+                for warning in all.iter().filter(|it| !self.warnings.contains(it)) {
+                    tracing::warn!("{warning}");
+                }
+            }
+            Err(error) => {
+                tracing::error!(%error, "the dynamic settings of this broker cannot be applied");
+            }
         }
     }
 
@@ -434,15 +469,65 @@ mod tests {
             ("ssl.keystore.location", "/keys"),
         ]);
         let with_store = with_store.unwrap();
+        let secured = ServerConfig::local([
+            ("listeners", "PLAINTEXT://a:1,SSL://a:2"),
+            ("ssl.keystore.type", "PEM"),
+            ("ssl.keystore.location", "/keys"),
+            ("config.providers", "file"),
+        ]);
+        let secured = secured.unwrap();
+        let password = ("0", "listener.name.ssl.ssl.key.password", "${file:a}");
+        let plain_listeners = ("0", "listeners", "PLAINTEXT://:1");
+        let protocols = ("0", "listener.security.protocol.map", "PLAINTEXT:SSL");
         for (file, settings, is_accepted) in [
             (&config(), &[inconsistent][..], true),
-            (&config(), &[inconsistent, client_auth], false),
+            (&config(), &[inconsistent, client_auth], true),
+            (&secured, &[inconsistent], true),
+            (&secured, &[inconsistent, client_auth], false),
+            (&secured, &[inconsistent, plain_listeners], false),
+            (&secured, &[password], false),
+            (&with_store, &[inconsistent, plain_listeners], true),
+            (&with_store, &[inconsistent, protocols], false),
             (&with_store, &[inconsistent], true),
             (&with_store, &[inconsistent, listeners], false),
             (&with_store, &[client_auth], true),
         ] {
             let checked = file.check_dynamic_security(&image(settings));
             assert_eq!(checked.is_ok(), is_accepted, "{settings:?}");
+        }
+    }
+
+    #[test]
+    fn a_secured_listener_does_not_open_without_a_stored_setting() {
+        let with_listeners = |listeners| {
+            let file = ServerConfig::local([
+                ("listeners", listeners),
+                ("advertised.listeners", "PLAINTEXT://a:1"),
+                ("ssl.keystore.type", "PEM"),
+                ("ssl.keystore.location", "/keys"),
+            ]);
+            file.unwrap()
+        };
+        let both = "PLAINTEXT://a:1,SSL://a:2";
+        let (plain, secured) = (with_listeners("PLAINTEXT://a:1"), with_listeners(both));
+        let misspelled = ("0", "listener.name.ssl.ssl.client.auth", "require");
+        let of_another = ("0", "listener.name.b.ssl.client.auth", "require");
+        let of_all = ("", "ssl.client.auth", "required");
+        let added = ("0", "listeners", both);
+        let inconsistent = ("0", "advertised.listeners", "OTHER://a:1");
+        for (file, settings, is_accepted) in [
+            (&secured, &[misspelled][..], false),
+            (&secured, &[misspelled, inconsistent], false),
+            (&secured, &[of_all], false),
+            (&secured, &[of_another, ("0", "max.connections", "x")], true),
+            (&plain, &[misspelled, of_all], true),
+            (&plain, &[added], true),
+            (&plain, &[added, misspelled], false),
+        ] {
+            let image = image(settings);
+            let at_start = file.check_dynamic_security(&image).is_ok();
+            let at_run_time = file.try_with_dynamic(&image).is_ok();
+            assert_eq!([at_start, at_run_time], [is_accepted; 2], "{settings:?}");
         }
     }
 

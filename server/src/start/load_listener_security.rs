@@ -78,19 +78,20 @@ fn of_dynamic_settings(
     image: &MetadataImage,
     error: ConfigError,
 ) -> ServeError {
-    if config.zookeeper.is_none() {
-        let is_dynamic = true;
-        return ServeError::ListenerSecurity { error, is_dynamic };
-    }
     let is_of_listeners = |key: &&str| {
         let parts = ["listener", "ssl.", "sasl."];
         parts.iter().any(|part| key.contains(part))
     };
     let (own, _) = dynamic_overrides(image, config.node_id);
     let keys = own.keys().map(String::as_str).filter(is_of_listeners);
+    let keys = keys.collect::<Vec<_>>().join(",");
+    if config.zookeeper.is_none() || keys.is_empty() {
+        let is_dynamic = true;
+        return ServeError::ListenerSecurity { error, is_dynamic };
+    }
     ServeError::DynamicListener {
         broker: config.node_id,
-        keys: keys.collect::<Vec<_>>().join(","),
+        keys,
         error,
     }
 }
