@@ -31,7 +31,14 @@ pub struct LoginModule {
     pub class: String,
     /// Its options by name.
     pub options: BTreeMap<String, String>,
+    /// The error for a caller that rejects a value in curly quotes. They are part of the value.
+    pub curly_quotes: Option<String>,
 }
+
+/// The quotes of word processors, in Unicode and in Windows-1252.
+const CURLY_QUOTES: [char; 9] = [
+    '“', '”', '„', '‘', '’', '\u{91}', '\u{92}', '\u{93}', '\u{94}',
+];
 
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
@@ -67,6 +74,23 @@ pub fn parse_modules(text: &str) -> Result<Vec<LoginModule>, String> {
 }
 
 fn login_module(words: &mut JaasTokenizer<'_>) -> Result<LoginModule, String> {
+    let parsed = class_and_options(words);
+    let curly_quotes = words.curly_quote_line.take().map(|line| {
+        format!("line {line}: a value is in curly quotes: replace them with straight ones (\")")
+    });
+    match parsed {
+        Ok((class, options)) => Ok(LoginModule {
+            class,
+            options,
+            curly_quotes,
+        }),
+        Err(fault) => Err(curly_quotes.unwrap_or(fault)),
+    }
+}
+
+fn class_and_options(
+    words: &mut JaasTokenizer<'_>,
+) -> Result<(String, BTreeMap<String, String>), String> {
     let class = words.word("the class of a login module or }")?;
     let flag = words.word("required")?;
     if !FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
@@ -87,7 +111,7 @@ fn login_module(words: &mut JaasTokenizer<'_>) -> Result<LoginModule, String> {
         options.insert(name, value);
     }
     words.symbol(';')?;
-    Ok(LoginModule { class, options })
+    Ok((class, options))
 }
 
 #[derive(PartialEq, Eq)]
@@ -118,6 +142,8 @@ struct JaasTokenizer<'t> {
     line: usize,
     /// The line up to which the text was read.
     read_line: usize,
+    /// The first line of the present module on which a word begins with a curly quote.
+    curly_quote_line: Option<usize>,
 }
 
 impl<'t> JaasTokenizer<'t> {
@@ -128,6 +154,7 @@ impl<'t> JaasTokenizer<'t> {
             next_line: 1,
             line: 1,
             read_line: 1,
+            curly_quote_line: None,
         };
         words.advance()?;
         Ok(words)
@@ -196,6 +223,10 @@ impl<'t> JaasTokenizer<'t> {
         if matches!(first, '"' | '\'') {
             return self.read_quoted(first);
         }
+        // In ISO-8859-1, the UTF-8 of each curly quote begins with these two characters.
+        if CURLY_QUOTES.contains(&first) || (first == 'â' && self.rest.peek() == Some(&'\u{80}')) {
+            self.curly_quote_line.get_or_insert(self.read_line);
+        }
         let begins_word = is_in_word(first) && !matches!(first, '0'..='9' | '.' | '-');
         if !begins_word {
             return Ok(JaasToken::Symbol(first));
@@ -263,7 +294,7 @@ mod tests {
         let mut lines = Vec::new();
         for JaasSection { name, modules } in parse(text)? {
             lines.push(name);
-            for LoginModule { class, options } in modules {
+            for LoginModule { class, options, .. } in modules {
                 lines.push(class);
                 lines.extend(
                     options

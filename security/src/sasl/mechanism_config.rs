@@ -193,6 +193,9 @@ fn entry_of(setting: Setting) -> Result<JaasEntry, SaslSettingsError> {
 }
 
 fn check_modules(entry: &JaasEntry) -> Result<(), SaslSettingsError> {
+    if let Some(cause) = entry.modules.iter().find_map(|it| it.curly_quotes.clone()) {
+        return Err(entry.invalid(cause));
+    }
     let known = SaslMechanism::ALL.map(SaslMechanism::login_module);
     let mut classes = entry.modules.iter().map(|module| module.class.as_str());
     match classes.find(|class| !known.contains(class)) {
