@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use security::connector::{ClientConnector, is_security_key};
+use security::properties_file::PropertiesFile;
 
 use crate::{BenchError, IoContext, Result};
 
@@ -17,12 +18,16 @@ pub fn connector(path: Option<&Path>) -> Result<ClientConnector> {
     let name = path.display();
     let unusable = |cause: String| BenchError::Unusable(format!("{name}: {cause}"));
     let bytes = fs::read(path).context(format!("reading {name}"))?;
-    let properties = text::properties::parse(&bytes).map_err(unusable)?;
+    let file = PropertiesFile::parse(&bytes, is_security_key).map_err(unusable)?;
+    let properties = file.values;
     let connector = ClientConnector::from_properties(&|key| properties.get(key).cloned());
     let connector = connector.map_err(|error| unusable(error.to_string()))?;
     let unused = properties.keys().filter(|key| !is_security_key(key));
     let unused = unused.map(|key| format!("{key} has no effect: options describe the load"));
-    for warning in unused.chain(connector.warnings().iter().cloned()) {
+    for warning in unused
+        .chain(file.warnings)
+        .chain(connector.warnings().iter().cloned())
+    {
         // If standard error is closed, there is no way to warn.
         let _ = writeln!(io::stderr(), "WARN {name}: {warning}");
     }

@@ -220,7 +220,11 @@ impl ConfigKey {
     }
 
     fn parse_type(&self, text: &str) -> Result<ConfigValue, InvalidConfig> {
-        let trimmed = text.trim();
+        let trimmed = match self.kind {
+            // As in Java: in ISO-8859-1 the last byte of a letter such as à is a no-break space.
+            ConfigType::Password => text.trim_matches(|char| char <= ' '),
+            _ => text.trim(),
+        };
         let reject = |reason: &str| Err(InvalidConfig::value(self.name, text, reason));
         match self.kind {
             ConfigType::Boolean => match trimmed.to_ascii_lowercase().parse() {

@@ -10,6 +10,7 @@ pub mod key_store;
 pub mod oauth;
 pub mod password_encoder;
 pub mod principal;
+pub mod properties_file;
 pub mod sasl;
 pub mod secret;
 pub mod tls;

@@ -10,32 +10,60 @@ use crate::encoding::{decode, decode_latin1, decode_mixed};
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
+/// A key and its value, with their place in the file.
+pub struct PropertyLine {
+    /// The number of the line on which the key is.
+    pub number: usize,
+    /// The key, without escapes.
+    pub key: String,
+    /// The value, without escapes.
+    pub value: String,
+    /// Whether `=` or `:` follows the key.
+    pub has_separator: bool,
+}
+
 /// Parses all pairs of a file. Blanks at the end of a value belong to it. Lines that are neither in
 /// UTF-8 nor UTF-16 are decoded as ISO-8859-1. The error names the line and the problem.
 pub fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
+    parse_lines(bytes).map(pairs)
+}
+
+/// Like [`parse`], but keeps the order of the file and duplicate keys.
+pub fn parse_lines(bytes: &[u8]) -> Result<Vec<PropertyLine>, String> {
     // The separators of a file in UTF-16 contain zero bytes.
     match bytes.contains(&0) || std::str::from_utf8(bytes).is_ok() {
-        true => pairs(&decode(bytes)?),
-        false => pairs(&decode_mixed(bytes)),
+        true => property_lines(&decode(bytes)?),
+        false => property_lines(&decode_mixed(bytes)),
     }
 }
 
 /// Parses a file like Java, which decodes every properties file as ISO-8859-1.
 pub fn parse_latin1(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
-    pairs(&decode_latin1(bytes))
+    property_lines(&decode_latin1(bytes)).map(pairs)
 }
 
-fn pairs(text: &str) -> Result<BTreeMap<String, String>, String> {
+fn pairs(lines: Vec<PropertyLine>) -> BTreeMap<String, String> {
     let mut pairs = BTreeMap::new();
+    pairs.extend(lines.into_iter().map(|line| (line.key, line.value)));
+    pairs
+}
+
+fn property_lines(text: &str) -> Result<Vec<PropertyLine>, String> {
+    let mut lines = Vec::new();
     for (number, line) in logical_lines(text)? {
         let (key, value) = split(&line);
-        let unescaped = (unescape(key), unescape(value));
-        let (Ok(key), Ok(value)) = unescaped else {
+        let after_key = line[key.len()..].trim_start_matches(BLANKS);
+        let (Ok(key), Ok(value)) = (unescape(key), unescape(value)) else {
             return Err(format!("line {number}: malformed \\uxxxx encoding"));
         };
-        pairs.insert(key, value);
+        lines.push(PropertyLine {
+            number,
+            key,
+            value,
+            has_separator: after_key.starts_with(['=', ':']),
+        });
     }
-    Ok(pairs)
+    Ok(lines)
 }
 
 /// Returns lines joined with their continuations, without comments and blank lines.

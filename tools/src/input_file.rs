@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use security::properties_file::PropertiesFile;
+
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -14,9 +16,14 @@ pub fn text(path: &Path) -> ToolResult<String> {
 
 /// Reads a properties file, if one is given.
 pub fn properties(path: Option<&Path>) -> ToolResult<BTreeMap<String, String>> {
-    path.map_or(Ok(BTreeMap::new()), |path| {
-        read(path, text::properties::parse)
-    })
+    let Some(path) = path else {
+        return Ok(BTreeMap::new());
+    };
+    let file = read(path, |bytes| PropertiesFile::parse(bytes, |_| false))?;
+    for warning in file.warnings {
+        note!("WARN {}: {warning}", path.display());
+    }
+    Ok(file.values)
 }
 
 /// Reads a properties file with separators. Trailing blanks are part of a separator, so this warns

@@ -10,11 +10,14 @@ use super::client_settings::PasswordLogin;
 use super::failure::AuthenticationFailure;
 use super::mechanism::PLAIN_MODULE;
 use crate::principal::KafkaPrincipal;
+use crate::properties_file::as_written;
 use crate::secret::Secret;
 
 const INVALID_CREDENTIALS: &str = "Authentication failed: Invalid username or password";
 
 /// The users of a listener: the options `user_NAME="PASSWORD"` of its JAAS entry.
+///
+/// A password matches both as it is written in a file in UTF-8, and as Java reads that file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PlainUsers(BTreeMap<String, Secret>);
 
@@ -25,7 +28,7 @@ impl PlainUsers {
         let mut users = BTreeMap::new();
         for (name, password) in modules.flat_map(|module| &module.options) {
             if let Some(user) = name.strip_prefix("user_") {
-                users.insert(user.to_owned(), Secret(password.clone()));
+                users.insert(user.to_owned(), Secret(as_written(password)));
             }
         }
         PlainUsers(users)
@@ -59,7 +62,8 @@ impl PlainUsers {
         let expected = self.0.get(user);
         // Hashes are compared, and for unknown users too, so that the time reveals no length and no user.
         let hash = |text: &str| ScramMechanism::Sha256.hash(text.as_bytes());
-        let is_equal = hash(password).ct_eq(&hash(expected.map_or("", |secret| &secret.0)));
+        let is_equal =
+            hash(&as_written(password)).ct_eq(&hash(expected.map_or("", |secret| &secret.0)));
         if expected.is_none() {
             let cause = "the listener's JAAS entry does not have the user";
             return Err(fail(cause, INVALID_CREDENTIALS).of_user(user));

@@ -3,6 +3,7 @@
 use rustls::{CipherSuite, SupportedCipherSuite};
 
 use super::cipher_suites::{self, NameList};
+use super::store_settings::{CERTIFICATES, CHAIN, KEY};
 use super::{SslPrincipalMapper, StoreSettings, TlsConfigError, reject};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -107,6 +108,7 @@ impl TlsSettings {
     /// Parses the settings. `lookup` returns an empty text for a key that is set to nothing. No file is read.
     pub fn parse(lookup: &dyn Fn(&str) -> Option<String>) -> Result<TlsSettings, TlsConfigError> {
         let values = TlsValues(lookup);
+        reject_misplaced_pem(values)?;
         reject_java_code(values)?;
         let mut warnings = Vec::new();
         let suites = suites(values, &mut warnings)?;
@@ -157,6 +159,20 @@ impl TlsValues<'_> {
             Some("true") => Ok(true),
             Some(other) => reject(format!("{key}={other}: it must be true or false")),
         }
+    }
+}
+
+/// Other errors show the values of these keys, and so would show a private key.
+fn reject_misplaced_pem(values: TlsValues<'_>) -> Result<(), TlsConfigError> {
+    let is_shown =
+        |key: &&&str| ![KEY, CHAIN, CERTIFICATES].contains(*key) && !key.ends_with("password");
+    let has_pem = |key: &&&str| values.text(key).is_some_and(|it| it.contains("-----BEGIN"));
+    match KEYS.iter().filter(is_shown).find(has_pem) {
+        Some(key) => reject(format!(
+            "{key} has PEM text, which is not shown. Such text belongs in {KEY}, {CHAIN} or \
+             {CERTIFICATES}; a location is the path of a file"
+        )),
+        None => Ok(()),
     }
 }
 

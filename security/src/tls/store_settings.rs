@@ -96,6 +96,11 @@ impl StoreSettings {
         }
     }
 
+    /// Whether the store has a password that is not empty.
+    pub(super) fn has_password(&self) -> bool {
+        matches!(&self.source, StoreSource::File { password: Some(it), .. } if !it.0.is_empty())
+    }
+
     /// The setting that names the store, for messages.
     pub(super) fn described(&self) -> String {
         match &self.source {

@@ -11,6 +11,7 @@ use super::identities::Identities;
 use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, StoreSource};
 use super::{StoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
 use crate::key_store::{KeyStore, KeyStoreError, KeyStoreFormat, PrivateKeyEntry, pem};
+use crate::properties_file::as_read_by_java;
 use crate::secret::Secret;
 
 /// The public authorities of a distribution take 0.25 MiB.
@@ -37,7 +38,8 @@ pub struct FileDigest {
 pub(super) struct LoadedStores {
     pub settings: TlsSettings,
     pub identities: Arc<Identities>,
-    trusted: Option<Arc<TrustedCertificates>>,
+    /// The error is that of a trust store without its password, which counts only if the store is used.
+    trusted: Result<Option<Arc<TrustedCertificates>>, TlsConfigError>,
     pub digest: FileDigest,
     pub warnings: Vec<String>,
 }
@@ -61,7 +63,7 @@ impl LoadedStores {
         let mut loaded = LoadedStores {
             settings: settings.clone(),
             identities: Arc::default(),
-            trusted: None,
+            trusted: Ok(None),
             digest: FileDigest::default(),
             warnings: settings.warnings.clone(),
         };
@@ -71,7 +73,16 @@ impl LoadedStores {
             loaded.identities = Arc::new(identities);
         }
         if let Some(store) = &settings.trust_store {
-            let certificates = read_trust_store(store, &mut loaded.digest.trust_store)?.trusted;
+            let Some(content) = read_trust_store(store, &mut loaded.digest.trust_store)? else {
+                let error = fault(store, &store.described(), KeyStoreError::Password);
+                loaded.warnings.push(format!(
+                    "{error}. The store is not needed without ssl.client.auth and without connections \
+                     to other brokers"
+                ));
+                loaded.trusted = Err(error);
+                return Ok(loaded);
+            };
+            let certificates = content.trusted;
             let trusted = TrustedCertificates::new(&certificates);
             let unreadable = certificates.len() - trusted.certificates().len();
             if unreadable > 0 {
@@ -80,20 +91,20 @@ impl LoadedStores {
                     store.described()
                 ));
             }
-            loaded.trusted = Some(Arc::new(trusted));
+            loaded.trusted = Ok(Some(Arc::new(trusted)));
         }
         Ok(loaded)
     }
 
     /// The content of the trust store, if one is set. As in Kafka, an empty one is an error only when it is used.
     pub fn trusted(&self) -> Result<Option<Arc<TrustedCertificates>>, TlsConfigError> {
-        match (&self.trusted, &self.settings.trust_store) {
+        match (self.trusted.clone()?, &self.settings.trust_store) {
             (Some(trusted), Some(store)) if trusted.certificates().is_empty() => reject(format!(
                 "{} has no trusted certificate. In a store of OpenSSL they are not marked as trusted: \
                  import them with keytool -importcert, or name a PEM file",
                 store.described()
             )),
-            (trusted, _) => Ok(trusted.clone()),
+            (trusted, _) => Ok(trusted),
         }
     }
 }
@@ -124,7 +135,7 @@ fn read_key_store(
     store: &StoreSettings,
     digest: &mut Option<[u8; 32]>,
 ) -> Result<KeyStore, TlsConfigError> {
-    let key_password = exposed(&store.key_password);
+    let key_password = &store.key_password;
     match &store.source {
         StoreSource::File {
             path,
@@ -132,13 +143,17 @@ fn read_key_store(
             password,
         } => {
             let bytes = read_store_file(store, path, digest)?;
-            let read = KeyStore::read_keys(&bytes, *format, exposed(password), key_password);
+            let read = in_either_encoding([password, key_password], |[password, key_password]| {
+                KeyStore::read_keys(&bytes, *format, password, key_password)
+            });
             read.map_err(|error| fault(store, &store.described(), error))
         }
         StoreSource::Inline { certificates, key } => {
             let chain = pem::certificates(&certificates.0);
             let chain = chain.map_err(|error| fault(store, CHAIN, error))?;
-            let key = pem::private_key(exposed(key).unwrap_or_default(), key_password);
+            let key = in_either_encoding([key_password], |[password]| {
+                pem::private_key(exposed(key).unwrap_or_default(), password)
+            });
             let key = key.map_err(|error| fault(store, KEY, error))?;
             Ok(KeyStore {
                 trusted: Vec::new(),
@@ -148,10 +163,11 @@ fn read_key_store(
     }
 }
 
+/// Returns `None` if the store needs a password and none is set.
 fn read_trust_store(
     store: &StoreSettings,
     digest: &mut Option<[u8; 32]>,
-) -> Result<KeyStore, TlsConfigError> {
+) -> Result<Option<KeyStore>, TlsConfigError> {
     match &store.source {
         StoreSource::File {
             path,
@@ -159,17 +175,38 @@ fn read_trust_store(
             password,
         } => {
             let bytes = read_store_file(store, path, digest)?;
-            let read = KeyStore::read_trusted(&bytes, *format, exposed(password));
-            read.map_err(|error| fault(store, &store.described(), error))
+            let read = in_either_encoding([password], |[password]| {
+                KeyStore::read_trusted(&bytes, *format, password)
+            });
+            match read {
+                Ok(content) => Ok(Some(content)),
+                Err(KeyStoreError::Password) if !store.has_password() => Ok(None),
+                Err(error) => Err(fault(store, &store.described(), error)),
+            }
         }
         StoreSource::Inline { certificates, .. } => {
             let trusted = pem::certificates(&certificates.0);
-            Ok(KeyStore {
+            Ok(Some(KeyStore {
                 trusted: trusted.map_err(|error| fault(store, CERTIFICATES, error))?,
                 identities: Vec::new(),
-            })
+            }))
         }
     }
+}
+
+/// Tries the passwords as they are, and then as Java reads them from a file in UTF-8.
+fn in_either_encoding<T, const N: usize>(
+    passwords: [&Option<Secret>; N],
+    read: impl Fn([Option<&str>; N]) -> Result<T, KeyStoreError>,
+) -> Result<T, KeyStoreError> {
+    let given = passwords.map(exposed);
+    read(given).or_else(|error| {
+        if given.iter().flatten().all(|it| it.is_ascii()) {
+            return Err(error);
+        }
+        let of_java = given.map(|it| it.map(as_read_by_java).map(Secret));
+        read(of_java.each_ref().map(exposed)).map_err(|_| error)
+    })
 }
 
 fn exposed(secret: &Option<Secret>) -> Option<&str> {
@@ -178,6 +215,15 @@ fn exposed(secret: &Option<Secret>) -> Option<&str> {
 
 fn fault(store: &StoreSettings, setting: &str, error: KeyStoreError) -> TlsConfigError {
     let solution = match error {
+        KeyStoreError::Password if !store.has_password() => {
+            let prefix = store.prefix;
+            return TlsConfigError(format!(
+                "{setting}: it needs a password, and {prefix}.password is not set"
+            ));
+        }
+        KeyStoreError::KeyPassword if store.key_password.is_none() => {
+            format!(": check {KEY_PASSWORD}, which is not set")
+        }
         KeyStoreError::Password => format!(": check {}.password", store.prefix),
         KeyStoreError::KeyPassword => format!(": check {KEY_PASSWORD}"),
         KeyStoreError::Content(_) => String::new(),

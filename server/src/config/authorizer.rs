@@ -10,7 +10,7 @@ use security::principal::KafkaPrincipal;
 use super::load::reject;
 use super::{ConfigError, ValidatedConfigValues};
 
-const SUPER_USERS: &str = "super.users";
+pub(super) const SUPER_USERS: &str = "super.users";
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 /// The prefix of the settings of the connection that Kafka's `AclAuthorizer` has to ZooKeeper.
 const ZOOKEEPER_PREFIX: &str = "authorizer.zookeeper.";
@@ -119,7 +119,20 @@ pub(super) fn warnings(values: &ValidatedConfigValues) -> Vec<String> {
             "{SUPER_USERS} has a name that contains \",User:\". Semicolons separate its principals."
         ));
     }
+    let misspelt = settings.super_users.iter().filter(|it| is_misspelt(it));
+    warnings.extend(misspelt.map(|principal| {
+        format!(
+            "{SUPER_USERS} has '{principal}', which probably matches nobody: a principal begins with \
+             'User:' in exactly this spelling, and has no blank around the colon."
+        )
+    }));
     warnings
+}
+
+fn is_misspelt(principal: &str) -> bool {
+    principal.split_once(':').is_some_and(|(kind, name)| {
+        kind.trim().eq_ignore_ascii_case("User") && (kind != "User" || name.starts_with(' '))
+    })
 }
 
 fn is_list_with_commas(principal: &str) -> bool {
@@ -156,7 +169,10 @@ fn class_name(kind: AuthorizerKind) -> &'static str {
 
 fn super_users(values: &ValidatedConfigValues) -> Result<BTreeSet<String>, ConfigError> {
     let text = values.given().get(SUPER_USERS).map_or("", String::as_str);
-    let principals = text.split(';').map(str::trim).filter(|it| !it.is_empty());
+    let principals = text
+        .split(';')
+        .map(|it| it.trim_matches(|char| char <= ' '));
+    let principals = principals.filter(|it| !it.trim().is_empty());
     principals
         .map(|principal| match principal.contains(':') {
             true => Ok(principal.to_owned()),
@@ -321,6 +337,14 @@ mod tests {
             let config = ServerConfig::local([class, (ALLOW_EVERYONE, text)]);
             let settings = config.unwrap().authorizer.unwrap();
             assert_eq!(settings.allows_everything(&AclIndex::default()), expected);
+        }
+    }
+
+    #[test]
+    fn misspelt_super_users_cause_a_warning() {
+        for principal in ["user:admin", "User: admin", "User :admin"] {
+            let config = load(&[STANDARD, (SUPER_USERS, principal)]).unwrap();
+            assert!(config.warnings[0].contains(principal), "{principal}");
         }
     }
 }

@@ -6,6 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use security::properties_file::PropertiesFile;
+
+use super::authorizer::SUPER_USERS;
 use super::{ConfigError, keys};
 
 const DIRECTORIES: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
@@ -14,7 +17,7 @@ const DIRECTORIES: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
 pub(super) struct ServerProperties {
     /// The settings. Directories are spelled as on disk.
     pub(super) given: BTreeMap<String, String>,
-    /// Warnings about directories with an ambiguous spelling.
+    /// Warnings about ignored lines, and about directories with an ambiguous spelling.
     pub(super) warnings: Vec<String>,
 }
 
@@ -29,7 +32,12 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
         path: path.into(),
         reason,
     };
-    let mut given = text::properties::parse(&bytes).map_err(reject)?;
+    let file = PropertiesFile::parse(&bytes, |key| keys::find(key).is_some()).map_err(reject)?;
+    let mut given = file.values;
+    if let Some(first) = file.warnings.first().filter(|_| given.is_empty()) {
+        let reason = format!("none of its keys is one of server.properties; {first}");
+        return Err(reject(reason));
+    }
     if let Some(first) = given.keys().next()
         && given.keys().all(|key| keys::find(key).is_none())
     {
@@ -37,7 +45,8 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
             format!("none of its keys is one of server.properties, the first is '{first}'");
         return Err(reject(reason));
     }
-    let mut warnings = Vec::new();
+    let in_file = |warning: &String| format!("{}: {warning}", path.display());
+    let mut warnings: Vec<String> = file.warnings.iter().map(in_file).collect();
     // If this encoding fails, there is no other spelling.
     let kafkas = text::properties::parse_latin1(&bytes).unwrap_or_default();
     for key in DIRECTORIES {
@@ -46,6 +55,12 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
             let dirs = pairs.map(|(ours, kafkas)| on_disk(key, ours, kafkas, &mut warnings));
             *ours = dirs.collect::<Vec<&str>>().join(",");
         }
+    }
+    // The name of a Java client from its properties has Kafka's spelling, that of a certificate has ours.
+    if let (Some(ours), Some(kafkas)) = (given.get_mut(SUPER_USERS), kafkas.get(SUPER_USERS))
+        && ours != kafkas
+    {
+        *ours = format!("{ours};{kafkas}");
     }
     Ok(ServerProperties { given, warnings })
 }
@@ -130,10 +145,23 @@ mod tests {
 
     #[test]
     fn files_without_known_keys_are_refused() {
-        for text in ["{\"log.dirs\": \"/data\"}", "[server]\nport=1"] {
+        for text in [
+            "{\"log.dirs\": \"/data\"}",
+            "[server]\nport=1",
+            "-----BEGIN X-----\nabcd",
+        ] {
             let rejection = read_text(text.as_bytes()).err().unwrap();
             assert!(rejection.contains("none of its keys"), "{rejection}");
         }
         assert!(read_text(b"# all by default\n").unwrap().given.is_empty());
+    }
+
+    #[test]
+    fn security_values_have_kafkas_spelling_and_secrets_are_no_keys() {
+        let text = "super.users=User:bär\npassword.encoder.secret=bär\nssl.key.password-hunter2";
+        let read = read_text(text.as_bytes()).unwrap();
+        let values: Vec<&String> = read.given.values().collect();
+        assert_eq!(values, ["bÃ¤r", "User:bär;User:bÃ¤r"]);
+        assert!(read.warnings[0].contains(": line 3 is ignored"));
     }
 }

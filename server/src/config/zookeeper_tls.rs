@@ -72,6 +72,13 @@ impl ZooKeeperTls {
                 "{ENABLE}=true needs {SOCKET}=org.apache.zookeeper.ClientCnxnSocketNetty, as in Kafka"
             ));
         }
+        for key in [TRUST_STORE.location, KEY_STORE.location] {
+            if values.text(key).is_some_and(|it| it.contains("-----BEGIN")) {
+                return reject(format!(
+                    "{key} has PEM text, which is not shown: it must be the path of a file"
+                ));
+            }
+        }
         for key in ["zookeeper.ssl.crl.enable", "zookeeper.ssl.ocsp.enable"] {
             if values.flag(key) {
                 return reject(format!(

@@ -87,10 +87,7 @@ fn parse(mechanism: ScramMechanism, value: &str) -> ToolResult<(i32, &str)> {
     let invalid = || {
         // Kafka prints the name of the Java constant.
         let constant = name.replace('-', "_");
-        let shown = match value.split_once("password=") {
-            Some((before, _)) => format!("{before}password=[hidden]"),
-            None => value.to_owned(),
-        };
+        let shown = without_password(value);
         ToolError::usage(format!("Invalid credential property {constant}={shown}"))
     };
     let (iterations, password) = match value.strip_prefix("iterations=") {
@@ -114,6 +111,22 @@ fn parse(mechanism: ScramMechanism, value: &str) -> ToolResult<(i32, &str)> {
             "Iterations {number} is less than the minimum {ITERATIONS_MIN} required for {name}"
         ))),
         false => Ok((number, password)),
+    }
+}
+
+/// An invalid credential for an error. Anything but the leading iterations may be the password.
+fn without_password(value: &str) -> String {
+    let (first, rest) = value.split_at(value.find(',').map_or(value.len(), |at| at + 1));
+    let number = first.strip_prefix("iterations=");
+    let is_number = |text: &str| text.trim_end_matches(',').parse::<i32>().is_ok();
+    let (iterations, rest) = match number {
+        Some(number) if is_number(number) || rest.starts_with("password=") => (first, rest),
+        _ => ("", value),
+    };
+    match rest {
+        "" => iterations.to_owned(),
+        _ if rest.starts_with("password=") => format!("{iterations}password=[hidden]"),
+        _ => format!("{iterations}[hidden]: the form is [iterations=NUMBER,password=PASSWORD]"),
     }
 }
 
@@ -186,7 +199,16 @@ mod tests {
         assert_eq!(read("iterations=-1,password="), is(4096, ""));
         assert_eq!(read("iterations=8192,password=x"), is(8192, "x"));
         for (value, text) in [
-            ("x", "Invalid credential property SCRAM_SHA_256=x"),
+            (
+                "pasword=x",
+                "Invalid credential property SCRAM_SHA_256=[hidden]: the form is \
+                 [iterations=NUMBER,password=PASSWORD]",
+            ),
+            (
+                "iterations=8192,x",
+                "Invalid credential property SCRAM_SHA_256=iterations=8192,[hidden]: the form is \
+                 [iterations=NUMBER,password=PASSWORD]",
+            ),
             (
                 "iterations=8192",
                 "Invalid credential property SCRAM_SHA_256=iterations=8192",

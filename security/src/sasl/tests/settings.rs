@@ -187,3 +187,40 @@ fn debug_output_has_no_password() {
     );
     assert!(!text.contains("secret"), "{text}");
 }
+
+#[test]
+fn a_plain_password_matches_in_both_encodings() {
+    for stored in ["bär", "bÃ¤r"] {
+        let setting = format!("$L.plain.sasl.jaas.config=$PLAIN user_a=\"{stored}\";");
+        let server = SaslServer::load(&parse(&setting, &file("")).unwrap()).unwrap();
+        for (password, expected) in [("bär", true), ("bÃ¤r", true), ("bar", false)] {
+            let client = client("PLAIN", &format!("username=a password='{password}'"));
+            let login = TestConnection::to(&server).log_in(&client);
+            assert_eq!(login.is_ok(), expected, "{stored} {password}");
+        }
+    }
+}
+
+#[test]
+fn curly_quotes_are_refused_where_they_are_used() {
+    for value in [
+        "“secret”",
+        "â\u{80}\u{9c}secretâ\u{80}\u{9d}",
+        "‘a secret\"",
+    ] {
+        let setting = format!("$L.plain.sasl.jaas.config=$PLAIN user_a={value};");
+        let error = parse(&setting, &file("")).unwrap_err().to_string();
+        assert!(
+            error.contains("line 1: a value is in curly quotes"),
+            "{error}"
+        );
+    }
+    let used = file("KafkaServer {\n$PLAIN user_a=“secret”; };");
+    let error = parse("", &used).unwrap_err().to_string();
+    assert!(
+        error.contains("line 2: a value is in curly quotes"),
+        "{error}"
+    );
+    let unused = "Client { a.B required password=“x”; }; KafkaServer { $PLAIN user_a=\"“x”\"; };";
+    parse("", &file(unused)).unwrap();
+}

@@ -217,3 +217,28 @@ fn debug_shows_no_secret() {
         }
     }
 }
+
+#[test]
+fn a_trust_store_without_its_password_is_an_error_only_if_it_is_used() {
+    let given = Given::stores("plain", "root")
+        .set("ssl.truststore.certificates", "")
+        .set("ssl.truststore.type", "PKCS12")
+        .sample_file("ssl.truststore", "java25.p12")
+        .set("ssl.truststore.password", "");
+    let expected = "ssl.truststore.password is not set";
+    let server = given.server().unwrap();
+    assert!(server.warnings().concat().contains(expected));
+    assert_fails(server.client(), expected);
+    assert_fails(given.client(), expected);
+    assert_fails(given.set("ssl.client.auth", "requested").server(), expected);
+}
+
+#[test]
+fn a_private_key_in_place_of_a_path_is_not_shown() {
+    for key in ["ssl.keystore.location", "ssl.keystore.type"] {
+        let given = Given::default().set(key, &key_pem("plain"));
+        let error = given.parse().unwrap_err().0;
+        assert!(error.starts_with(&format!("{key} has PEM text")), "{error}");
+        assert!(!error.contains(base64("plain", 2)));
+    }
+}

@@ -17,7 +17,7 @@ use zookeeper_client::TlsOptions;
 use crate::config::ZooKeeperTls;
 use crate::config::zookeeper_tls::TlsStoreFile;
 use crate::zk::zookeeper::connect_string::ZkServerAddress;
-use security::key_store::{KeyStore, PrivateKeyEntry};
+use security::key_store::{KeyStore, KeyStoreError, PrivateKeyEntry};
 
 /// How connections are encrypted.
 #[derive(Debug)]
@@ -84,7 +84,16 @@ fn read_store(file: &TlsStoreFile) -> Result<KeyStore, String> {
     let bytes = bytes.map_err(|error| format!("{} names {error}", file.setting))?;
     let password = file.password.as_ref().map(|password| password.0.as_str());
     let store = KeyStore::read(&bytes, file.format, password);
-    store.map_err(|error| format!("{}: {error}", described(file)))
+    store.map_err(|error| match (error, password) {
+        (KeyStoreError::Password, None) => {
+            let key = file.setting.replace("location", "password");
+            format!(
+                "{}: it needs a password, and {key} is not set",
+                described(file)
+            )
+        }
+        (error, _) => format!("{}: {error}", described(file)),
+    })
 }
 
 fn read_identity(file: &TlsStoreFile) -> Result<PrivateKeyEntry, String> {
