@@ -1,5 +1,6 @@
 //! Checks that other stores can replace those of a running listener without locking out its peers.
 
+use rustls::pki_types::UnixTime;
 use rustls::{Connection, Error, ServerConnection};
 
 use super::certificate::{AlternativeName, Certificate};
@@ -32,6 +33,37 @@ impl ServerTls {
             check_successors(old, new, settings)?;
         }
         Ok(())
+    }
+
+    /// Checks that a certificate that is valid now is not replaced by one that is not.
+    pub fn check_successor_dates(&self, new: &ServerTls) -> Result<(), TlsConfigError> {
+        let now = UnixTime::now();
+        let has_valid = |tls: &ServerTls| {
+            let mut all = tls.stores.identities.usable.iter();
+            all.any(|it| it.chain[0].check_dates(now).is_ok())
+        };
+        let own = &new.stores.identities.usable[0].chain[0];
+        match own.check_dates(now) {
+            Err(cause) if has_valid(self) && !has_valid(new) => reject(format!(
+                "the certificate of {} in the changed key store {cause}",
+                own.name()
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// The warning about a new key store that may lack an intermediate certificate.
+    pub fn shorter_chain_warning(&self, new: &ServerTls) -> Option<String> {
+        let [old, new] = [self, new].map(|tls| &tls.stores.identities.usable[0].chain);
+        (new.len() < old.len()).then(|| {
+            format!(
+                "the certificate chain of {} has the length {} instead of {}: clients reject it if \
+                 it lacks an intermediate certificate that they do not have",
+                new[0].name(),
+                new.len(),
+                old.len()
+            )
+        })
     }
 
     /// Checks that a broker with these stores and one with the other's can connect to each other, by

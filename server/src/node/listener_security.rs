@@ -60,6 +60,22 @@ impl ListenerSecurity {
         Ok(next)
     }
 
+    /// Like [`Self::with_stores`], for a reload that nobody has requested: a key store whose settings are
+    /// unchanged must remain valid. Blocks.
+    pub fn with_changed_files(
+        &self,
+        settings: &ListenerSecuritySettings,
+    ) -> Result<Self, ConfigError> {
+        let next = self.with_stores(settings)?;
+        if let (Some(old), Some(new)) = (&self.tls, &next.tls)
+            && old.settings().key_store == new.settings().key_store
+        {
+            let checked = old.check_successor_dates(new);
+            checked.map_err(|error| rejected(&self.name, error))?;
+        }
+        Ok(next)
+    }
+
     /// What the operator should know about the stores.
     pub fn store_warnings(&self) -> &[String] {
         self.tls.as_ref().map_or(&[], ServerTls::warnings)

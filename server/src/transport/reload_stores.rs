@@ -3,7 +3,8 @@
 //! stores; the others keep their sessions.
 //!
 //! The metadata shard reloads one listener at a time, and helper threads read the files. Invariant: stores that
-//! cannot be loaded, or may not replace the present ones, change nothing.
+//! cannot be loaded, or may not replace the present ones, change nothing. Only a request or a change of
+//! the settings replaces a valid certificate by one that is expired or not yet valid.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -112,7 +113,7 @@ impl StoreReloader {
         let pending = pending.filter(|it| it.settings == tls && it.files == files);
         let mut load_at = pending.as_ref().map_or(now, |it| it.load_at);
         if when == ReloadTime::Now || (pending.is_some() && load_at <= now) {
-            if replace_stores(shard, open, settings).await {
+            if replace_stores(shard, open, settings, when).await {
                 return Some(());
             }
             load_at = now + RETRY_INTERVAL;
@@ -132,9 +133,14 @@ async fn replace_stores(
     shard: &Shard,
     open: Arc<ListenerSecurity>,
     settings: ListenerSecuritySettings,
+    when: ReloadTime,
 ) -> bool {
     let old = open.clone();
-    let new = match ring::offload_concurrent(move || old.with_stores(&settings)).await {
+    let load = move || match when {
+        ReloadTime::Now => old.with_stores(&settings),
+        ReloadTime::WhenUnchanged => old.with_changed_files(&settings),
+    };
+    let new = match ring::offload_concurrent(load).await {
         Ok(new) => Arc::new(new),
         Err(error) => {
             tracing::error!(%error, "changed TLS stores are not used; the listener keeps the present ones");
@@ -148,7 +154,9 @@ async fn replace_stores(
             listener,
             "reloaded the TLS stores; new connections use them"
         );
-        for warning in new.store_warnings() {
+        let both = open.tls.as_ref().zip(new.tls.as_ref());
+        let shorter_chain = both.and_then(|(old, new)| old.shorter_chain_warning(new));
+        for warning in new.store_warnings().iter().chain(&shorter_chain) {
             tracing::warn!(listener, "{warning}");
         }
     }

@@ -96,3 +96,18 @@ fn files_have_changed_if_their_content_has() {
     std::fs::remove_file(&path).unwrap();
     assert!(loaded.files_changed());
 }
+
+#[test]
+fn a_successor_that_is_invalid_now_or_has_a_shorter_chain_is_noticed() {
+    let of = |chain| Given::stores(chain, "root").server().unwrap();
+    for invalid in ["expired", "future"] {
+        let checked = of("plain").check_successor_dates(&of(invalid));
+        assert_fails(checked, "in the changed key store");
+        of("expired").check_successor_dates(&of(invalid)).unwrap();
+    }
+    of("plain").check_successor_dates(&of("renewed")).unwrap();
+    let (whole, short) = (of("of-middle,middle"), of("of-middle"));
+    let warning = whole.shorter_chain_warning(&short).unwrap();
+    assert!(warning.contains("1 instead of 2"), "{warning}");
+    assert_eq!(short.shorter_chain_warning(&whole), None);
+}
