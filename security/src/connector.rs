@@ -14,13 +14,46 @@ use std::io;
 use std::net::TcpStream;
 
 use crate::sasl::{JaasFile, SaslClient, SaslClientSettings};
-use crate::tls::{ClientTls, TlsSettings};
+use crate::tls::{self, ClientTls, TlsSettings};
 
 pub use error::{AuthenticationError, ConnectorSettingsError, is_closed};
 pub use stream::{ClientStream, KeepsWaiting};
 use transport::ClientTransport;
 
 const SECURITY_PROTOCOL: &str = "security.protocol";
+
+/// The keys of Java's clients that begin with `sasl.`, without that prefix.
+const SASL_KEYS: &[&str] = &[
+    "client.callback.handler.class",
+    "jaas.config",
+    "kerberos.kinit.cmd",
+    "kerberos.min.time.before.relogin",
+    "kerberos.service.name",
+    "kerberos.ticket.renew.jitter",
+    "kerberos.ticket.renew.window.factor",
+    "login.callback.handler.class",
+    "login.class",
+    "login.connect.timeout.ms",
+    "login.read.timeout.ms",
+    "login.refresh.buffer.seconds",
+    "login.refresh.min.period.seconds",
+    "login.refresh.window.factor",
+    "login.refresh.window.jitter",
+    "login.retry.backoff.max.ms",
+    "login.retry.backoff.ms",
+    "mechanism",
+    "oauthbearer.clock.skew.seconds",
+    "oauthbearer.expected.audience",
+    "oauthbearer.expected.issuer",
+    "oauthbearer.header.urlencode",
+    "oauthbearer.jwks.endpoint.refresh.ms",
+    "oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+    "oauthbearer.jwks.endpoint.retry.backoff.ms",
+    "oauthbearer.jwks.endpoint.url",
+    "oauthbearer.scope.claim.name",
+    "oauthbearer.sub.claim.name",
+    "oauthbearer.token.endpoint.url",
+];
 
 /// The loaded stores and credentials of a client. The default is the protocol PLAINTEXT. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -95,10 +128,12 @@ impl ClientConnector {
     }
 }
 
-/// Whether a client's property is about the security of its connections.
+/// Whether a client's property is a known one about the security of its connections.
 pub fn is_security_key(key: &str) -> bool {
-    key.starts_with("ssl.")
-        || key.starts_with("sasl.")
+    tls::KEYS.contains(&key)
+        || key
+            .strip_prefix("sasl.")
+            .is_some_and(|it| SASL_KEYS.contains(&it))
         || [SECURITY_PROTOCOL, "security.providers"].contains(&key)
 }
 

@@ -93,12 +93,28 @@ pub(super) fn read(
         match ListenerSecuritySettings::of(values, listener, is_between_brokers) {
             Ok(settings) => Ok((name, settings)),
             Err(reason) => Err(ConfigError::ListenerSecurity {
+                reason: match upper_case_prefix(values, listener) {
+                    Some(hint) => format!("{reason}. {hint}"),
+                    None => reason,
+                },
                 listener: name,
-                reason,
             }),
         }
     };
     listeners.iter().map(of_listener).collect()
+}
+
+/// Names a key that would apply to the listener if its prefix were in lower case.
+fn upper_case_prefix(
+    values: &ValidatedConfigValues,
+    listener: &ListenerEndpoint,
+) -> Option<String> {
+    let prefix = prefix_of(&listener.name);
+    values.given().keys().find_map(|name| {
+        let lower = name.to_lowercase();
+        let is_meant = lower != *name && lower.starts_with(&prefix) && keys::find(&lower).is_some();
+        is_meant.then(|| format!("{name} has no effect, since it must be in lower case: {lower}"))
+    })
 }
 
 /// The warnings about TLS and SASL settings that apply to no listener. An operator who misspells a listener's
@@ -135,6 +151,7 @@ pub(super) fn warnings(
     }
     let wants_certificates = values.text(CLIENT_AUTH).is_some_and(|it| it != "none");
     for listener in listeners {
+        warnings.extend(upper_case_prefix(values, listener).map(|hint| format!("{hint}.")));
         let own = format!("{}{CLIENT_AUTH}", prefix_of(&listener.name));
         let is_sasl_ssl = listener.protocol == SecurityProtocol::SaslSsl;
         if wants_certificates && is_sasl_ssl && !values.is_given(&own) {
@@ -234,5 +251,14 @@ mod tests {
             let plain = ServerConfig::local([(key, "1")]).unwrap();
             assert!(plain.warnings.concat().contains(key), "{key}");
         }
+    }
+
+    #[test]
+    fn a_prefix_in_upper_case_is_named() {
+        let key = ("listener.name.A.ssl.client.auth", "required");
+        let expected = "in lower case: listener.name.a.ssl.client.auth";
+        assert!(config(&[key]).unwrap().warnings.concat().contains(expected));
+        let error = config(&[key, ("ssl.keystore.type", "none")]).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }

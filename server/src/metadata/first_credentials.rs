@@ -104,6 +104,10 @@ fn credential(option: &str) -> Result<(ScramMechanism, StoredScramCredential), S
 fn values(list: &str) -> Result<BTreeMap<&str, &str>, String> {
     let mut values = BTreeMap::new();
     for part in list.split_terminator(',') {
+        let key = part.split_once('=').map_or("", |(key, _)| key);
+        if let Some(key) = KEYS.iter().find(|it| **it != key && **it == key.trim()) {
+            return Err(format!("remove the blank before or after {key}"));
+        }
         let known = part.split_once('=').filter(|(key, _)| KEYS.contains(key));
         let (key, value) = known.ok_or_else(|| {
             let keys = KEYS.join(", ");
@@ -141,6 +145,10 @@ mod tests {
             ("SCRAM-SHA-256=name=a,password=secret", "the form is"),
             ("PLAIN=[name=a,password=secret]", "the mechanism must be"),
             ("SCRAM-SHA-512=[password=secret]", "name is missing"),
+            (
+                "SCRAM-SHA-512=[name=a, password=secret]",
+                "remove the blank",
+            ),
             ("SCRAM-SHA-512=[name=a]", "password or saltedpassword"),
             ("SCRAM-SHA-512=[name=a,password=\"\"]", "password is empty"),
             ("SCRAM-SHA-512=[name=a,password=a,secret=]", "the keys are"),

@@ -85,13 +85,20 @@ mod tests {
             ("retries", "3"),
             ("acks", "1"),
             ("no.such.key", "1"),
+            ("sasl.mechanism", "PLAIN"),
+            ("sasl.mechanisms", "PLAIN"),
+            ("ssl.truststore.location", "a"),
+            ("ssl.truststore.locaton", "a"),
         ]);
         let given = given.unwrap();
         let settings = ClientSettings::new(&given, "tool").unwrap();
         assert_eq!(settings.request_timeout, Duration::from_secs(5));
         assert_eq!(settings.api_timeout, Duration::from_secs(60));
         assert_eq!(settings.client_id, "tool");
-        assert_eq!(unknown(&given).collect::<Vec<&str>>(), ["no.such.key"]);
+        assert_eq!(
+            unknown(&given).collect::<Vec<&str>>(),
+            ["no.such.key", "sasl.mechanisms", "ssl.truststore.locaton"]
+        );
     }
 
     #[test]
