@@ -339,7 +339,7 @@ mod tests {
     #[test]
     fn settings_have_modules_without_a_section() {
         let modules = parse_modules(r#"a.B required username='a"b' password="c'd";"#).unwrap();
-        let [LoginModule { class, options }] = &modules[..] else {
+        let [LoginModule { class, options, .. }] = &modules[..] else {
             panic!("{} modules", modules.len());
         };
         assert_eq!(class, "a.B");
