@@ -224,7 +224,9 @@ fn migrate_groups(kafka: Target) {
     reach("the commit is accepted", SOON, || {
         kept.commit(&commit, CommitMode::Sync).ok()
     });
-    let members = [member(&node, "readers", &[], "source")];
+    // The session outlasts a slow start of Kafka.
+    let session = [("session.timeout.ms", "180000")];
+    let members = [member(&node, "readers", &session, "source")];
     let mut seen = poll_all(&members, 10);
     let id_of = |node: &Node| {
         let bootstrap = node.bootstrap();

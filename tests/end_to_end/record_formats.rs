@@ -350,7 +350,8 @@ fn record_formats_are_converted_as_by_kafka() {
         Setup::new().of(Target::Kafka),
     ];
     let nodes = setups.map(|setup| {
-        let node = Node::start_with(setup);
+        // Retention would delete the records with old timestamps.
+        let node = Node::start_with(setup.set("log.retention.ms", "-1"));
         for (topic, settings) in TOPICS {
             node.create_topic_with(topic, 1, settings);
         }
