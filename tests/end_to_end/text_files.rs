@@ -35,8 +35,8 @@ const fn properties(
 const FILES: [GivenFile; 8] = [
     properties(
         &["topics", "--list", "--command-config", "FILE"],
-        "security.protocol=SSL\nrequest.timeout.ms=5000\n",
-        "security.protocol=SSL is not supported",
+        "security.protocol=TLS\nrequest.timeout.ms=5000\n",
+        "Invalid value TLS for configuration security.protocol",
     ),
     properties(
         &[
