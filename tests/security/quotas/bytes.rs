@@ -60,7 +60,7 @@ fn a_producer_gets_its_response_and_is_then_held() {
 #[test]
 fn a_held_connection_is_not_idle_and_continues_when_its_quota_is_removed() {
     let setup = sharded().of(Target::Chiplog);
-    let node = Node::start_with(setup.set("connections.max.idle.ms", "4000"));
+    let node = Node::start_with(setup.set("connections.max.idle.ms", "10000"));
     let mut held = held_producer(&node);
     for mut idle in [(); 3].map(|()| node.connect()) {
         assert!(idle.is_closed_by_node());

@@ -215,7 +215,6 @@ fn reauthentication_keeps_the_user() {
         );
         connection
     };
-    let mut connection = logged_in();
     let (no_topics, plain) = (Body::new().i32(0), Body::new().string("PLAIN"));
     let login = Body::new().bytes(alice().as_bytes());
     // The second handshake is too soon.
@@ -225,11 +224,17 @@ fn reauthentication_keeps_the_user() {
         (AUTHENTICATE, 1, &login),
         (HANDSHAKE, 1, &plain),
     ];
-    let ids = connection.send_together(&requests).unwrap();
-    let errors = ids
-        .iter()
-        .map(|id| connection.receive_response(*id).unwrap().i16());
-    assert_eq!(errors.collect::<Vec<_>>()[1..], [0, 0, ILLEGAL_SASL_STATE]);
+    let (mut connection, errors) = reach("all are served within a second", SOON, || {
+        let (mut connection, began) = (logged_in(), Instant::now());
+        let ids = connection.send_together(&requests).unwrap();
+        let errors: Vec<i16> = ids
+            .iter()
+            .map(|id| connection.receive_response(*id).unwrap().i16())
+            .collect();
+        let is_in_time = began.elapsed() < Duration::from_secs(1);
+        (is_in_time || errors[3] != 0).then_some((connection, errors))
+    });
+    assert_eq!(errors[1..], [0, 0, ILLEGAL_SASL_STATE]);
     assert!(is_served(&mut connection));
 
     let mut connection = logged_in();

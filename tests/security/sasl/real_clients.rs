@@ -68,20 +68,22 @@ fn java_producers_reauthenticate_while_they_send() {
         listener.address()
     );
     let arguments: Vec<&str> = arguments.split(' ').collect();
-    let output = java::run(Tool::ProducerPerfTest, &arguments).succeeded();
-    let metric = |name: &str| -> f64 {
-        let line = output
-            .lines()
-            .find(|line| line.starts_with(&format!("producer-metrics:{name}:")));
-        let (_, value) = line.and_then(|line| line.rsplit_once(' ')).expect(&output);
-        value.parse().unwrap()
-    };
-    assert!(
-        metric("successful-reauthentication-total") >= 1.0,
-        "{output}"
-    );
-    assert!(metric("failed-reauthentication-total") < 1.0, "{output}");
-    assert_eq!(raw::end_offset(&mut node.connect(), "t"), 80);
+    // A producer that begins late catches up, and may send all records in its first session.
+    let mut records = 0;
+    reach("a producer has re-authenticated", SOON, || {
+        let output = java::run(Tool::ProducerPerfTest, &arguments).succeeded();
+        let metric = |name: &str| -> f64 {
+            let line = output
+                .lines()
+                .find(|line| line.starts_with(&format!("producer-metrics:{name}:")));
+            let (_, value) = line.and_then(|line| line.rsplit_once(' ')).expect(&output);
+            value.parse().unwrap()
+        };
+        assert!(metric("failed-reauthentication-total") < 1.0, "{output}");
+        records += 80;
+        assert_eq!(raw::end_offset(&mut node.connect(), "t"), records);
+        (metric("successful-reauthentication-total") >= 1.0).then_some(())
+    });
 }
 
 #[test]

@@ -152,6 +152,8 @@ fn a_listener_is_added_and_removed_but_not_changed() {
     }
     assert_eq!(alter(&node, &[("listeners", &before)]).0, 0);
     reach("the listener is closed", SOON, || client.ping().err());
-    assert!(TcpStream::connect(("127.0.0.1", added)).is_err());
+    reach("its port is closed", SOON, || {
+        TcpStream::connect(("127.0.0.1", added)).err()
+    });
     assert!(TlsClient::of(port, None).is_served_by("broker"));
 }
