@@ -48,8 +48,8 @@ use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
 use crate::transport::reload_stores;
+use crate::zk::join_cluster::{JoinClusterError, RegisteredZkBroker};
 use crate::zk::reregister_and_reload;
-use crate::zk::startup_session::{JoinClusterError, RegisteredZkBroker};
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn RoleChangeHook] =

@@ -1,6 +1,6 @@
 //! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
-//! `startup_session` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
+//! `join_cluster` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
 //! `acl_store` reads, follows and writes ACLs.
 //! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
@@ -19,6 +19,7 @@ mod directory_change_count;
 pub(crate) mod encode_passwords;
 mod internal_partition_count;
 pub(crate) mod isr_notification;
+pub(crate) mod join_cluster;
 pub(crate) mod live_image;
 pub(crate) mod lost_topic_ids;
 mod metadata_reader;
@@ -29,7 +30,6 @@ mod peer_registrations;
 mod registration;
 pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
-pub(crate) mod startup_session;
 mod unreadable_settings;
 pub(crate) mod unwritable_partitions;
 pub(crate) mod update_endpoints;

@@ -16,8 +16,8 @@ use super::ServeError;
 use super::load_logs::LoadedLogs;
 use crate::clock;
 use crate::directories::{LogDirectories, StandalonePeriod};
+use crate::zk::join_cluster::StartupZkSession;
 use crate::zk::standalone_records::StandaloneRecordsDecision;
-use crate::zk::startup_session::StartupZkSession;
 
 /// A broker that rejoins its cluster after running as a standalone node.
 pub struct RejoiningBroker<'a> {

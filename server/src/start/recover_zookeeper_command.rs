@@ -12,8 +12,8 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkDirectoryOpener};
+use crate::zk::join_cluster::{JoinClusterError, StartupZkSession};
 use crate::zk::offline_recovery::{self, ZkRecoveryProgress};
-use crate::zk::startup_session::{JoinClusterError, StartupZkSession};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]

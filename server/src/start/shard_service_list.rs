@@ -25,7 +25,7 @@ use crate::transport::reload_stores::StoreReloader;
 use crate::zk::ZkServices;
 use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
-use crate::zk::startup_session::RegisteredZkBroker;
+use crate::zk::join_cluster::RegisteredZkBroker;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! services {

@@ -1,7 +1,7 @@
 //! Prepares a broker in ZooKeeper mode. As in Kafka the logs are loaded and the listeners bound
 //! before the broker is registered: from then on the controller connects to it.
 //!
-//! 1. `zk/startup_session` connects, and `directories/open_zk` reads the ids in the directories. Nothing is written,
+//! 1. `zk/join_cluster` connects, and `directories/open_zk` reads the ids in the directories. Nothing is written,
 //!    to ZooKeeper or to the directories, before they are known to belong together.
 //! 2. The cluster's znodes and the broker's id are created if they are missing, and the directories opened.
 //! 3. The metadata is read, and the listeners are bound: ZooKeeper may have others than the file.
@@ -30,8 +30,8 @@ use crate::metadata::first_credentials::FirstCredentials;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::encode_passwords::outdated_passwords;
+use crate::zk::join_cluster::StartupZkSession;
 use crate::zk::lost_topic_ids::with_other_id;
-use crate::zk::startup_session::StartupZkSession;
 
 /// Joins the cluster, and opens everything that the shards need.
 pub fn prepare(

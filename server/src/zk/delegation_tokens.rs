@@ -14,10 +14,10 @@ use controller::delegation_tokens::{DelegationToken, removal};
 use controller::zookeeper::{NotificationKind, Znode, ZnodeContent};
 
 use super::PAUSE_AFTER_ERROR;
+use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::reregister_and_reload::{has_gap, is_old, newest, number};
-use super::startup_session::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{VersionedZnode, ZkResult, ZkWriteOp};
 use crate::clock;
 use crate::config::ServerConfig;

@@ -8,7 +8,7 @@ use controller::zookeeper::{
 };
 use protocol::ids::BrokerId;
 
-use super::startup_session::{JoinClusterError, StartupZkSession};
+use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
 use crate::config::ServerConfig;
 use crate::config::stored_passwords::is_password;

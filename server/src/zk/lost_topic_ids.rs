@@ -10,9 +10,9 @@ use controller::zookeeper::{PartitionState, TopicAssignment, Znode, ZnodeContent
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, Uuid};
 
+use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::startup_session::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 
 /// The logs whose topic has another id in the image, unless one of its logs has that id.

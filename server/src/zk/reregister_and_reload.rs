@@ -20,10 +20,10 @@ use super::change_count::{count_forever, follow_producer_ids};
 use super::control_requests::ControlRequestQueue;
 use super::controller::report_no_controller;
 use super::detect_wrong_zookeeper::watch_cluster_id;
+use super::join_cluster::{RegisteredZkBroker, registration_timeout};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::registration::{BrokerRegistrationError, register, replace};
-use super::startup_session::{RegisteredZkBroker, registration_timeout};
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{
     VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper,

@@ -11,7 +11,7 @@ use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use super::startup_session::{JoinClusterError, StartupZkSession};
+use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
 
 /// Whether a log keeps the records that it received on a standalone node.

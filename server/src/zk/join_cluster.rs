@@ -1,4 +1,4 @@
-//! The calls to ZooKeeper with which `start/zk_broker` starts a broker: connect, check and read the
+//! The steps with which `start/zk_broker` joins a cluster: connect to ZooKeeper, check and read the
 //! identity and the metadata, and after the logs are loaded register.
 //!
 //! These functions block, since no shard runs yet. The session lives on its own thread meanwhile.
