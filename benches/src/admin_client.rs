@@ -22,7 +22,7 @@ use protocol::wire::{EncodeError, Encoder};
 use security::connector::{ClientConnector, ClientStream};
 
 use crate::clock::Nanos;
-use crate::endpoint::{BrokerEndpoint, SOCKET_TIMEOUT};
+use crate::endpoint::{BrokerConnector, SOCKET_TIMEOUT};
 use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, IoContext, Result};
 pub use access::TopicAcl;
@@ -43,7 +43,7 @@ const API_VERSIONS_VERSION: i16 = 3;
 /// A connection to a broker of the cluster.
 pub struct BenchAdminClient {
     stream: ClientStream,
-    broker: BrokerEndpoint,
+    broker: BrokerConnector,
     versions: Vec<ApiVersion>,
     correlation: i32,
 }
@@ -56,7 +56,7 @@ pub struct BenchTopic {
     /// The id; zero if the broker has none.
     pub id: Uuid,
     /// The leader of each partition.
-    pub leaders: Vec<BrokerEndpoint>,
+    pub leaders: Vec<BrokerConnector>,
 }
 
 /// An end of a partition's log.
@@ -70,8 +70,8 @@ pub enum BenchOffsetSpec {
 
 impl BenchTopic {
     /// The leaders with their partitions.
-    pub fn by_leader(&self) -> Vec<(&BrokerEndpoint, Vec<usize>)> {
-        let mut groups: Vec<(&BrokerEndpoint, Vec<usize>)> = Vec::new();
+    pub fn by_leader(&self) -> Vec<(&BrokerConnector, Vec<usize>)> {
+        let mut groups: Vec<(&BrokerConnector, Vec<usize>)> = Vec::new();
         for (partition, leader) in self.leaders.iter().enumerate() {
             match groups
                 .iter_mut()
@@ -91,7 +91,7 @@ impl BenchAdminClient {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
         let names = bootstrap.split(',').map(str::trim);
         for name in names.filter(|name| !name.is_empty()) {
-            match BrokerEndpoint::resolve(name, connector).and_then(Self::connect_to) {
+            match BrokerConnector::resolve(name, connector).and_then(Self::connect_to) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) => last = error,
             }
@@ -100,7 +100,7 @@ impl BenchAdminClient {
     }
 
     /// Connects to a broker and requests its API versions.
-    pub fn connect_to(broker: impl Into<BrokerEndpoint>) -> Result<Self> {
+    pub fn connect_to(broker: impl Into<BrokerConnector>) -> Result<Self> {
         let broker = broker.into();
         let mut cluster = Self {
             stream: broker
@@ -174,7 +174,9 @@ impl BenchAdminClient {
             let place = leaders.get_mut(partition.partition_index as usize);
             *place.ok_or_else(hole)? = Some(leader);
         }
-        let leaders = leaders.into_iter().collect::<Option<Vec<BrokerEndpoint>>>();
+        let leaders = leaders
+            .into_iter()
+            .collect::<Option<Vec<BrokerConnector>>>();
         let leaders = leaders
             .ok_or_else(|| BenchError::Broken(format!("a partition of {name} is named twice")))?;
         Ok(BenchTopic {

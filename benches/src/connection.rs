@@ -12,7 +12,7 @@ use std::time::Instant;
 use security::connector::ClientStream;
 
 use crate::clock::Nanos;
-use crate::endpoint::BrokerEndpoint;
+use crate::endpoint::BrokerConnector;
 
 /// The maximum number of pieces in a system call.
 const PIECES_PER_WRITE_MAX: usize = 64;
@@ -65,7 +65,7 @@ pub struct BenchConnection {
 }
 
 impl BenchConnection {
-    pub fn open(broker: &BrokerEndpoint) -> io::Result<Self> {
+    pub fn open(broker: &BrokerConnector) -> io::Result<Self> {
         Self::new(broker.connect()?)
     }
 

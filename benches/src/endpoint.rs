@@ -16,7 +16,7 @@ pub(crate) const SOCKET_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A listener of a broker. One that is created from an address has no TLS and no SASL.
 #[derive(Clone, Debug)]
-pub struct BrokerEndpoint {
+pub struct BrokerConnector {
     /// The resolved address.
     pub address: SocketAddr,
     /// The name that the broker's certificate must have.
@@ -24,7 +24,7 @@ pub struct BrokerEndpoint {
     connector: ClientConnector,
 }
 
-impl BrokerEndpoint {
+impl BrokerConnector {
     /// Resolves `host:port`.
     pub fn resolve(name: &str, connector: &ClientConnector) -> Result<Self> {
         let addresses = name
@@ -67,7 +67,7 @@ impl BrokerEndpoint {
     }
 }
 
-impl From<SocketAddr> for BrokerEndpoint {
+impl From<SocketAddr> for BrokerConnector {
     fn from(address: SocketAddr) -> Self {
         Self {
             address,
@@ -77,7 +77,7 @@ impl From<SocketAddr> for BrokerEndpoint {
     }
 }
 
-impl fmt::Display for BrokerEndpoint {
+impl fmt::Display for BrokerConnector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.address.fmt(f)
     }

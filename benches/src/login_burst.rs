@@ -8,7 +8,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use security::connector::ClientStream;
 
 use crate::clock::Nanos;
-use crate::endpoint::BrokerEndpoint;
+use crate::endpoint::BrokerConnector;
 use crate::poller::{EpollPoller, PollInterest};
 use crate::{BenchError, IoContext, Result};
 
@@ -17,7 +17,7 @@ const COMPLETE_WITHIN: Nanos = Nanos(120_000_000_000);
 
 /// Connects `clients` sockets, begins all their handshakes, and closes them after the last login. Returns the time
 /// from the first handshake to the last login. A client that fails is an error.
-pub fn run(broker: &BrokerEndpoint, clients: usize) -> Result<Nanos> {
+pub fn run(broker: &BrokerConnector, clients: usize) -> Result<Nanos> {
     raise_file_limit()?;
     let doing = || format!("connecting {clients} clients to {broker}");
     let poller = EpollPoller::new().context(doing())?;

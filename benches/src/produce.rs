@@ -25,7 +25,7 @@ use crate::batch_template::{BatchTemplate, BatchTemplateSpec, ProducerSequencer}
 use crate::clock::Nanos;
 use crate::connection::BenchConnection;
 use crate::consume::tail;
-use crate::endpoint::BrokerEndpoint;
+use crate::endpoint::BrokerConnector;
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::schedule::{OpenLoopSchedule, share_of};
@@ -165,7 +165,7 @@ fn connections(
     topic: &BenchTopic,
 ) -> Result<Vec<Vec<BenchConnection>>> {
     let leaders = topic.by_leader();
-    let open = |(leader, _): &(&BrokerEndpoint, _)| {
+    let open = |(leader, _): &(&BrokerConnector, _)| {
         BenchConnection::open(leader).context(format!("connecting to {leader}"))
     };
     (0..options.connections)

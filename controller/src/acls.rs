@@ -15,7 +15,7 @@ mod tests;
 
 pub use binding::{AccessControlEntry, AclBinding, ResourcePattern, host_text};
 pub use change::{AclAction, AclChange};
-pub use decide::{ANY_TOPIC_PROBE, AclDecision, AclSubject, AuthorizerKind, DefaultResult};
+pub use decide::{ANY_TOPIC_PROBE, AclDecision, AclSubject, AuthorizerKind, ResultWithoutAcls};
 pub use elements::{AclOperation, AclPermissionType, PatternType, ResourceType};
 pub use filter::{AclFilter, PatternTypeFilter, ResourcePatternFilter};
 pub use index::AclIndex;

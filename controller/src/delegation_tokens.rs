@@ -38,7 +38,7 @@ pub struct TokenLifetimes {
 }
 
 /// A requested token.
-pub struct NewToken {
+pub struct NewDelegationToken {
     /// A random id.
     pub id: String,
     /// The principal that logins with the token have.
@@ -53,7 +53,7 @@ pub struct NewToken {
 
 /// A request that changes when a token expires. The periods begin now.
 #[derive(Clone, Copy, Debug)]
-pub enum ExpiryChange {
+pub enum TokenExpiryChange {
     /// RenewDelegationToken. A negative period is the default.
     Renew {
         /// The requested period.
@@ -70,7 +70,7 @@ pub enum ExpiryChange {
 pub fn create(
     image: &MetadataImage,
     lifetimes: TokenLifetimes,
-    new: &NewToken,
+    new: &NewDelegationToken,
     now: TimestampMs,
 ) -> Result<MetadataDecision<DelegationToken>, ApiError> {
     check_supported(image)?;
@@ -99,7 +99,7 @@ pub fn change_expiry(
     image: &MetadataImage,
     lifetimes: TokenLifetimes,
     (token_id, principal): (&str, &str),
-    change: ExpiryChange,
+    change: TokenExpiryChange,
     now: TimestampMs,
 ) -> Result<MetadataDecision<TimestampMs>, ApiError> {
     check_supported(image)?;
@@ -110,23 +110,25 @@ pub fn change_expiry(
         true => Err(ApiError::silent(ErrorCode::DelegationTokenExpired)),
         false => Ok(()),
     };
-    if is_kraft && matches!(change, ExpiryChange::Renew { .. }) {
+    if is_kraft && matches!(change, TokenExpiryChange::Renew { .. }) {
         check_expiry()?;
     }
     if token.owner != principal && !token.renewers.iter().any(|it| it == principal) {
         return Err(ApiError::silent(ErrorCode::DelegationTokenOwnerMismatch));
     }
     let period_ms = match change {
-        ExpiryChange::Expire { period_ms: ..0 } => {
+        TokenExpiryChange::Expire { period_ms: ..0 } => {
             return Ok(MetadataDecision {
                 records: vec![removal(token_id)],
                 outcome: now,
             });
         }
-        ExpiryChange::Renew { period_ms: ..0 } => lifetimes.renewal_ms,
-        ExpiryChange::Renew { period_ms: 0 } if is_kraft => lifetimes.renewal_ms,
-        ExpiryChange::Renew { period_ms } if is_kraft => period_ms.min(lifetimes.renewal_ms),
-        ExpiryChange::Renew { period_ms } | ExpiryChange::Expire { period_ms } => period_ms,
+        TokenExpiryChange::Renew { period_ms: ..0 } => lifetimes.renewal_ms,
+        TokenExpiryChange::Renew { period_ms: 0 } if is_kraft => lifetimes.renewal_ms,
+        TokenExpiryChange::Renew { period_ms } if is_kraft => period_ms.min(lifetimes.renewal_ms),
+        TokenExpiryChange::Renew { period_ms } | TokenExpiryChange::Expire { period_ms } => {
+            period_ms
+        }
     };
     check_expiry()?;
     let expiration_timestamp = now.0.saturating_add(period_ms).min(token.max_timestamp);
@@ -181,7 +183,7 @@ fn check_supported(image: &MetadataImage) -> Result<(), ApiError> {
     }
 }
 
-fn check_limits(image: &MetadataImage, new: &NewToken) -> Result<(), ApiError> {
+fn check_limits(image: &MetadataImage, new: &NewDelegationToken) -> Result<(), ApiError> {
     let principals = [&new.owner, &new.requester]
         .into_iter()
         .chain(&new.renewers);
@@ -202,7 +204,7 @@ fn check_limits(image: &MetadataImage, new: &NewToken) -> Result<(), ApiError> {
 
 #[cfg(test)]
 mod tests {
-    use super::ExpiryChange::{Expire, Renew};
+    use super::TokenExpiryChange::{Expire, Renew};
     use super::*;
     use crate::record::feature_record;
     use crate::testing::apply;
@@ -212,8 +214,8 @@ mod tests {
         renewal_ms: 100,
     };
 
-    fn new(lifetime_ms_max: i64) -> NewToken {
-        NewToken {
+    fn new(lifetime_ms_max: i64) -> NewDelegationToken {
+        NewDelegationToken {
             id: "t".into(),
             owner: "User:owner".into(),
             requester: "User:requester".into(),
@@ -286,7 +288,7 @@ mod tests {
 
     #[test]
     fn limits_and_old_metadata_versions_reject_tokens() {
-        let error = |image: &MetadataImage, new: &NewToken| {
+        let error = |image: &MetadataImage, new: &NewDelegationToken| {
             let created = create(image, LIFETIMES, new, TimestampMs(0));
             created.err().map(|error| error.code)
         };
@@ -296,7 +298,7 @@ mod tests {
         );
         let mut image = image(None);
         for renewers in [vec!["User:r".into(); 101], vec!["r".repeat(4096)]] {
-            let large = NewToken { renewers, ..new(0) };
+            let large = NewDelegationToken { renewers, ..new(0) };
             assert_eq!(error(&image, &large), Some(ErrorCode::PolicyViolation));
         }
         let first = image.delegation_token("t").unwrap().clone();
@@ -308,7 +310,7 @@ mod tests {
             image.apply(&MetadataRecord::DelegationToken(copy)).unwrap();
         }
         assert_eq!(error(&image, &new(0)), Some(ErrorCode::PolicyViolation));
-        let of_other = NewToken {
+        let of_other = NewDelegationToken {
             requester: "User:other".into(),
             ..new(0)
         };

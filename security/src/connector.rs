@@ -17,7 +17,7 @@ use crate::sasl::{JaasFile, SaslClient, SaslClientSettings};
 use crate::tls::{self, ClientTls, TlsSettings};
 
 pub use error::{AuthenticationError, ConnectorSettingsError, is_closed};
-pub use stream::{ClientStream, KeepsWaiting};
+pub use stream::{ClientStream, TimeoutCallback};
 use transport::ClientTransport;
 
 const SECURITY_PROTOCOL: &str = "security.protocol";
@@ -102,7 +102,7 @@ impl ClientConnector {
         socket: TcpStream,
         host: &str,
         client_id: &str,
-        keeps_waiting: KeepsWaiting<'_>,
+        keeps_waiting: TimeoutCallback<'_>,
     ) -> io::Result<ClientStream> {
         let mut stream = self.begin(socket, host, client_id)?;
         stream.finish_setup(keeps_waiting)?;

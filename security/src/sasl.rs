@@ -9,7 +9,7 @@
 mod client;
 mod client_login;
 mod client_settings;
-mod failure;
+mod error;
 mod frames;
 mod jaas_file;
 mod mechanism;
@@ -23,13 +23,13 @@ mod server_settings;
 mod tests;
 
 pub use client::SaslClient;
-pub use client_login::{ClientLogin, ClientSession, LOGIN_RESPONSE_BYTES_MAX, LoginStep};
+pub use client_login::{ClientLogin, LOGIN_RESPONSE_BYTES_MAX, LoginStep, SaslClientSession};
 pub use client_settings::SaslClientSettings;
-pub use failure::{AuthenticationFailure, LoginError, SaslSettingsError};
+pub use error::{AuthenticationFailure, LoginError, SaslSettingsError};
 pub use jaas_file::JaasFile;
 pub use mechanism::SaslMechanism;
-pub use mechanism_config::Lookup;
+pub use mechanism_config::PropertyLookup;
 pub use scram::{CredentialQuery, ScramCredential, random_salt};
 pub use server::SaslServer;
-pub use server_session::{ServerContext, ServerSession, SessionStep};
+pub use server_session::{SaslServerContext, SaslServerSession, SaslSessionStep};
 pub use server_settings::SaslServerSettings;

@@ -7,14 +7,14 @@
 //! current time, and handshakes share no lock.
 
 mod certificate;
+mod certified_keys;
 pub mod cipher_suites;
 mod client;
-mod diagnosis;
 mod distinguished_name;
+mod explain_error;
 mod host_name;
-mod identities;
 mod principal_mapper;
-mod replacement;
+mod reload_check;
 mod server;
 mod settings;
 mod store_settings;
@@ -23,7 +23,7 @@ mod trusted;
 mod verifier;
 
 pub use client::ClientTls;
-pub use diagnosis::{explain, explain_io};
+pub use explain_error::{explain, explain_io};
 pub use principal_mapper::{PrincipalError, SslPrincipalMapper};
 pub use server::ServerTls;
 pub use settings::{ClientAuth, KEYS, RECONFIGURABLE_KEYS, TlsSettings};
@@ -33,7 +33,7 @@ pub use trusted::{CertificateRejection, TrustedCertificates};
 
 /// The other end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Peer {
+pub enum PeerRole {
     /// It has opened the connection.
     Client,
     /// It has accepted the connection.

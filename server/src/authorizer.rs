@@ -10,7 +10,7 @@ use std::net::IpAddr;
 
 pub use controller::acls::AclOperation;
 use controller::acls::{
-    AclIndex, AclSubject, AuthorizerKind, CLUSTER_NAME, DefaultResult, ResourceType,
+    AclIndex, AclSubject, AuthorizerKind, CLUSTER_NAME, ResourceType, ResultWithoutAcls,
 };
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -22,7 +22,7 @@ use crate::shard::Shard;
 
 /// What an operation applies to.
 #[derive(Clone, Copy, Debug)]
-pub enum Resource<'a> {
+pub enum AclResource<'a> {
     Cluster,
     Topic(&'a str),
     Group(&'a str),
@@ -33,25 +33,25 @@ pub enum Resource<'a> {
     User(&'a str),
 }
 
-impl<'a> Resource<'a> {
+impl<'a> AclResource<'a> {
     fn type_and_name(self) -> (ResourceType, &'a str) {
         match self {
-            Resource::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
-            Resource::Topic(name) => (ResourceType::Topic, name),
-            Resource::Group(id) => (ResourceType::Group, id),
-            Resource::TransactionalId(id) => (ResourceType::TransactionalId, id),
-            Resource::DelegationToken(id) => (ResourceType::DelegationToken, id),
-            Resource::User(principal) => (ResourceType::User, principal),
+            AclResource::Cluster => (ResourceType::Cluster, CLUSTER_NAME),
+            AclResource::Topic(name) => (ResourceType::Topic, name),
+            AclResource::Group(id) => (ResourceType::Group, id),
+            AclResource::TransactionalId(id) => (ResourceType::TransactionalId, id),
+            AclResource::DelegationToken(id) => (ResourceType::DelegationToken, id),
+            AclResource::User(principal) => (ResourceType::User, principal),
         }
     }
 
     fn denial(self) -> ErrorCode {
         match self {
-            Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,
-            Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
-            Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
-            Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
-            Resource::DelegationToken(_) | Resource::User(_) => {
+            AclResource::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            AclResource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
+            AclResource::Group(_) => ErrorCode::GroupAuthorizationFailed,
+            AclResource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
+            AclResource::DelegationToken(_) | AclResource::User(_) => {
                 ErrorCode::DelegationTokenAuthorizationFailed
             }
         }
@@ -68,7 +68,7 @@ struct AuthorizationContext {
     address: IpAddr,
     api: ApiKey,
     kind: AuthorizerKind,
-    default_result: DefaultResult,
+    default_result: ResultWithoutAcls,
     /// `None` for a super user.
     acls: Option<AclIndex>,
 }
@@ -95,7 +95,7 @@ impl RequestAuthorizer {
     /// Returns [`RequestAuthorizer::UNRESTRICTED`] if the client has this right on the cluster, and otherwise
     /// itself, to check single resources.
     pub fn unless_cluster_allows(self, operation: AclOperation) -> RequestAuthorizer {
-        match self.allows_quietly(operation, Resource::Cluster) {
+        match self.allows_quietly(operation, AclResource::Cluster) {
             true => RequestAuthorizer::UNRESTRICTED,
             false => self,
         }
@@ -107,7 +107,11 @@ impl RequestAuthorizer {
     }
 
     /// Like [`RequestAuthorizer::allows`], with the error code of the resource's type.
-    pub fn check(&self, operation: AclOperation, resource: Resource<'_>) -> Result<(), ErrorCode> {
+    pub fn check(
+        &self,
+        operation: AclOperation,
+        resource: AclResource<'_>,
+    ) -> Result<(), ErrorCode> {
         match self.allows(operation, resource) {
             true => Ok(()),
             false => Err(resource.denial()),
@@ -115,7 +119,7 @@ impl RequestAuthorizer {
     }
 
     /// Whether the client may do what it has requested. A denial is logged.
-    pub fn allows(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
+    pub fn allows(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
         self.allows_references(operation, resource, 1)
     }
 
@@ -123,19 +127,19 @@ impl RequestAuthorizer {
     pub fn allows_references(
         &self,
         operation: AclOperation,
-        resource: Resource<'_>,
+        resource: AclResource<'_>,
         references: usize,
     ) -> bool {
         self.decide(operation, resource, references, AuditedResults::Both)
     }
 
     /// For a check whose denial is no error: it filters a list, or another right may do instead.
-    pub fn allows_quietly(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
+    pub fn allows_quietly(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
         self.decide(operation, resource, 1, AuditedResults::Allowed)
     }
 
     /// For a check that grants nothing by itself, or repeats another one.
-    pub fn allows_silently(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
+    pub fn allows_silently(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
         self.decide(operation, resource, 1, AuditedResults::Neither)
     }
 
@@ -146,7 +150,7 @@ impl RequestAuthorizer {
         let Some(context) = &self.0 else {
             return true;
         };
-        if self.allows_quietly(operation, Resource::Cluster) {
+        if self.allows_quietly(operation, AclResource::Cluster) {
             return true;
         }
         let is_allowed = context.acls.as_ref().is_some_and(|acls| {
@@ -158,14 +162,14 @@ impl RequestAuthorizer {
                 is_allowed
             }
             // Repeated for its log line. Kafka has none for this denial.
-            AuthorizerKind::Standard => is_allowed || self.allows(operation, Resource::Cluster),
+            AuthorizerKind::Standard => is_allowed || self.allows(operation, AclResource::Cluster),
         }
     }
 
     fn decide(
         &self,
         operation: AclOperation,
-        resource: Resource<'_>,
+        resource: AclResource<'_>,
         references: usize,
         audited: AuditedResults,
     ) -> bool {

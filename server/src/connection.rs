@@ -28,7 +28,7 @@ use ring::event::{LocalNotify, oneshot};
 use ring::net::{OutgoingChunk, TcpStream};
 use security::principal::KafkaPrincipal;
 
-use crate::connection::authentication::{Authentication, FrameVerdict};
+use crate::connection::authentication::{FrameAction, SaslAuthenticator};
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
 use crate::connection::secure::SaslState;
@@ -87,7 +87,7 @@ pub struct MovedConnection {
 struct MovedReaderState {
     /// Has arrived, and is served first.
     request: Bytes,
-    authentication: Option<Box<Authentication>>,
+    authentication: Option<Box<SaslAuthenticator>>,
 }
 
 impl MovedConnection {
@@ -284,9 +284,9 @@ impl ClientConnection {
         };
         let verdict = authentication.on_frame(shard, &self.responses, self.peer, frame);
         match verdict.await {
-            FrameVerdict::Serve => return true,
-            FrameVerdict::Handled => {}
-            FrameVerdict::Authenticated(principal) => {
+            FrameAction::Serve => return true,
+            FrameAction::Handled => {}
+            FrameAction::Authenticated(principal) => {
                 self.principal.replace(principal);
                 sasl.pending = None;
             }

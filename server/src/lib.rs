@@ -37,7 +37,7 @@ mod tests;
 mod transport;
 mod zk;
 
-pub use metadata::first_credentials::FirstCredentials;
+pub use metadata::bootstrap_credentials::BootstrapCredentials;
 pub use start::recover_zookeeper_command::{RecoverZooKeeperError, recover_zookeeper};
 pub use start::{ServeError, serve};
 pub use zk::offline_recovery::ZkRecoveryProgress;

@@ -1,9 +1,9 @@
 //! The cluster's metadata: its store, its changes, and how a new image reaches every shard.
 
 pub(crate) mod assign_directories;
+pub(crate) mod bootstrap_credentials;
 pub(crate) mod change;
 mod change_logging;
-pub(crate) mod first_credentials;
 pub(crate) mod install_image;
 mod kraft;
 pub(crate) mod producer_ids;

@@ -37,7 +37,7 @@ use crate::maintenance::{
     checkpoints, cleaner, expire_delayed_operations, producer_expiry, reopen_logs, retention,
     token_expiry,
 };
-use crate::metadata::first_credentials::FirstCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
 use crate::node::Node;
 use crate::node::metadata_mode::unassigned_partition;
@@ -139,7 +139,7 @@ struct ShardSetup {
 }
 
 /// Runs a node until SIGTERM, SIGINT or SIGHUP.
-pub fn serve(config: ServerConfig, credentials: &FirstCredentials) -> Result<(), ServeError> {
+pub fn serve(config: ServerConfig, credentials: &BootstrapCredentials) -> Result<(), ServeError> {
     let began = Instant::now();
     for warning in &config.warnings {
         tracing::warn!("{warning}");

@@ -18,7 +18,7 @@ use std::io;
 
 use bytes::Bytes;
 use ring::net::{OutgoingChunk, TcpStream};
-use security::tls::Peer;
+use security::tls::PeerRole;
 
 use crate::request::frame::{FrameError, FrameReader};
 use crate::transport::tls_session::TlsFailure;
@@ -37,7 +37,7 @@ pub enum TransportError {
 }
 
 impl TransportError {
-    fn of_tls(failure: TlsFailure, peer: Peer) -> TransportError {
+    fn of_tls(failure: TlsFailure, peer: PeerRole) -> TransportError {
         TransportError::Tls(failure.explain(peer))
     }
 }

@@ -15,7 +15,7 @@ use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{API_VERSIONS, Body, FETCH, METADATA};
 use chiplog_tests::state::{SOON, reach};
 
-use self::requests::{ANONYMOUS, Client, fetch_body, set_quota};
+use self::requests::{ANONYMOUS, QuotaClient, fetch_body, set_quota};
 
 /// A node whose connections are spread over shards.
 fn sharded() -> Setup {
@@ -49,7 +49,7 @@ fn request_time_delays_every_api_except_for_followers() {
         "request_percentage",
         Some(1e-6),
     );
-    let client = || Client::new(&node, "greedy");
+    let client = || QuotaClient::new(&node, "greedy");
     let all_topics = Body::new().i32(-1);
     // The throttle time is the first field of most responses, and the last of some.
     reach("the quota applies", SOON, || {
@@ -64,7 +64,7 @@ fn request_time_delays_every_api_except_for_followers() {
     assert!(began.elapsed().as_millis() >= 900, "the connection is held");
 
     assert_eq!(client().ask(FETCH, 7, &fetch_body(5, (0, -1), 0)).i32(), 0);
-    let mut other = Client::new(&node, "modest");
+    let mut other = QuotaClient::new(&node, "modest");
     assert_eq!(other.ask(METADATA, 3, &all_topics).i32(), 0);
 }
 
@@ -108,7 +108,7 @@ fn node_with_users() -> (Node, u16) {
 #[test]
 fn authenticated_users_have_their_own_quotas() {
     let (node, port) = node_with_users();
-    let client = |user| Client::logged_in(port, user, "secret");
+    let client = |user| QuotaClient::logged_in(port, user, "secret");
     let (mut admin, key) = (node.connect(), "producer_byte_rate");
     set_quota(&mut admin, &[("user", None)], key, Some(1000.0));
     set_quota(&mut admin, &[("user", Some("admin"))], key, Some(1e9));
@@ -131,7 +131,7 @@ fn only_authorized_followers_are_exempt() {
     );
     let fetch = fetch_body(5, (0, -1), 0);
     let throttle_time_ms = |user| {
-        Client::logged_in(port, user, "secret")
+        QuotaClient::logged_in(port, user, "secret")
             .ask(FETCH, 7, &fetch)
             .i32()
     };
@@ -156,7 +156,7 @@ fn quotas_in_znodes_are_enforced() {
     write(&cluster, at_start, rate);
     cluster.add(vec![(1, cluster.setup(1, BrokerKind::selected()))]);
     let node = &cluster[1];
-    let is_throttled = |id| Client::new(node, id).produce("t", 100_000).1 > 0;
+    let is_throttled = |id| QuotaClient::new(node, id).produce("t", 100_000).1 > 0;
     assert!(is_throttled("a b") && !is_throttled("c"));
 
     write(&cluster, at_start, "");

@@ -33,7 +33,7 @@ pub(crate) struct SaslListener {
 
 /// The response to SaslAuthenticate.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Authenticated {
+pub(crate) struct DecodedSaslResponse {
     pub(crate) error: i16,
     pub(crate) message: String,
     pub(crate) bytes: Vec<u8>,
@@ -153,9 +153,9 @@ fn handshake(connection: &mut Connection, version: i16, mechanism: &str) -> (i16
     (error, mechanisms)
 }
 
-pub(crate) fn authenticate(connection: &mut Connection, message: &str) -> Authenticated {
+pub(crate) fn authenticate(connection: &mut Connection, message: &str) -> DecodedSaslResponse {
     let mut response = connection.ask(AUTHENTICATE, 1, &Body::new().bytes(message.as_bytes()));
-    Authenticated {
+    DecodedSaslResponse {
         error: response.i16(),
         message: response.string().unwrap_or_default(),
         bytes: response.bytes(),

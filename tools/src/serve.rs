@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use server::FirstCredentials;
+use server::BootstrapCredentials;
 use server::config::ServerConfig;
 
 use crate::log_lines;
@@ -58,7 +58,7 @@ pub fn run(options: ServeCommandOptions) -> ExitCode {
         Err(code) => return code,
     };
     // Clap's errors would show the password.
-    let credentials = match FirstCredentials::parse(&options.add_scram) {
+    let credentials = match BootstrapCredentials::parse(&options.add_scram) {
         Ok(credentials) => credentials,
         Err(error) => {
             note!("chiplog: {error}");

@@ -50,7 +50,7 @@ pub struct BenchZkBrokerConfig {
 
 /// What a broker has beyond a standalone one with a plain listener.
 #[derive(Default)]
-pub struct BrokerAdditions {
+pub struct ExtraBrokerSetup {
     /// The cluster that it joins.
     pub cluster: Option<BenchZkBrokerConfig>,
     /// More listeners, which are named as their protocols.
@@ -75,13 +75,13 @@ impl BenchBroker {
     /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
     /// response.
     pub fn start(make: &BrokerImplementation, dir: &Path, placement: CpuAffinity) -> Result<Self> {
-        Self::start_with(make, &BrokerAdditions::default(), dir, placement)
+        Self::start_with(make, &ExtraBrokerSetup::default(), dir, placement)
     }
 
     /// Like [`BenchBroker::start`], with `additions`.
     pub fn start_with(
         make: &BrokerImplementation,
-        additions: &BrokerAdditions,
+        additions: &ExtraBrokerSetup,
         dir: &Path,
         placement: CpuAffinity,
     ) -> Result<Self> {
@@ -192,7 +192,7 @@ fn has_entry(dir: &Path, prefix: &str) -> Result<bool> {
 }
 
 /// The settings of both brokers.
-fn common_settings(dir: &Path, listeners: &str, additions: &BrokerAdditions) -> String {
+fn common_settings(dir: &Path, listeners: &str, additions: &ExtraBrokerSetup) -> String {
     format!(
         "log.dirs={}\n\
          num.partitions=1\n\
@@ -206,7 +206,7 @@ fn common_settings(dir: &Path, listeners: &str, additions: &BrokerAdditions) -> 
 }
 
 /// The listeners for clients, of which the plain one is at `address`.
-fn listeners(address: SocketAddr, additions: &BrokerAdditions) -> String {
+fn listeners(address: SocketAddr, additions: &ExtraBrokerSetup) -> String {
     let all = [&[("PLAINTEXT", address)], additions.listeners.as_slice()].concat();
     let all = all.iter().map(|(name, at)| format!("{name}://{at}"));
     all.collect::<Vec<_>>().join(",")
@@ -221,7 +221,7 @@ fn zk_settings(zk_placement: &BenchZkBrokerConfig) -> String {
 fn chiplog(
     binary: &Path,
     settings: &[String],
-    additions: &BrokerAdditions,
+    additions: &ExtraBrokerSetup,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {
@@ -240,7 +240,7 @@ fn chiplog(
 fn kafka(
     libs: &Path,
     overrides: &[String],
-    additions: &BrokerAdditions,
+    additions: &ExtraBrokerSetup,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {

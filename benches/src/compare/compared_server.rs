@@ -9,7 +9,7 @@ use benches::admin_client::BenchAdminClient;
 use benches::consume::{self, ConsumeBenchOptions, ConsumeReport};
 use benches::produce::{self, ProduceBenchOptions, ProduceReport};
 
-use crate::broker::{BenchBroker, BrokerAdditions};
+use crate::broker::{BenchBroker, ExtraBrokerSetup};
 use crate::child_process::CpuAffinity;
 use crate::floor_process::{BareLoopKind, BareLoopProcess};
 use crate::options::{ComparisonOptions, ComparisonSide};
@@ -34,7 +34,7 @@ pub struct ListenerAccess {
 impl ComparedServer {
     /// Starts the broker of a side, if it has one, with its data in `dir`.
     pub fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<Self> {
-        Self::start_with(side, options, dir, &BrokerAdditions::default())
+        Self::start_with(side, options, dir, &ExtraBrokerSetup::default())
     }
 
     /// Like [`ComparedServer::start`], with `additions`.
@@ -42,7 +42,7 @@ impl ComparedServer {
         side: ComparisonSide,
         options: &ComparisonOptions,
         dir: &Path,
-        additions: &BrokerAdditions,
+        additions: &ExtraBrokerSetup,
     ) -> Result<Self> {
         let placement = options.server_placement();
         let own_dir = dir.join(side.name());

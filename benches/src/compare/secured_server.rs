@@ -7,11 +7,11 @@ use std::process::Command;
 
 use benches::admin_client::BenchAdminClient;
 use benches::clock::Nanos;
-use benches::endpoint::BrokerEndpoint;
+use benches::endpoint::BrokerConnector;
 use benches::{BenchError, IoContext, Result, client_properties};
 use protocol::scram_formatter::ScramMechanism;
 
-use crate::broker::{BrokerAdditions, free_address};
+use crate::broker::{ExtraBrokerSetup, free_address};
 use crate::compared_server::{ComparedServer, ListenerAccess};
 use crate::options::{ComparisonOptions, ComparisonSide};
 
@@ -45,14 +45,14 @@ impl SecuredServer {
         fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
         let (key_store, certificate) = create_certificate(&dir)?;
         let (ssl, sasl_ssl, sasl) = (free_address()?, free_address()?, free_address()?);
-        let additions = BrokerAdditions {
+        let additions = ExtraBrokerSetup {
             listeners: vec![
                 ("SSL", ssl),
                 ("SASL_SSL", sasl_ssl),
                 ("SASL_PLAINTEXT", sasl),
             ],
             settings: broker_settings(&key_store),
-            ..BrokerAdditions::default()
+            ..ExtraBrokerSetup::default()
         };
         let access = |address: SocketAddr, protocol: &str, user: &str| {
             let path = dir.join(format!("{protocol}-{user}.properties"));
@@ -84,9 +84,9 @@ impl SecuredServer {
 }
 
 /// Loads the client's properties for a listener.
-pub fn endpoint(access: &ListenerAccess) -> Result<BrokerEndpoint> {
+pub fn endpoint(access: &ListenerAccess) -> Result<BrokerConnector> {
     let connector = client_properties::connector(access.properties.as_deref())?;
-    BrokerEndpoint::resolve(&access.address.to_string(), &connector)
+    BrokerConnector::resolve(&access.address.to_string(), &connector)
 }
 
 /// Returns the paths of a key store and of its certificate. RSA is what most installations have, and its
@@ -148,7 +148,7 @@ fn client_settings(protocol: &str, user: &str, certificate: &Path) -> String {
 }
 
 /// Kafka's broker learns of a user after its controller has responded.
-fn wait_for_login(broker: &BrokerEndpoint) -> Result<()> {
+fn wait_for_login(broker: &BrokerConnector) -> Result<()> {
     let begun = Nanos::now();
     loop {
         match BenchAdminClient::connect_to(broker.clone()) {

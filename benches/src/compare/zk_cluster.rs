@@ -7,7 +7,7 @@ use benches::clock::Nanos;
 use benches::{BenchError, IoContext, Result};
 use rustix::process::Signal;
 
-use crate::broker::{BenchBroker, BenchZkBrokerConfig, BrokerAdditions};
+use crate::broker::{BenchBroker, BenchZkBrokerConfig, ExtraBrokerSetup};
 use crate::options::{ComparisonOptions, ComparisonSide};
 use crate::zookeeper::BenchZooKeeper;
 
@@ -52,7 +52,7 @@ impl ZkBenchCluster {
         };
         for id in BROKERS {
             let zookeeper = cluster.zookeeper.address;
-            let additions = BrokerAdditions {
+            let additions = ExtraBrokerSetup {
                 cluster: Some(BenchZkBrokerConfig { id, zookeeper }),
                 listeners: Vec::new(),
                 settings: settings.to_owned(),

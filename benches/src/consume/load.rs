@@ -11,7 +11,7 @@ use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
 use crate::consume::request::{
     self, BenchFetchSettings, ConsumerFetchSession, ConsumerPosition, FetchedRecordTotals,
 };
-use crate::endpoint::BrokerEndpoint;
+use crate::endpoint::BrokerConnector;
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::poller::{EpollPoller, PollInterest};
@@ -91,7 +91,7 @@ impl<'a> ConsumerThread<'a> {
     /// Adds a consumer's connection to a leader.
     pub fn add(
         &mut self,
-        leader: &BrokerEndpoint,
+        leader: &BrokerConnector,
         cursors: Vec<ConsumerPosition>,
         session: Option<ConsumerFetchSession>,
     ) -> Result<()> {

@@ -27,7 +27,7 @@ pub enum AuthorizerKind {
 
 /// The result for a resource without ACLs: `allow.everyone.if.no.acl.found`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DefaultResult {
+pub enum ResultWithoutAcls {
     /// Every client may do everything with it.
     Allow,
     /// Only super users may use it.
@@ -56,16 +56,16 @@ pub enum AclDecision<'a> {
 
 impl AclDecision<'_> {
     /// Whether the operation is allowed.
-    pub fn is_allowed(self, default: DefaultResult) -> bool {
+    pub fn is_allowed(self, default: ResultWithoutAcls) -> bool {
         match self {
             Self::Matched(acl) => acl.entry.permission_type == AclPermissionType::Allow,
             Self::NoMatch => false,
-            Self::NoAcl => default == DefaultResult::Allow,
+            Self::NoAcl => default == ResultWithoutAcls::Allow,
         }
     }
 
     /// The rule that decided, as StandardAuthorizer logs it.
-    pub fn rule(self, default: DefaultResult) -> impl fmt::Display {
+    pub fn rule(self, default: ResultWithoutAcls) -> impl fmt::Display {
         fmt::from_fn(move |f| match self {
             Self::Matched(AclBinding { pattern, entry }) => write!(
                 f,
@@ -79,7 +79,7 @@ impl AclDecision<'_> {
                 entry.operation.constant_name(),
                 entry.permission_type.constant_name()
             ),
-            Self::NoAcl if default == DefaultResult::Allow => f.write_str("DefaultAllow"),
+            Self::NoAcl if default == ResultWithoutAcls::Allow => f.write_str("DefaultAllow"),
             Self::NoAcl | Self::NoMatch => f.write_str("DefaultDeny"),
         })
     }
@@ -117,7 +117,7 @@ impl AclIndex {
         &self,
         subject: AclSubject<'_>,
         kind: AuthorizerKind,
-        default: DefaultResult,
+        default: ResultWithoutAcls,
     ) -> bool {
         let denies = |acls: &PatternAcls| {
             let matched = MatchingAcls::find(acls, subject, AclOperation::Write);
@@ -133,7 +133,7 @@ impl AclIndex {
                 let probe = self.decide(subject, write, ResourceType::Topic, ANY_TOPIC_PROBE);
                 probe.is_allowed(default)
             }
-            AuthorizerKind::ZooKeeper => default == DefaultResult::Allow,
+            AuthorizerKind::ZooKeeper => default == ResultWithoutAcls::Allow,
         };
         let is_revoked = |granted: &ResourcePattern| match granted.pattern_type {
             PatternType::Literal if granted.name == WILDCARD => false,

@@ -187,11 +187,11 @@ proptest! {
         });
         let is_writable = |name: String| {
             let topic = (ResourceType::Topic, name.as_str());
-            naive_decision(&acls, client, Write, topic).is_allowed(DefaultResult::Deny)
+            naive_decision(&acls, client, Write, topic).is_allowed(ResultWithoutAcls::Deny)
         };
         let expected = names.into_iter().any(is_writable);
         for kind in [AuthorizerKind::Standard, AuthorizerKind::ZooKeeper] {
-            let found = index.allows_write_to_any_topic(client, kind, DefaultResult::Deny);
+            let found = index.allows_write_to_any_topic(client, kind, ResultWithoutAcls::Deny);
             prop_assert_eq!(found, expected);
         }
     }
@@ -240,7 +240,7 @@ fn the_authorizers_differ_on_any_topic_if_everyone_is_allowed() {
         ("Deny User:* * All Literal *", false, false),
     ] {
         let (index, client) = (index_of(&[acl(text)]), subject("User:a", "::1"));
-        let allows = |kind| index.allows_write_to_any_topic(client, kind, DefaultResult::Allow);
+        let allows = |kind| index.allows_write_to_any_topic(client, kind, ResultWithoutAcls::Allow);
         assert_eq!(allows(AuthorizerKind::Standard), by_standard, "{text}");
         assert_eq!(allows(AuthorizerKind::ZooKeeper), by_zookeeper, "{text}");
     }
@@ -259,14 +259,18 @@ fn hosts_are_addresses_as_java_prints_them() {
     ] {
         let index = index_of(&[acl(&format!("Allow User:a {host} Read Literal t"))]);
         let decision = index.decide(subject("User:a", address), Read, ResourceType::Topic, "t");
-        assert_eq!(decision.is_allowed(DefaultResult::Allow), matches, "{host}");
+        assert_eq!(
+            decision.is_allowed(ResultWithoutAcls::Allow),
+            matches,
+            "{host}"
+        );
     }
 }
 
 #[test]
 fn rules_are_printed_as_by_the_standard_authorizer() {
     let denying = acl("Deny User:a * AlterConfigs Prefixed t");
-    let rule = |decision: AclDecision<'_>| decision.rule(DefaultResult::Allow).to_string();
+    let rule = |decision: AclDecision<'_>| decision.rule(ResultWithoutAcls::Allow).to_string();
     assert_eq!(rule(AclDecision::NoAcl), "DefaultAllow");
     assert_eq!(rule(AclDecision::NoMatch), "DefaultDeny");
     assert_eq!(

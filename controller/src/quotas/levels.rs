@@ -45,15 +45,15 @@ pub struct EffectiveQuota<'a> {
 
 /// How a level selects users, or client ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum LevelPart {
+enum QuotaEntitySelector {
     Named,
     Default,
     Absent,
 }
 
 /// The levels as user and client id, by precedence.
-const LEVELS: [(LevelPart, LevelPart); 8] = {
-    use LevelPart::{Absent, Default, Named};
+const LEVELS: [(QuotaEntitySelector, QuotaEntitySelector); 8] = {
+    use QuotaEntitySelector::{Absent, Default, Named};
     [
         (Named, Named),
         (Named, Default),
@@ -82,16 +82,16 @@ impl<'a> MatchingQuotas<'a> {
             let parts = [(CLIENT_ID, of_client, client_id), (USER, of_user, user)];
             let entity: ClientQuotaEntity = parts
                 .into_iter()
-                .filter(|(_, part, _)| *part != LevelPart::Absent)
+                .filter(|(_, part, _)| *part != QuotaEntitySelector::Absent)
                 .map(|(entity_type, part, name)| {
-                    let name = (part == LevelPart::Named).then(|| name.to_owned());
+                    let name = (part == QuotaEntitySelector::Named).then(|| name.to_owned());
                     (entity_type.to_owned(), name)
                 })
                 .collect();
             for (key, value) in image.quotas_of(&entity) {
                 let quota = EffectiveQuota {
-                    user: (of_user != LevelPart::Absent).then_some(user),
-                    client_id: (of_client != LevelPart::Absent).then_some(client_id),
+                    user: (of_user != QuotaEntitySelector::Absent).then_some(user),
+                    client_id: (of_client != QuotaEntitySelector::Absent).then_some(client_id),
                     value,
                 };
                 quotas.push((key, quota));

@@ -11,7 +11,7 @@ use crate::record::MetadataRecord;
 use crate::topics::delete::TopicDeletionResult;
 
 /// The result of a decision for one topic.
-pub trait TopicResult {
+pub trait TopicMutationResult {
     /// The topic's name, if it is known.
     fn topic(&self) -> Option<&str>;
 
@@ -19,7 +19,7 @@ pub trait TopicResult {
     fn reject(&mut self, error: ApiError);
 }
 
-impl<T> TopicResult for (String, Result<T, ApiError>) {
+impl<T> TopicMutationResult for (String, Result<T, ApiError>) {
     fn topic(&self) -> Option<&str> {
         Some(&self.0)
     }
@@ -29,7 +29,7 @@ impl<T> TopicResult for (String, Result<T, ApiError>) {
     }
 }
 
-impl TopicResult for TopicDeletionResult {
+impl TopicMutationResult for TopicDeletionResult {
     fn topic(&self) -> Option<&str> {
         self.name.as_deref()
     }
@@ -48,7 +48,7 @@ struct TopicMutations {
 
 /// Calls `admit` with the number of mutations of each topic that a decision on `image` changes. The first topic
 /// that it refuses and all later ones get THROTTLING_QUOTA_EXCEEDED, and their records are removed.
-pub fn limit<R: TopicResult>(
+pub fn limit<R: TopicMutationResult>(
     image: &MetadataImage,
     decision: &mut MetadataDecision<Vec<R>>,
     mut admit: impl FnMut(usize) -> bool,
@@ -122,7 +122,7 @@ mod tests {
     }
 
     /// Admits `count` topics, and applies the decision. Returns the mutations that were offered.
-    fn admit<R: TopicResult>(
+    fn admit<R: TopicMutationResult>(
         image: &mut MetadataImage,
         decision: &mut MetadataDecision<Vec<R>>,
         count: usize,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use rustls_pki_types::{CertificateDer, UnixTime};
-use security::tls::{Peer, TrustedCertificates};
+use security::tls::{PeerRole, TrustedCertificates};
 
 /// A time in 2033.
 const NOW: Duration = Duration::from_secs(2_000_000_000);
@@ -23,5 +23,5 @@ fuzz_target!(|input: &[u8]| {
     };
     let trusted = TrustedCertificates::new(&chain[chain.len() - 1..]);
     let now = UnixTime::since_unix_epoch(NOW);
-    let _ = trusted.verify((own, others), Peer::Server, Some("kafka.test"), now);
+    let _ = trusted.verify((own, others), PeerRole::Server, Some("kafka.test"), now);
 });

@@ -9,7 +9,7 @@ use std::time::Instant;
 use libfuzzer_sys::fuzz_target;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use security::sasl::{
-    JaasFile, SaslServer, SaslServerSettings, ServerContext, ServerSession, SessionStep,
+    JaasFile, SaslServer, SaslServerContext, SaslServerSession, SaslServerSettings, SaslSessionStep,
 };
 
 const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
@@ -26,9 +26,9 @@ static SERVER: LazyLock<SaslServer> = LazyLock::new(|| {
     SaslServer::load(&settings.expect("they are valid")).expect("they name no file")
 });
 
-struct Node;
+struct FuzzContext;
 
-impl ServerContext for Node {
+impl SaslServerContext for FuzzContext {
     fn now(&self) -> Instant {
         Instant::now()
     }
@@ -45,17 +45,19 @@ impl ServerContext for Node {
 fuzz_target!(|input: &[u8]| {
     let [choice, rest @ ..] = input else { return };
     let mut rest = rest;
-    let mut session = ServerSession::new(SERVER.clone());
+    let mut session = SaslServerSession::new(SERVER.clone());
     if let Some(name) = MECHANISMS.get(usize::from(choice >> 1) % 4) {
         let header = [0, 17, 0, choice & 1, 0, 0, 0, 0, 0, 0, 0, name.len() as u8];
-        session.on_frame(&[&header[..], name.as_bytes()].concat(), &Node);
+        session.on_frame(&[&header[..], name.as_bytes()].concat(), &FuzzContext);
     }
     while let [size, after @ ..] = rest {
         let frame;
         (frame, rest) = after.split_at(after.len().min(usize::from(*size)));
-        match session.on_frame(frame, &Node) {
-            SessionStep::LookUp(_) => drop(session.on_credential(None)),
-            SessionStep::Respond(_) | SessionStep::Reject(..) | SessionStep::Fail(..) => {}
+        match session.on_frame(frame, &FuzzContext) {
+            SaslSessionStep::LookUp(_) => drop(session.on_credential(None)),
+            SaslSessionStep::Respond(_)
+            | SaslSessionStep::Reject(..)
+            | SaslSessionStep::Fail(..) => {}
             step => panic!("{step:?} without a password"),
         }
     }

@@ -8,12 +8,12 @@ use super::error::{AuthenticationError, closed_during};
 use super::partial_frame::PartialFrame;
 use super::transport::ClientTransport;
 use crate::sasl::{
-    ClientLogin, ClientSession, LOGIN_RESPONSE_BYTES_MAX, LoginError, LoginStep, SaslClient,
+    ClientLogin, LOGIN_RESPONSE_BYTES_MAX, LoginError, LoginStep, SaslClient, SaslClientSession,
 };
 
 /// Called whenever the timeout of a blocking socket has passed, with the time waited so far. If it returns false,
 /// the call fails with `WouldBlock`.
-pub type KeepsWaiting<'a> = &'a dyn Fn(Duration) -> bool;
+pub type TimeoutCallback<'a> = &'a dyn Fn(Duration) -> bool;
 
 /// A connection that reads and writes like its socket, except that written bytes are only sure to be sent after
 /// `flush`.
@@ -26,12 +26,12 @@ struct SaslConnectionState {
     client: SaslClient,
     client_id: String,
     /// The login that is under way.
-    login: Option<PendingLogin>,
+    login: Option<LoginInProgress>,
     /// The result of the last login, and when it was complete.
-    session: Option<(ClientSession, Instant)>,
+    session: Option<(SaslClientSession, Instant)>,
 }
 
-struct PendingLogin {
+struct LoginInProgress {
     exchange: ClientLogin,
     unsent: Vec<u8>,
     response: PartialFrame,
@@ -51,7 +51,7 @@ impl ClientStream {
         let state = |client: &SaslClient| SaslConnectionState {
             client: client.clone(),
             client_id: client_id.to_owned(),
-            login: Some(PendingLogin::new(ClientLogin::begin(client, client_id))),
+            login: Some(LoginInProgress::new(ClientLogin::begin(client, client_id))),
             session: None,
         };
         Self {
@@ -74,7 +74,7 @@ impl ClientStream {
         Ok(())
     }
 
-    pub(super) fn finish_setup(&mut self, keeps_waiting: KeepsWaiting<'_>) -> io::Result<()> {
+    pub(super) fn finish_setup(&mut self, keeps_waiting: TimeoutCallback<'_>) -> io::Result<()> {
         let begin = Instant::now();
         loop {
             match self.continue_setup() {
@@ -87,12 +87,12 @@ impl ClientStream {
     }
 
     /// Renews the SASL session (KIP-368), if there is one. The socket must be blocking, and no request in flight.
-    pub fn reauthenticate(&mut self, keeps_waiting: KeepsWaiting<'_>) -> io::Result<()> {
+    pub fn reauthenticate(&mut self, keeps_waiting: TimeoutCallback<'_>) -> io::Result<()> {
         if let Some(sasl) = &mut self.sasl
             && let Some((session, _)) = &sasl.session
         {
             let begun = ClientLogin::reauthenticate(&sasl.client, &sasl.client_id, session);
-            sasl.login = Some(PendingLogin::new(begun));
+            sasl.login = Some(LoginInProgress::new(begun));
         }
         self.finish_setup(keeps_waiting)
     }
@@ -108,7 +108,7 @@ impl ClientStream {
     pub fn receive_frame(
         &mut self,
         bytes_max: usize,
-        keeps_waiting: KeepsWaiting<'_>,
+        keeps_waiting: TimeoutCallback<'_>,
     ) -> io::Result<Vec<u8>> {
         let mut frame = PartialFrame::default();
         let (mut received_bytes, mut since) = (0, Instant::now());
@@ -164,7 +164,7 @@ impl Write for ClientStream {
     }
 }
 
-impl PendingLogin {
+impl LoginInProgress {
     fn new((exchange, first_request): (ClientLogin, Vec<u8>)) -> Self {
         Self {
             exchange,
@@ -173,7 +173,7 @@ impl PendingLogin {
         }
     }
 
-    fn finish(&mut self, transport: &mut ClientTransport) -> io::Result<ClientSession> {
+    fn finish(&mut self, transport: &mut ClientTransport) -> io::Result<SaslClientSession> {
         loop {
             while !self.unsent.is_empty() {
                 match transport.write(&self.unsent)? {

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use rustls::ClientConnection;
 
 use super::error::{AuthenticationError, closed_during, is_closed};
-use crate::tls::{Peer, explain};
+use crate::tls::{PeerRole, explain};
 
 /// The most encrypted bytes in one system call. rustls alone would read 4 KiB at a time.
 const ENCRYPTED_BYTES_MAX: usize = 256 * 1024;
@@ -153,7 +153,7 @@ impl TlsSocket {
         };
         // The alert tells the broker why. Failing to send it is the less important error.
         let _ = self.session.write_tls(self.socket.get_mut());
-        let reason = explain(&error, Peer::Server);
+        let reason = explain(&error, PeerRole::Server);
         Err(match self.has_received {
             true => io::Error::new(ErrorKind::InvalidData, format!("TLS failed: {reason}")),
             false => AuthenticationError::Tls(reason).into(),

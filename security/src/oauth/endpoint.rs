@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use super::retry::FetchError;
+use super::retry::ProviderError;
 use super::setting_lookup::SettingLookup;
 use crate::tls::TlsSettings;
 
@@ -146,13 +146,13 @@ impl fmt::Debug for HttpUrl {
 }
 
 /// Reads the file of a `file:` URL.
-pub fn read_file(path: &Path) -> Result<Vec<u8>, FetchError> {
+pub fn read_file(path: &Path) -> Result<Vec<u8>, ProviderError> {
     let mut bytes = Vec::new();
     let limit = DOCUMENT_BYTES_MAX as u64 + 1;
     match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)) {
         Ok(..=DOCUMENT_BYTES_MAX) => Ok(bytes),
-        Ok(_) => Err(FetchError::permanent("it is larger than 1 MiB")),
-        Err(error) => Err(FetchError::permanent(error.to_string())),
+        Ok(_) => Err(ProviderError::permanent("it is larger than 1 MiB")),
+        Err(error) => Err(ProviderError::permanent(error.to_string())),
     }
 }
 

@@ -6,8 +6,8 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 use super::endpoint::{DOCUMENT_BYTES_MAX, HttpUrl};
-use super::retry::FetchError;
-use crate::tls::{self, ClientTls, Peer, TlsSettings};
+use super::retry::ProviderError;
+use crate::tls::{self, ClientTls, PeerRole, TlsSettings};
 
 /// The size of a response besides its body: status, headers and the sizes of chunks.
 const FRAMING_BYTES_MAX: usize = 256 * 1024;
@@ -53,7 +53,7 @@ impl HttpClient {
     }
 
     /// Returns the body of a successful response. Follows redirections.
-    pub fn get(&self) -> Result<Vec<u8>, FetchError> {
+    pub fn get(&self) -> Result<Vec<u8>, ProviderError> {
         let mut url = self.url.clone();
         for _ in 0..=REDIRECTIONS_MAX {
             let response = self.exchange(&url, "GET", "\r\n")?;
@@ -61,17 +61,23 @@ impl HttpClient {
                 (200, _) => return Ok(response.body),
                 (301..=303 | 307 | 308, Some(location)) => {
                     url = url.redirected(location).map_err(|cause| {
-                        FetchError::permanent(format!("its redirection is not followed: {cause}"))
+                        ProviderError::permanent(format!(
+                            "its redirection is not followed: {cause}"
+                        ))
                     })?;
                 }
                 _ => return Err(response.error("")),
             }
         }
-        Err(FetchError::permanent("it redirects too often"))
+        Err(ProviderError::permanent("it redirects too often"))
     }
 
     /// Posts a form. Credentials are never sent to the target of a redirection.
-    pub fn post_form(&self, authorization: &str, form: &str) -> Result<HttpResponse, FetchError> {
+    pub fn post_form(
+        &self,
+        authorization: &str,
+        form: &str,
+    ) -> Result<HttpResponse, ProviderError> {
         let rest = format!(
             "Authorization: {authorization}\r\nContent-Type: application/x-www-form-urlencoded\r\n\
              Content-Length: {}\r\n\r\n{form}",
@@ -86,7 +92,7 @@ impl HttpClient {
         url: &HttpUrl,
         method: &str,
         rest: &str,
-    ) -> Result<HttpResponse, FetchError> {
+    ) -> Result<HttpResponse, ProviderError> {
         let request = format!(
             "{method} {} HTTP/1.1\r\nHost: {}\r\nUser-Agent: chiplog\r\nAccept: application/json\r\n\
              Cache-Control: no-cache\r\nConnection: close\r\n{rest}",
@@ -94,14 +100,14 @@ impl HttpClient {
         );
         let session = self.tls.as_ref().map(|tls| tls.connect(&url.host));
         let session = session.transpose();
-        let session = session.map_err(|error| FetchError::permanent(error.to_string()))?;
+        let session = session.map_err(|error| ProviderError::permanent(error.to_string()))?;
         let response = self.connect(url).and_then(|socket| match session {
             Some(session) => send(rustls::StreamOwned::new(session, socket), &request),
             None => send(socket, &request),
         });
-        response.map_err(|error| match tls::explain_io(&error, Peer::Server) {
-            Some(reason) => FetchError::permanent(reason),
-            None => FetchError::transient(error.to_string()),
+        response.map_err(|error| match tls::explain_io(&error, PeerRole::Server) {
+            Some(reason) => ProviderError::permanent(reason),
+            None => ProviderError::transient(error.to_string()),
         })
     }
 
@@ -123,8 +129,8 @@ impl HttpClient {
 
 impl HttpResponse {
     /// The error for an unexpected status, followed by `detail`.
-    pub fn error(&self, detail: &str) -> FetchError {
-        FetchError {
+    pub fn error(&self, detail: &str) -> ProviderError {
+        ProviderError {
             reason: format!("it responds with HTTP status {}{detail}", self.status),
             is_transient: matches!(self.status, 408 | 429 | 500 | 502..=504),
         }
@@ -204,20 +210,20 @@ pub fn read_response(stream: &mut dyn Read) -> io::Result<HttpResponse> {
 }
 
 #[derive(Default)]
-struct ResponseHead {
+struct HttpResponseHead {
     status: u16,
     location: Option<String>,
     content_length: Option<usize>,
     is_chunked: bool,
 }
 
-fn read_head(stream: &mut impl BufRead) -> io::Result<ResponseHead> {
+fn read_head(stream: &mut impl BufRead) -> io::Result<HttpResponseHead> {
     let line = read_line(stream)?;
     let status = line.strip_prefix("HTTP/1.");
     let status = status.and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
-    let mut head = ResponseHead {
+    let mut head = HttpResponseHead {
         status: status.ok_or_else(not_http)?,
-        ..ResponseHead::default()
+        ..HttpResponseHead::default()
     };
     loop {
         let line = read_line(stream)?;
@@ -328,7 +334,7 @@ mod tests {
             response: Duration::from_millis(10),
         };
         let client = HttpClient::load(&url.unwrap(), None, timeouts).unwrap();
-        let expected = FetchError::transient("no response within 10 ms");
+        let expected = ProviderError::transient("no response within 10 ms");
         assert_eq!(client.get(), Err(expected));
     }
 }

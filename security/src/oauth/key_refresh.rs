@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use super::endpoint::{self, ProviderEndpoint};
 use super::http::{self, HttpClient, HttpTimeouts};
-use super::key_set::KeySet;
-use super::retry::{self, FetchError, OwnerDropped, RetryBackoff};
+use super::key_set::JsonWebKeySet;
+use super::retry::{self, OwnerDropped, ProviderError, ProviderRetryBackoff};
 use super::setting_lookup::SettingLookup;
 
 pub const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
@@ -29,21 +29,21 @@ const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(60);
 pub struct KeyEndpointSettings {
     endpoint: ProviderEndpoint,
     interval: Duration,
-    backoff: RetryBackoff,
+    backoff: ProviderRetryBackoff,
 }
 
 /// The newest keys. Dropping this ends the thread.
 pub struct RefreshedKeys {
-    newest: Arc<Mutex<Arc<KeySet>>>,
+    newest: Arc<Mutex<Arc<JsonWebKeySet>>>,
     fetch_early: SyncSender<()>,
 }
 
-type FetchDocument = Box<dyn Fn() -> Result<Vec<u8>, FetchError> + Send>;
+type KeySetRetriever = Box<dyn Fn() -> Result<Vec<u8>, ProviderError> + Send>;
 
 struct KeyRefreshThread {
     settings: KeyEndpointSettings,
-    fetch: FetchDocument,
-    newest: Arc<Mutex<Arc<KeySet>>>,
+    fetch: KeySetRetriever,
+    newest: Arc<Mutex<Arc<JsonWebKeySet>>>,
     owner: Receiver<()>,
 }
 
@@ -60,7 +60,7 @@ impl KeyEndpointSettings {
         Ok(KeyEndpointSettings {
             endpoint: ProviderEndpoint::parse(settings, URL_KEY, options)?,
             interval,
-            backoff: RetryBackoff::parse(settings, BACKOFF_KEYS)?,
+            backoff: ProviderRetryBackoff::parse(settings, BACKOFF_KEYS)?,
         })
     }
 }
@@ -68,7 +68,7 @@ impl KeyEndpointSettings {
 impl RefreshedKeys {
     /// Fetches the keys, and starts the thread.
     pub fn load(settings: &KeyEndpointSettings) -> Result<RefreshedKeys, String> {
-        let fetch: FetchDocument = match settings.endpoint.clone() {
+        let fetch: KeySetRetriever = match settings.endpoint.clone() {
             ProviderEndpoint::File(path) => Box::new(move || endpoint::read_file(&path)),
             ProviderEndpoint::Http(url, tls) => {
                 let timeout = Duration::from_millis(http::TIMEOUT_MS);
@@ -101,7 +101,7 @@ impl RefreshedKeys {
         })
     }
 
-    pub fn newest(&self) -> Arc<KeySet> {
+    pub fn newest(&self) -> Arc<JsonWebKeySet> {
         self.newest.lock().expect("lock poisoned").clone()
     }
 
@@ -156,6 +156,6 @@ impl KeyRefreshThread {
     }
 }
 
-fn fetch_keys(fetch: &FetchDocument) -> Result<KeySet, FetchError> {
-    KeySet::parse(&fetch()?).map_err(FetchError::permanent)
+fn fetch_keys(fetch: &KeySetRetriever) -> Result<JsonWebKeySet, ProviderError> {
+    JsonWebKeySet::parse(&fetch()?).map_err(ProviderError::permanent)
 }

@@ -16,7 +16,7 @@ const CANDIDATES_MAX: usize = 4;
 const RSA_MODULUS_BYTES_MIN: usize = 256;
 
 /// The keys that verify signatures; at least one.
-pub struct KeySet(Vec<VerificationKey>);
+pub struct JsonWebKeySet(Vec<VerificationKey>);
 
 /// Why a signature is not accepted.
 #[derive(Debug, PartialEq, Eq)]
@@ -48,9 +48,9 @@ enum SignatureAlgorithm {
     Hmac(hmac::Algorithm),
 }
 
-impl KeySet {
+impl JsonWebKeySet {
     /// Skips the keys for encryption, and those of unknown types.
-    pub fn parse(json: &[u8]) -> Result<KeySet, String> {
+    pub fn parse(json: &[u8]) -> Result<JsonWebKeySet, String> {
         let set = serde_json::from_slice::<Value>(json);
         let set = set.map_err(|error| format!("it is not JSON: {error}"))?;
         let keys = set.get("keys").and_then(Value::as_array);
@@ -61,7 +61,7 @@ impl KeySet {
             true => {
                 Err("it has no key for signatures (RSA of at least 2048 bits, EC, Ed25519)".into())
             }
-            false => Ok(KeySet(keys)),
+            false => Ok(JsonWebKeySet(keys)),
         }
     }
 

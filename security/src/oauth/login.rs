@@ -8,11 +8,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde_json::Value;
 
 use super::endpoint::{self, ProviderEndpoint};
-use super::first_message;
 use super::http::{HttpClient, HttpResponse};
+use super::initial_response;
 use super::jwt::{self, JsonObject, Jwt};
-use super::login_settings::{LoginSettings, TokenOrigin, URL_KEY};
-use super::retry::{self, FetchError, OwnerDropped};
+use super::login_settings::{OAuthLoginSettings, TokenOrigin, URL_KEY};
+use super::retry::{self, OwnerDropped, ProviderError};
 
 /// The pause after a renewal that failed or gave an expired token.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
@@ -20,23 +20,23 @@ const PAUSE_MS_MIN: i64 = 500;
 
 /// The newest token of a client. Clones share it, and the thread ends with the last one.
 #[derive(Clone)]
-pub struct TokenSource {
+pub struct OAuthTokenSource {
     first_message: Arc<Mutex<Vec<u8>>>,
     _keeps_thread: SyncSender<()>,
 }
 
-type FetchToken = Box<dyn Fn() -> Result<String, FetchError> + Send>;
+type TokenRetriever = Box<dyn Fn() -> Result<String, ProviderError> + Send>;
 
 struct TokenRenewal {
-    settings: LoginSettings,
-    fetch: FetchToken,
+    settings: OAuthLoginSettings,
+    fetch: TokenRetriever,
     first_message: Arc<Mutex<Vec<u8>>>,
     owner: Receiver<()>,
 }
 
-impl TokenSource {
+impl OAuthTokenSource {
     /// Gets the first token, which blocks, and starts the thread.
-    pub fn load(settings: &LoginSettings) -> Result<TokenSource, String> {
+    pub fn load(settings: &OAuthLoginSettings) -> Result<OAuthTokenSource, String> {
         let (keeps_thread, owner) = sync_channel(0);
         let renewal = TokenRenewal {
             settings: settings.clone(),
@@ -45,7 +45,7 @@ impl TokenSource {
             owner,
         };
         let pause = renewal.renew()?;
-        let source = TokenSource {
+        let source = OAuthTokenSource {
             first_message: renewal.first_message.clone(),
             _keeps_thread: keeps_thread,
         };
@@ -62,7 +62,7 @@ impl TokenSource {
     }
 }
 
-impl fmt::Debug for TokenSource {
+impl fmt::Debug for OAuthTokenSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TokenSource").finish_non_exhaustive()
     }
@@ -96,7 +96,7 @@ impl TokenRenewal {
 
     fn install(&self, token: &str) -> Result<Duration, String> {
         let parsed = Jwt::parse(token)?;
-        if !first_message::is_token(token) {
+        if !initial_response::is_token(token) {
             return Err("the token has characters that are not allowed".to_owned());
         }
         parsed.subject(&self.settings.subject_claim)?;
@@ -105,7 +105,7 @@ impl TokenRenewal {
         let age_ms = now_ms - parsed.time_ms("iat")?.unwrap_or(now_ms).min(now_ms);
         let extensions = self.settings.extensions.iter();
         let extensions = extensions.map(|(key, value)| (key.clone(), value.0.clone()));
-        let message = first_message::write(token, &extensions.collect());
+        let message = initial_response::write(token, &extensions.collect());
         *self.first_message.lock().expect("lock poisoned") = message;
         // The server decides whether it has expired: this clock may be wrong.
         if left_ms <= 0 {
@@ -119,7 +119,7 @@ impl TokenRenewal {
     }
 }
 
-fn fetcher(origin: TokenOrigin) -> Result<FetchToken, String> {
+fn fetcher(origin: TokenOrigin) -> Result<TokenRetriever, String> {
     Ok(match origin {
         TokenOrigin::Unsigned {
             claims,
@@ -154,7 +154,7 @@ fn unsigned_token(mut claims: JsonObject, lifetime_seconds: u32) -> String {
 }
 
 /// Of an error only the standard fields are shown: other text may repeat the request.
-fn access_token(response: &HttpResponse) -> Result<String, FetchError> {
+fn access_token(response: &HttpResponse) -> Result<String, ProviderError> {
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let field = |name: &str| body.get(name).and_then(Value::as_str);
     if !matches!(response.status, 200 | 201) {
@@ -164,7 +164,7 @@ fn access_token(response: &HttpResponse) -> Result<String, FetchError> {
         return Err(response.error(&texts.collect::<String>()));
     }
     let token = field("access_token").map(|token| token.trim().to_owned());
-    token.ok_or_else(|| FetchError::permanent("its response has no access_token"))
+    token.ok_or_else(|| ProviderError::permanent("its response has no access_token"))
 }
 
 fn now_ms() -> i64 {

@@ -8,11 +8,11 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::endpoint::ProviderEndpoint;
-use super::first_message;
 use super::http::{self, HttpTimeouts};
+use super::initial_response;
 use super::jwt::JsonObject;
-use super::retry::RetryBackoff;
-use super::setting_lookup::{HandlerKind, HandlerRole, SettingLookup};
+use super::retry::ProviderRetryBackoff;
+use super::setting_lookup::{CallbackHandlerKind, CallbackHandlerRole, SettingLookup};
 use crate::secret::Secret;
 
 pub const URL_KEY: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -23,11 +23,11 @@ const BACKOFF_KEYS: [&str; 2] = [
 
 /// How a client logs in with OAUTHBEARER.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LoginSettings {
+pub struct OAuthLoginSettings {
     pub(super) origin: TokenOrigin,
     pub(super) subject_claim: String,
     pub(super) extensions: BTreeMap<String, Secret>,
-    pub(super) backoff: RetryBackoff,
+    pub(super) backoff: ProviderRetryBackoff,
     pub(super) refresh: RefreshWindow,
 }
 
@@ -60,36 +60,37 @@ pub struct RefreshWindow {
     buffer_ms: i64,
 }
 
-impl LoginSettings {
+impl OAuthLoginSettings {
     /// Parses the settings of a client or of a listener's mechanism, and the options of the JAAS entry.
     pub fn parse(
         lookup: &dyn Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
-    ) -> Result<LoginSettings, String> {
+    ) -> Result<OAuthLoginSettings, String> {
         let settings = SettingLookup(lookup);
         let option = |name: &str| options.get(name).cloned();
-        let (origin, subject_claim, extensions) = match settings.handler(HandlerRole::Login)? {
-            HandlerKind::Signed => (
-                of_provider(settings, options)?,
-                settings.text_or("sasl.oauthbearer.sub.claim.name", "sub"),
-                extensions(options, "extension_")?,
-            ),
-            HandlerKind::Default | HandlerKind::Unsigned => {
-                let subject =
-                    SettingLookup(&option).text_or("unsecuredLoginPrincipalClaimName", "sub");
-                let origin = unsigned(options, &subject)?;
-                (
-                    origin,
-                    subject,
-                    extensions(options, "unsecuredLoginExtension_")?,
-                )
-            }
-        };
-        Ok(LoginSettings {
+        let (origin, subject_claim, extensions) =
+            match settings.handler(CallbackHandlerRole::Login)? {
+                CallbackHandlerKind::Signed => (
+                    of_provider(settings, options)?,
+                    settings.text_or("sasl.oauthbearer.sub.claim.name", "sub"),
+                    extensions(options, "extension_")?,
+                ),
+                CallbackHandlerKind::Default | CallbackHandlerKind::Unsigned => {
+                    let subject =
+                        SettingLookup(&option).text_or("unsecuredLoginPrincipalClaimName", "sub");
+                    let origin = unsigned(options, &subject)?;
+                    (
+                        origin,
+                        subject,
+                        extensions(options, "unsecuredLoginExtension_")?,
+                    )
+                }
+            };
+        Ok(OAuthLoginSettings {
             origin,
             subject_claim,
             extensions,
-            backoff: RetryBackoff::parse(settings, BACKOFF_KEYS)?,
+            backoff: ProviderRetryBackoff::parse(settings, BACKOFF_KEYS)?,
             refresh: RefreshWindow::parse(settings)?,
         })
     }
@@ -161,7 +162,7 @@ fn unsigned(options: &BTreeMap<String, String>, subject: &str) -> Result<TokenOr
         claims.insert(name.to_owned(), value);
     }
     if !claims.get(subject).is_some_and(Value::is_string) {
-        let role = HandlerRole::Login;
+        let role = CallbackHandlerRole::Login;
         return Err(format!(
             "OAUTHBEARER has no token: set {}={} and {URL_KEY}, or for an unsigned one the JAAS option \
              unsecuredLoginStringClaim_{subject}",
@@ -185,7 +186,7 @@ fn extensions(
         let Some(key) = option.strip_prefix(prefix) else {
             continue;
         };
-        if !first_message::is_extension(key, value) {
+        if !initial_response::is_extension(key, value) {
             return Err(format!(
                 "the JAAS option {option} is not valid: an extension has a name of letters other than \
                  auth, and a value in ASCII"

@@ -7,7 +7,7 @@ use super::setting_lookup::SettingLookup;
 
 /// The settings `….retry.backoff.ms` and `….retry.backoff.max.ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RetryBackoff {
+pub struct ProviderRetryBackoff {
     /// The first pause. Each is twice as long as the one before it.
     first: Duration,
     /// The time after which no further attempt begins.
@@ -16,7 +16,7 @@ pub struct RetryBackoff {
 
 /// Why a request to an identity provider failed.
 #[derive(Debug, PartialEq, Eq)]
-pub struct FetchError {
+pub struct ProviderError {
     pub reason: String,
     /// Whether the same request may succeed later.
     pub is_transient: bool,
@@ -25,40 +25,40 @@ pub struct FetchError {
 /// The sender of a thread's channel was dropped.
 pub struct OwnerDropped;
 
-impl FetchError {
-    pub fn transient(reason: impl Into<String>) -> FetchError {
-        FetchError {
+impl ProviderError {
+    pub fn transient(reason: impl Into<String>) -> ProviderError {
+        ProviderError {
             reason: reason.into(),
             is_transient: true,
         }
     }
 
-    pub fn permanent(reason: impl Into<String>) -> FetchError {
-        FetchError {
+    pub fn permanent(reason: impl Into<String>) -> ProviderError {
+        ProviderError {
             reason: reason.into(),
             is_transient: false,
         }
     }
 }
 
-impl RetryBackoff {
+impl ProviderRetryBackoff {
     pub fn parse(
         settings: SettingLookup<'_>,
         [first_key, total_key]: [&str; 2],
-    ) -> Result<RetryBackoff, String> {
+    ) -> Result<ProviderRetryBackoff, String> {
         let first = settings.millis(first_key, 100)?;
         let total = settings.millis(total_key, 10_000)?;
         if total < first {
             return Err(format!("{total_key} is less than {first_key}"));
         }
-        Ok(RetryBackoff { first, total })
+        Ok(ProviderRetryBackoff { first, total })
     }
 
     /// Repeats `attempt` while its errors are transient. The error is that of the last attempt.
     pub fn run<T>(
         self,
         owner: &Receiver<()>,
-        mut attempt: impl FnMut() -> Result<T, FetchError>,
+        mut attempt: impl FnMut() -> Result<T, ProviderError>,
     ) -> Result<T, String> {
         let (began, mut backoff) = (Instant::now(), self.first);
         loop {

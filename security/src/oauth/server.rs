@@ -5,12 +5,12 @@
 
 use serde_json::Value;
 
-use super::first_message;
-use super::validator::{TokenRejection, TokenValidator};
+use super::initial_response;
+use super::validator::{OAuthTokenValidator, TokenRejection};
 
 /// One login.
 pub struct OAuthServer {
-    validator: TokenValidator,
+    validator: OAuthTokenValidator,
     /// Set once the token was rejected. Unlike in Kafka, a login has only one attempt.
     rejection: Option<TokenRejection>,
 }
@@ -38,7 +38,7 @@ pub enum OAuthStep {
 
 impl OAuthServer {
     /// A login that has not begun.
-    pub fn new(validator: TokenValidator) -> OAuthServer {
+    pub fn new(validator: OAuthTokenValidator) -> OAuthServer {
         OAuthServer {
             validator,
             rejection: None,
@@ -53,7 +53,7 @@ impl OAuthServer {
                 reason: rejection.reason.clone(),
             };
         }
-        let message = match first_message::parse(message) {
+        let message = match initial_response::parse(message) {
             Ok(message) => message,
             Err(reason) => {
                 return OAuthStep::Failed {

@@ -12,21 +12,21 @@ pub struct SettingLookup<'a>(pub &'a dyn Fn(&str) -> Option<String>);
 
 /// The side of a login that a callback handler serves.
 #[derive(Clone, Copy)]
-pub enum HandlerRole {
+pub enum CallbackHandlerRole {
     Validator,
     Login,
 }
 
 /// Which of Kafka's handlers is set.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum HandlerKind {
+pub enum CallbackHandlerKind {
     /// None is set, which means unsigned tokens.
     Default,
     Unsigned,
     Signed,
 }
 
-impl HandlerRole {
+impl CallbackHandlerRole {
     pub fn key(self) -> &'static str {
         match self {
             Self::Validator => "sasl.server.callback.handler.class",
@@ -77,17 +77,17 @@ impl SettingLookup<'_> {
         self.number(key, default_ms).map(Duration::from_millis)
     }
 
-    pub fn handler(self, role: HandlerRole) -> Result<HandlerKind, String> {
+    pub fn handler(self, role: CallbackHandlerRole) -> Result<CallbackHandlerKind, String> {
         let Some(class) = self.text(role.key()) else {
-            return Ok(HandlerKind::Default);
+            return Ok(CallbackHandlerKind::Default);
         };
         let signed = role.signed_class();
         // Up to Kafka 3.3 the class was in a package of its own.
         if class.replacen(".oauthbearer.secured.", ".oauthbearer.", 1) == signed {
-            return Ok(HandlerKind::Signed);
+            return Ok(CallbackHandlerKind::Signed);
         }
         if class == role.unsigned_class() {
-            return Ok(HandlerKind::Unsigned);
+            return Ok(CallbackHandlerKind::Unsigned);
         }
         Err(format!(
             "{}={class}: Java classes cannot be loaded; for signed tokens use {signed}",

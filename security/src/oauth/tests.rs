@@ -13,7 +13,7 @@ use test_rng::Rng;
 use super::jwt::{encode_base64, unsigned};
 use super::key_refresh::URL_KEY as KEYS_URL;
 use super::login_settings::URL_KEY as TOKEN_URL;
-use super::setting_lookup::HandlerRole;
+use super::setting_lookup::CallbackHandlerRole;
 use super::*;
 
 /// Keys, and a token of ann for each algorithm, by jose4j, the library that Kafka uses.
@@ -47,36 +47,39 @@ fn map(pairs: Pairs<'_>) -> BTreeMap<String, String> {
     pairs.iter().map(owned).collect()
 }
 
-fn validator(settings: Pairs<'_>, options: Pairs<'_>) -> Result<TokenValidator, String> {
+fn validator(settings: Pairs<'_>, options: Pairs<'_>) -> Result<OAuthTokenValidator, String> {
     let settings = map(settings);
-    let parsed = ValidatorSettings::parse(&|key| settings.get(key).cloned(), &map(options))?;
-    TokenValidator::load(&parsed)
+    let parsed = OAuthValidatorSettings::parse(&|key| settings.get(key).cloned(), &map(options))?;
+    OAuthTokenValidator::load(&parsed)
 }
 
-fn validator_at(url: &str, more: Pairs<'_>) -> Result<TokenValidator, String> {
-    let class = HandlerRole::Validator.signed_class();
-    let settings = [(HandlerRole::Validator.key(), &*class), (KEYS_URL, url)];
+fn validator_at(url: &str, more: Pairs<'_>) -> Result<OAuthTokenValidator, String> {
+    let class = CallbackHandlerRole::Validator.signed_class();
+    let settings = [
+        (CallbackHandlerRole::Validator.key(), &*class),
+        (KEYS_URL, url),
+    ];
     validator(&[&settings, more].concat(), &[])
 }
 
-fn validator_of(keys: &str, more: Pairs<'_>) -> Result<TokenValidator, String> {
+fn validator_of(keys: &str, more: Pairs<'_>) -> Result<OAuthTokenValidator, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, keys).unwrap();
     validator_at(&format!("file:{}", file.path().display()), more)
 }
 
-fn source(settings: Pairs<'_>, options: Pairs<'_>) -> Result<TokenSource, String> {
+fn source(settings: Pairs<'_>, options: Pairs<'_>) -> Result<OAuthTokenSource, String> {
     let settings = map(settings);
-    TokenSource::load(&LoginSettings::parse(
+    OAuthTokenSource::load(&OAuthLoginSettings::parse(
         &|key| settings.get(key).cloned(),
         &map(options),
     )?)
 }
 
-fn source_at(url: &str, options: Pairs<'_>) -> Result<TokenSource, String> {
-    let class = HandlerRole::Login.signed_class();
+fn source_at(url: &str, options: Pairs<'_>) -> Result<OAuthTokenSource, String> {
+    let class = CallbackHandlerRole::Login.signed_class();
     let settings = [
-        (HandlerRole::Login.key(), &*class),
+        (CallbackHandlerRole::Login.key(), &*class),
         (TOKEN_URL, url),
         ("sasl.oauthbearer.header.urlencode", "true"),
         ("sasl.login.retry.backoff.ms", "1"),
@@ -111,7 +114,7 @@ fn token(key_id: &str, changes: Value) -> String {
 }
 
 /// The user, or the reason for the log.
-fn log_in(validator: &TokenValidator, token: &str) -> Result<String, String> {
+fn log_in(validator: &OAuthTokenValidator, token: &str) -> Result<String, String> {
     let valid = validator.validate(token, NOW_MS);
     valid.map(|it| it.user).map_err(|it| it.reason)
 }
@@ -271,7 +274,7 @@ fn issuer_and_audience_must_be_the_expected_ones() {
 #[test]
 fn a_rejected_token_is_a_challenge_and_then_a_failure() {
     let validator = validator_of(&shared_keys("k"), &[]).unwrap();
-    let message = |token: &str| first_message::write(token, &BTreeMap::new());
+    let message = |token: &str| initial_response::write(token, &BTreeMap::new());
     let (valid, expired) = (token("k", json!({})), token("k", json!({"exp": 1000})));
     let mut server = OAuthServer::new(validator.clone());
     let json = r#"{"status":"invalid_token"}"#;
@@ -317,7 +320,10 @@ fn unsigned_tokens_need_the_required_scope() {
 
 #[test]
 fn settings_that_cannot_be_honoured_are_errors() {
-    for key in [HandlerRole::Validator.key(), HandlerRole::Login.key()] {
+    for key in [
+        CallbackHandlerRole::Validator.key(),
+        CallbackHandlerRole::Login.key(),
+    ] {
         assert_error(validator(&[(key, "com.example.Own")], &[]), key);
     }
     assert_error(
@@ -326,7 +332,7 @@ fn settings_that_cannot_be_honoured_are_errors() {
     );
     let older =
         "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler";
-    let without_url = validator(&[(HandlerRole::Validator.key(), older)], &[]);
+    let without_url = validator(&[(CallbackHandlerRole::Validator.key(), older)], &[]);
     assert_error(without_url, "jwks.endpoint.url must be set");
     assert_error(validator_of("{", &[]), "not JSON");
     let short = r#"{"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}"#;
@@ -403,7 +409,7 @@ fn client_credentials_get_a_token_that_is_renewed() {
     provider.next_request();
     let renewed = ending_in(3600);
     grant(&renewed);
-    let expected = first_message::write(&renewed, &map(&[("cluster", "c")]));
+    let expected = initial_response::write(&renewed, &map(&[("cluster", "c")]));
     let began = Instant::now();
     while source.first_message() != expected {
         assert!(began.elapsed() < PATIENCE);
@@ -452,7 +458,7 @@ fn a_file_may_have_the_token() {
     let source = source_at(&format!("file://{}", file.path().display()), &[]).unwrap();
     assert_eq!(
         source.first_message(),
-        first_message::write(&token, &BTreeMap::new())
+        initial_response::write(&token, &BTreeMap::new())
     );
 }
 

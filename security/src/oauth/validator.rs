@@ -7,11 +7,11 @@ use std::sync::Arc;
 use super::jwt::{Jwt, java_trim};
 use super::key_refresh::{self, KeyEndpointSettings, RefreshedKeys};
 use super::key_set::SignatureError;
-use super::setting_lookup::{HandlerKind, HandlerRole, SettingLookup};
+use super::setting_lookup::{CallbackHandlerKind, CallbackHandlerRole, SettingLookup};
 
 /// How a listener validates tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ValidatorSettings {
+pub struct OAuthValidatorSettings {
     /// `None` accepts only unsigned tokens.
     keys: Option<KeyEndpointSettings>,
     rules: ClaimRules,
@@ -33,7 +33,7 @@ struct ClaimRules {
 
 /// Validates the tokens of a listener. Clones share the keys.
 #[derive(Clone)]
-pub struct TokenValidator {
+pub struct OAuthTokenValidator {
     keys: Option<Arc<RefreshedKeys>>,
     rules: Arc<ClaimRules>,
 }
@@ -61,47 +61,53 @@ impl From<String> for TokenRejection {
     }
 }
 
-impl ValidatorSettings {
+impl OAuthValidatorSettings {
     /// Parses the settings of a listener's mechanism, and the options of its JAAS entry.
     pub fn parse(
         lookup: &dyn Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
-    ) -> Result<ValidatorSettings, String> {
+    ) -> Result<OAuthValidatorSettings, String> {
         let settings = SettingLookup(lookup);
-        settings.handler(HandlerRole::Login)?;
-        let role = HandlerRole::Validator;
+        settings.handler(CallbackHandlerRole::Login)?;
+        let role = CallbackHandlerRole::Validator;
         match settings.handler(role)? {
-            HandlerKind::Signed => Ok(ValidatorSettings {
+            CallbackHandlerKind::Signed => Ok(OAuthValidatorSettings {
                 keys: Some(KeyEndpointSettings::parse(settings, options)?),
                 rules: ClaimRules::of_signed(settings)?,
             }),
             // Kafka ignores the keys then, and lets everybody in.
-            HandlerKind::Default if settings.text(key_refresh::URL_KEY).is_some() => Err(format!(
-                "{} is set, but signatures are only verified with \
+            CallbackHandlerKind::Default if settings.text(key_refresh::URL_KEY).is_some() => {
+                Err(format!(
+                    "{} is set, but signatures are only verified with \
                  listener.name.<listener>.oauthbearer.{}={}. For unsigned tokens set that to {}",
-                key_refresh::URL_KEY,
-                role.key(),
-                role.signed_class(),
-                role.unsigned_class()
-            )),
-            HandlerKind::Default | HandlerKind::Unsigned => Ok(ValidatorSettings {
-                keys: None,
-                rules: ClaimRules::of_unsigned(SettingLookup(&|name| options.get(name).cloned()))?,
-            }),
+                    key_refresh::URL_KEY,
+                    role.key(),
+                    role.signed_class(),
+                    role.unsigned_class()
+                ))
+            }
+            CallbackHandlerKind::Default | CallbackHandlerKind::Unsigned => {
+                Ok(OAuthValidatorSettings {
+                    keys: None,
+                    rules: ClaimRules::of_unsigned(SettingLookup(&|name| {
+                        options.get(name).cloned()
+                    }))?,
+                })
+            }
         }
     }
 }
 
-impl TokenValidator {
+impl OAuthTokenValidator {
     /// Fetches the keys, which blocks. Warns if tokens are not signed.
-    pub fn load(settings: &ValidatorSettings) -> Result<TokenValidator, String> {
+    pub fn load(settings: &OAuthValidatorSettings) -> Result<OAuthTokenValidator, String> {
         let keys = settings
             .keys
             .as_ref()
             .map(RefreshedKeys::load)
             .transpose()?;
         if keys.is_none() {
-            let role = HandlerRole::Validator;
+            let role = CallbackHandlerRole::Validator;
             tracing::warn!(
                 "OAUTHBEARER accepts unsigned tokens: ANYBODY CAN LOG IN AS ANY USER. Outside of tests set \
                  listener.name.<listener>.oauthbearer.{}={} and {}",
@@ -110,7 +116,7 @@ impl TokenValidator {
                 key_refresh::URL_KEY
             );
         }
-        Ok(TokenValidator {
+        Ok(OAuthTokenValidator {
             keys: keys.map(Arc::new),
             rules: Arc::new(settings.rules.clone()),
         })
@@ -128,7 +134,7 @@ impl TokenValidator {
     }
 }
 
-impl fmt::Debug for TokenValidator {
+impl fmt::Debug for OAuthTokenValidator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("TokenValidator");
         shown.field("rules", &self.rules).finish_non_exhaustive()
@@ -212,7 +218,7 @@ impl ClaimRules {
 
     fn check_unsigned(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, TokenRejection> {
         if token.header_text("alg") != Some("none") || !token.signature.is_empty() {
-            let key = HandlerRole::Validator.key();
+            let key = CallbackHandlerRole::Validator.key();
             return Err(format!("the token is signed, but {key} selects unsigned tokens").into());
         }
         let user = token.subject(&self.subject_claim)?.to_owned();

@@ -3,25 +3,25 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::client_settings::{CredentialSettings, PasswordLogin, SaslClientSettings};
-use super::failure::{LoginError, SaslSettingsError};
+use super::client_settings::{CredentialSettings, SaslClientSettings, UserAndPassword};
+use super::error::{LoginError, SaslSettingsError};
 use super::mechanism::SaslMechanism;
 use super::plain;
-use super::scram::{ScramClient, ScramLogin};
-use crate::oauth::{self, TokenSource};
+use super::scram::{ScramClient, ScramClientCredentials};
+use crate::oauth::{self, OAuthTokenSource};
 
 /// What all connections of a client share. Its clones do not copy the credentials.
 #[derive(Clone)]
 pub struct SaslClient {
     mechanism: SaslMechanism,
-    credentials: Credentials,
+    credentials: ClientCredentials,
 }
 
 #[derive(Clone)]
-enum Credentials {
-    Plain(Arc<PasswordLogin>),
-    Scram(Arc<ScramLogin>),
-    OAuthBearer(TokenSource),
+enum ClientCredentials {
+    Plain(Arc<UserAndPassword>),
+    Scram(Arc<ScramClientCredentials>),
+    OAuthBearer(OAuthTokenSource),
 }
 
 /// An exchange that waits for the server's next message.
@@ -37,13 +37,13 @@ impl SaslClient {
     /// Prepares the credentials. Blocks until OAUTHBEARER has its first token.
     pub fn load(settings: &SaslClientSettings) -> Result<SaslClient, SaslSettingsError> {
         let credentials = match &settings.0 {
-            CredentialSettings::Plain(login) => Credentials::Plain(Arc::new(login.clone())),
-            CredentialSettings::Scram(mechanism, login) => {
-                Credentials::Scram(Arc::new(ScramLogin::new(*mechanism, login.clone())))
-            }
-            CredentialSettings::OAuthBearer(settings) => {
-                Credentials::OAuthBearer(TokenSource::load(settings).map_err(SaslSettingsError)?)
-            }
+            CredentialSettings::Plain(login) => ClientCredentials::Plain(Arc::new(login.clone())),
+            CredentialSettings::Scram(mechanism, login) => ClientCredentials::Scram(Arc::new(
+                ScramClientCredentials::new(*mechanism, login.clone()),
+            )),
+            CredentialSettings::OAuthBearer(settings) => ClientCredentials::OAuthBearer(
+                OAuthTokenSource::load(settings).map_err(SaslSettingsError)?,
+            ),
         };
         Ok(SaslClient {
             mechanism: settings.mechanism(),
@@ -59,12 +59,12 @@ impl SaslClient {
     /// Returns an exchange and its first message.
     pub(super) fn begin(&self) -> (ClientExchange, Vec<u8>) {
         match &self.credentials {
-            Credentials::Plain(login) => (ClientExchange::Plain, plain::message(login)),
-            Credentials::Scram(login) => {
+            ClientCredentials::Plain(login) => (ClientExchange::Plain, plain::message(login)),
+            ClientCredentials::Scram(login) => {
                 let (client, message) = ScramClient::begin(login.clone());
                 (ClientExchange::Scram(client), message)
             }
-            Credentials::OAuthBearer(source) => {
+            ClientCredentials::OAuthBearer(source) => {
                 (ClientExchange::OAuthBearer, source.first_message())
             }
         }

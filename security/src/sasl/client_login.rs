@@ -12,8 +12,8 @@ use protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResp
 use protocol::wire::Decoder;
 
 use super::client::{ClientExchange, SaslClient};
-use super::failure::{LoginError, printable};
-use super::frames::RequestId;
+use super::error::{LoginError, printable};
+use super::frames::RequestCorrelation;
 
 /// The largest response that a client should receive during a login.
 pub const LOGIN_RESPONSE_BYTES_MAX: usize = 64 * 1024;
@@ -30,7 +30,7 @@ pub struct ClientLogin {
     client: SaslClient,
     client_id: String,
     /// The request whose response is next.
-    sent: RequestId,
+    sent: RequestCorrelation,
     authenticate_version: i16,
     /// Exists once the mechanism is accepted.
     exchange: Option<ClientExchange>,
@@ -41,12 +41,12 @@ pub enum LoginStep {
     /// The next request, with its size. It may have a password.
     Send(Vec<u8>),
     /// The connection may be used.
-    Done(ClientSession),
+    Done(SaslClientSession),
 }
 
 /// A completed login. Durations count from its last response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClientSession {
+pub struct SaslClientSession {
     /// After this time the broker closes the connection at its next request.
     pub lifetime: Option<Duration>,
     /// After this time [`ClientLogin::reauthenticate`] must come before the next request: at 85 to
@@ -69,7 +69,7 @@ impl ClientLogin {
     pub fn reauthenticate(
         client: &SaslClient,
         client_id: &str,
-        session: &ClientSession,
+        session: &SaslClientSession,
     ) -> (ClientLogin, Vec<u8>) {
         let mut login = ClientLogin::new(client, client_id, session.authenticate_version);
         let request = login.handshake();
@@ -80,7 +80,7 @@ impl ClientLogin {
         ClientLogin {
             client: client.clone(),
             client_id: client_id.to_owned(),
-            sent: RequestId {
+            sent: RequestCorrelation {
                 api: ApiKey::ApiVersions,
                 version: 0,
                 correlation_id: FIRST_CORRELATION_ID - 1,
@@ -93,7 +93,7 @@ impl ClientLogin {
     /// Takes the response to the last request, without its size. The first login with SCRAM computes
     /// for some milliseconds.
     pub fn on_response(&mut self, frame: &[u8]) -> Result<LoginStep, LoginError> {
-        let RequestId { api, version, .. } = self.sent;
+        let RequestCorrelation { api, version, .. } = self.sent;
         let mut body = Decoder::new(frame);
         let header = ResponseHeader::decode(&mut body, api.spec().response_header_version(version));
         if header.map_err(LoginError::invalid)?.correlation_id != self.sent.correlation_id {
@@ -162,7 +162,7 @@ impl ClientLogin {
         let lifetime_ms = lifetime_ms.filter(|ms| *ms > 0);
         let lifetime = lifetime_ms.map(|ms| Duration::from_millis(ms.min(SESSION_MS_MAX)));
         let permille = 850 + getrandom::u32().unwrap_or_default() % 100;
-        Ok(LoginStep::Done(ClientSession {
+        Ok(LoginStep::Done(SaslClientSession {
             lifetime,
             reauthenticate_after: lifetime.map(|lifetime| lifetime * permille / 1000),
             authenticate_version: self.authenticate_version,
@@ -185,8 +185,8 @@ impl ClientLogin {
         id.request(&self.client_id, &body, SaslAuthenticateRequest::encode)
     }
 
-    fn next_request(&mut self, api: ApiKey, version: i16) -> RequestId {
-        self.sent = RequestId {
+    fn next_request(&mut self, api: ApiKey, version: i16) -> RequestCorrelation {
+        self.sent = RequestCorrelation {
             api,
             version,
             correlation_id: self.sent.correlation_id + 1,

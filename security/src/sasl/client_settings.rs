@@ -2,12 +2,12 @@
 
 use protocol::scram_formatter::ScramMechanism;
 
-use super::failure::SaslSettingsError;
+use super::error::SaslSettingsError;
 use super::jaas_file::{JaasEntry, JaasFile};
 use super::mechanism::{KERBEROS, PLAIN_MODULE, SCRAM_MODULE, SaslMechanism};
-use super::mechanism_config::{Lookup, MechanismConfig, SaslConfig};
+use super::mechanism_config::{MechanismConfig, PropertyLookup, SaslConfig};
 use super::server_settings::{ENABLED_MECHANISMS, enabled_mechanisms};
-use crate::oauth::{self, LoginSettings};
+use crate::oauth::{self, OAuthLoginSettings};
 use crate::secret::Secret;
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
@@ -22,13 +22,13 @@ pub struct SaslClientSettings(pub(super) CredentialSettings);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum CredentialSettings {
-    Plain(PasswordLogin),
-    Scram(ScramMechanism, PasswordLogin),
-    OAuthBearer(Box<LoginSettings>),
+    Plain(UserAndPassword),
+    Scram(ScramMechanism, UserAndPassword),
+    OAuthBearer(Box<OAuthLoginSettings>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct PasswordLogin {
+pub(super) struct UserAndPassword {
     pub user: String,
     pub password: Secret,
     /// Whether user and password are the id and the HMAC of a delegation token.
@@ -37,7 +37,10 @@ pub(super) struct PasswordLogin {
 
 impl SaslClientSettings {
     /// Reads a client's properties: `sasl.mechanism`, and `sasl.jaas.config` or the section `KafkaClient`.
-    pub fn parse(client: Lookup<'_>, jaas_file: &JaasFile) -> Result<Self, SaslSettingsError> {
+    pub fn parse(
+        client: PropertyLookup<'_>,
+        jaas_file: &JaasFile,
+    ) -> Result<Self, SaslSettingsError> {
         let config = SaslConfig {
             listener: None,
             lookup: client,
@@ -50,7 +53,7 @@ impl SaslClientSettings {
     /// `server.properties` has them, with their prefixes.
     pub fn for_broker(
         listener: &str,
-        broker: Lookup<'_>,
+        broker: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
         let config = SaslConfig {
@@ -92,7 +95,7 @@ impl SaslClientSettings {
                 let module = entry.module(oauth::LOGIN_MODULE);
                 let module = module.ok_or_else(|| config.missing_module(&entry))?;
                 let lookup = |key: &str| config.find(key).map(|setting| setting.value);
-                let settings = LoginSettings::parse(&lookup, &module.options);
+                let settings = OAuthLoginSettings::parse(&lookup, &module.options);
                 CredentialSettings::OAuthBearer(Box::new(settings.map_err(SaslSettingsError)?))
             }
         }))
@@ -110,7 +113,7 @@ fn mechanism(config: &SaslConfig<'_>, key: &str) -> Result<SaslMechanism, SaslSe
 fn password_login(
     config: &MechanismConfig<'_>,
     entry: &JaasEntry,
-) -> Result<PasswordLogin, SaslSettingsError> {
+) -> Result<UserAndPassword, SaslSettingsError> {
     let classes = [config.mechanism.login_module(), PLAIN_MODULE, SCRAM_MODULE];
     let of_class = |class| entry.modules.iter().filter(move |it| it.class == class);
     let modules = || classes.into_iter().flat_map(of_class);
@@ -123,7 +126,7 @@ fn password_login(
         value.cloned().ok_or_else(|| entry.invalid(missing()))
     };
     let is_token = module.options.get("tokenauth");
-    Ok(PasswordLogin {
+    Ok(UserAndPassword {
         user: option("username")?,
         password: Secret(option("password")?),
         is_token: is_token.is_some_and(|value| value.eq_ignore_ascii_case("true")),

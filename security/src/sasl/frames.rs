@@ -8,13 +8,13 @@ const SIZE_BYTES: usize = 4;
 
 /// What a request and its response have in common.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RequestId {
+pub(super) struct RequestCorrelation {
     pub api: ApiKey,
     pub version: i16,
     pub correlation_id: i32,
 }
 
-impl RequestId {
+impl RequestCorrelation {
     pub fn request<T>(
         self,
         client_id: &str,

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use text::jaas::{self, JaasSection, LoginModule};
 use text::jvm_options::JvmOptions;
 
-use super::failure::SaslSettingsError;
+use super::error::SaslSettingsError;
 
 /// The sections of the file. A defect is reported only when a section is needed, since the file may
 /// be meant for other programs. The default is no file.

@@ -5,12 +5,12 @@
 use text::jaas;
 use text::jvm_options::JAAS_FILE;
 
-use super::failure::SaslSettingsError;
+use super::error::SaslSettingsError;
 use super::jaas_file::{JaasEntry, JaasFile};
 use super::mechanism::SaslMechanism;
 
 /// Returns the value of a key, if it is set.
-pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+pub type PropertyLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 pub(super) const JAAS_CONFIG: &str = "sasl.jaas.config";
 pub(super) const LOGIN_CLASS: &str = "sasl.login.class";
@@ -26,7 +26,7 @@ const LOGINS: &[&str] = &[
 const LOGIN_HANDLERS: &[&str] = &["authenticator.AbstractLogin$DefaultLoginCallbackHandler"];
 
 /// A value with the key that has it.
-pub(super) struct Setting {
+pub(super) struct SettingValue {
     pub key: String,
     pub value: String,
 }
@@ -35,7 +35,7 @@ pub(super) struct Setting {
 #[derive(Clone, Copy)]
 pub(super) struct SaslConfig<'a> {
     pub listener: Option<&'a str>,
-    pub lookup: Lookup<'a>,
+    pub lookup: PropertyLookup<'a>,
     pub jaas_file: &'a JaasFile,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct MechanismConfig<'a> {
     pub mechanism: SaslMechanism,
 }
 
-impl Setting {
+impl SettingValue {
     pub fn invalid(&self, cause: impl std::fmt::Display) -> SaslSettingsError {
         SaslSettingsError::of(&self.key, cause)
     }
@@ -85,14 +85,14 @@ impl<'a> SaslConfig<'a> {
     }
 
     /// The setting of exactly this key.
-    pub fn exact(&self, key: &str) -> Option<Setting> {
+    pub fn exact(&self, key: &str) -> Option<SettingValue> {
         let value = (self.lookup)(key)?.trim().to_owned();
         let key = key.to_owned();
-        Some(Setting { key, value })
+        Some(SettingValue { key, value })
     }
 
     /// The setting of the listener, or else the general one.
-    pub fn find(&self, key: &str) -> Option<Setting> {
+    pub fn find(&self, key: &str) -> Option<SettingValue> {
         self.exact(&self.key(key)).or_else(|| self.exact(key))
     }
 
@@ -113,13 +113,13 @@ impl MechanismConfig<'_> {
     }
 
     /// A setting that counts only with all prefixes.
-    pub fn own(&self, key: &str) -> Option<Setting> {
+    pub fn own(&self, key: &str) -> Option<SettingValue> {
         let setting = self.config.exact(&self.key(key));
         setting.filter(|it| !it.value.is_empty())
     }
 
     /// The setting of the mechanism, or else of the listener, or else the general one.
-    pub fn find(&self, key: &str) -> Option<Setting> {
+    pub fn find(&self, key: &str) -> Option<SettingValue> {
         let own = self.config.exact(&self.key(key));
         own.or_else(|| self.config.find(key))
     }
@@ -180,7 +180,7 @@ impl MechanismConfig<'_> {
     }
 }
 
-fn entry_of(setting: Setting) -> Result<JaasEntry, SaslSettingsError> {
+fn entry_of(setting: SettingValue) -> Result<JaasEntry, SaslSettingsError> {
     let modules = jaas::parse_modules(&setting.value).map_err(|cause| setting.invalid(cause))?;
     if modules.len() != 1 {
         let count = modules.len();

@@ -6,8 +6,8 @@ use protocol::scram_formatter::ScramMechanism;
 use subtle::ConstantTimeEq;
 use text::jaas::LoginModule;
 
-use super::client_settings::PasswordLogin;
-use super::failure::AuthenticationFailure;
+use super::client_settings::UserAndPassword;
+use super::error::AuthenticationFailure;
 use super::mechanism::PLAIN_MODULE;
 use crate::principal::KafkaPrincipal;
 use crate::properties_file::as_written;
@@ -79,6 +79,6 @@ impl PlainUsers {
 }
 
 /// A client's message.
-pub(super) fn message(login: &PasswordLogin) -> Vec<u8> {
+pub(super) fn message(login: &UserAndPassword) -> Vec<u8> {
     format!("\0{}\0{}", login.user, login.password.0).into_bytes()
 }

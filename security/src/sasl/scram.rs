@@ -17,8 +17,8 @@ use std::fmt;
 
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 
-pub(super) use self::client::{ScramClient, ScramLogin};
-pub(super) use self::server::{ScramChallenge, ScramRequest};
+pub(super) use self::client::{ScramClient, ScramClientCredentials};
+pub(super) use self::server::{PendingScramLookup, ScramChallenge};
 use crate::principal::KafkaPrincipal;
 
 /// Kafka rejects credentials with fewer iterations, as a server and as a client.

@@ -4,29 +4,29 @@ use std::sync::Arc;
 
 use protocol::scram_formatter::ScramMechanism;
 
-use super::failure::{AuthenticationFailure, SaslSettingsError};
+use super::error::{AuthenticationFailure, SaslSettingsError};
 use super::plain::PlainUsers;
-use super::scram::{ScramChallenge, ScramRequest};
-use super::server_settings::{EnabledMechanism, SaslServerSettings, VerifierSettings};
-use crate::oauth::{OAuthServer, OAuthStep, TokenValidator};
+use super::scram::{PendingScramLookup, ScramChallenge};
+use super::server_settings::{EnabledMechanism, MechanismVerifierSettings, SaslServerSettings};
+use crate::oauth::{OAuthServer, OAuthStep, OAuthTokenValidator};
 use crate::principal::KafkaPrincipal;
 
 /// What all connections of a listener share. Cloning it does not allocate.
 #[derive(Clone, Debug)]
-pub struct SaslServer(Arc<LoadedServer>);
+pub struct SaslServer(Arc<LoadedMechanisms>);
 
 #[derive(Debug)]
-struct LoadedServer {
+struct LoadedMechanisms {
     settings: SaslServerSettings,
     /// One for each enabled mechanism.
-    verifiers: Vec<Verifier>,
+    verifiers: Vec<MechanismVerifier>,
 }
 
 #[derive(Debug)]
-enum Verifier {
+enum MechanismVerifier {
     Plain(Arc<PlainUsers>),
     Scram(ScramMechanism),
-    OAuthBearer(TokenValidator),
+    OAuthBearer(OAuthTokenValidator),
 }
 
 /// An exchange that waits for the client's next message.
@@ -43,11 +43,11 @@ pub(super) enum ServerExchange {
 pub(super) enum ExchangeStep {
     /// The message says why the credential is rejected, and the exchange fails after the client's reply.
     Rejection(Vec<u8>, ServerExchange, AuthenticationFailure),
-    NeedsCredential(ScramRequest),
-    Complete(Vec<u8>, ProvenIdentity),
+    NeedsCredential(PendingScramLookup),
+    Complete(Vec<u8>, AuthenticatedClient),
 }
 
-pub(super) struct ProvenIdentity {
+pub(super) struct AuthenticatedClient {
     pub principal: KafkaPrincipal,
     /// When the credential expires, by the wall clock.
     pub expires_at_ms: Option<i64>,
@@ -57,14 +57,16 @@ impl SaslServer {
     /// Prepares the mechanisms. Blocks while the keys of OAUTHBEARER are read.
     pub fn load(settings: &SaslServerSettings) -> Result<SaslServer, SaslSettingsError> {
         let load = |enabled: &EnabledMechanism| match &enabled.verifier {
-            VerifierSettings::Plain(users) => Ok(Verifier::Plain(Arc::new(users.clone()))),
-            VerifierSettings::Scram(mechanism) => Ok(Verifier::Scram(*mechanism)),
-            VerifierSettings::OAuthBearer(settings) => {
-                TokenValidator::load(settings).map(Verifier::OAuthBearer)
+            MechanismVerifierSettings::Plain(users) => {
+                Ok(MechanismVerifier::Plain(Arc::new(users.clone())))
+            }
+            MechanismVerifierSettings::Scram(mechanism) => Ok(MechanismVerifier::Scram(*mechanism)),
+            MechanismVerifierSettings::OAuthBearer(settings) => {
+                OAuthTokenValidator::load(settings).map(MechanismVerifier::OAuthBearer)
             }
         };
         let verifiers: Result<_, _> = settings.enabled.iter().map(load).collect();
-        Ok(SaslServer(Arc::new(LoadedServer {
+        Ok(SaslServer(Arc::new(LoadedMechanisms {
             settings: settings.clone(),
             verifiers: verifiers.map_err(SaslSettingsError)?,
         })))
@@ -80,9 +82,9 @@ impl SaslServer {
         let mut all = self.0.settings.enabled.iter().zip(&self.0.verifiers);
         let (enabled, verifier) = all.find(|(it, _)| it.mechanism.name() == name)?;
         let exchange = match verifier {
-            Verifier::Plain(users) => ServerExchange::Plain(users.clone()),
-            Verifier::Scram(mechanism) => ServerExchange::ScramFirst(*mechanism),
-            Verifier::OAuthBearer(validator) => {
+            MechanismVerifier::Plain(users) => ServerExchange::Plain(users.clone()),
+            MechanismVerifier::Scram(mechanism) => ServerExchange::ScramFirst(*mechanism),
+            MechanismVerifier::OAuthBearer(validator) => {
                 ServerExchange::OAuthBearer(Box::new(OAuthServer::new(validator.clone())))
             }
         };
@@ -97,7 +99,7 @@ impl ServerExchange {
         now_ms: i64,
     ) -> Result<ExchangeStep, AuthenticationFailure> {
         let complete = |message, principal, expires_at_ms| {
-            let identity = ProvenIdentity {
+            let identity = AuthenticatedClient {
                 principal,
                 expires_at_ms,
             };
@@ -106,7 +108,7 @@ impl ServerExchange {
         match self {
             Self::Plain(users) => complete(Vec::new(), users.verify(message)?, None),
             Self::ScramFirst(mechanism) => {
-                ScramRequest::parse(mechanism, message).map(ExchangeStep::NeedsCredential)
+                PendingScramLookup::parse(mechanism, message).map(ExchangeStep::NeedsCredential)
             }
             Self::ScramFinal(challenge) => {
                 let (message, credential) = challenge.verify(message)?;

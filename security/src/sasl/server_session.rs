@@ -20,11 +20,11 @@ use protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthent
 use protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use protocol::wire::{DecodeError, Decoder};
 
-use super::failure::AuthenticationFailure;
-use super::frames::{self, RequestId};
+use super::error::AuthenticationFailure;
+use super::frames::{self, RequestCorrelation};
 use super::mechanism::SaslMechanism;
-use super::scram::{CredentialQuery, ScramCredential, ScramRequest};
-use super::server::{ExchangeStep, ProvenIdentity, SaslServer, ServerExchange};
+use super::scram::{CredentialQuery, PendingScramLookup, ScramCredential};
+use super::server::{AuthenticatedClient, ExchangeStep, SaslServer, ServerExchange};
 use crate::principal::KafkaPrincipal;
 
 /// The time between the beginnings of two re-authentications, as in Kafka.
@@ -37,7 +37,7 @@ const SESSION_MS_MAX: i64 = 100 * 365 * 24 * 60 * 60 * 1000;
 const REJECTED_API_VERSIONS_MAX: u8 = 4;
 
 /// What a session needs of its node.
-pub trait ServerContext {
+pub trait SaslServerContext {
     /// The monotonic clock. It is read for each request of a session that expires.
     fn now(&self) -> Instant;
     /// The wall clock, by which tokens expire.
@@ -52,14 +52,14 @@ pub trait ServerContext {
 
 /// What the connection does with a frame. Responses are whole frames with their size.
 #[derive(Debug, PartialEq, Eq)]
-pub enum SessionStep {
+pub enum SaslSessionStep {
     /// Serves it as a request.
     Serve,
     /// Sends the response.
     Respond(Vec<u8>),
     /// Sends the response, which rejects a bearer token. The client may reply once, or leave.
     Reject(Vec<u8>, AuthenticationFailure),
-    /// Looks the credential up, and calls [`ServerSession::on_credential`].
+    /// Looks the credential up, and calls [`SaslServerSession::on_credential`].
     LookUp(CredentialQuery),
     /// Sends the response. Later requests have this principal.
     Authenticated(Vec<u8>, KafkaPrincipal),
@@ -70,9 +70,9 @@ pub enum SessionStep {
 }
 
 /// The state of one connection.
-pub struct ServerSession {
+pub struct SaslServerSession {
     server: SaslServer,
-    state: SessionState,
+    state: SaslServerState,
     /// That of the last handshake, with its `connections.max.reauth.ms`.
     mechanism: Option<(SaslMechanism, Option<i64>)>,
     /// The last login that was completed.
@@ -80,24 +80,24 @@ pub struct ServerSession {
     reauthentication_began: Option<Instant>,
 }
 
-enum SessionState {
+enum SaslServerState {
     New { rejected_api_versions: u8 },
     VersionsSent,
-    Exchange(ServerExchange, Framing),
-    LookingUp(Box<ScramRequest>, ReplyTo),
+    Exchange(ServerExchange, SaslFraming),
+    LookingUp(Box<PendingScramLookup>, AuthenticateRequestId),
     Open,
     Failed,
 }
 
 /// How the messages of a mechanism travel.
 #[derive(Clone, Copy)]
-enum Framing {
+enum SaslFraming {
     Bare,
     InRequests,
 }
 
 /// The SaslAuthenticate request of a message; `None` for a bare one.
-type ReplyTo = Option<RequestId>;
+type AuthenticateRequestId = Option<RequestCorrelation>;
 
 struct CompletedLogin {
     principal: KafkaPrincipal,
@@ -105,14 +105,14 @@ struct CompletedLogin {
 }
 
 /// An `Err` closes the connection without a response.
-type StepResult = Result<SessionStep, AuthenticationFailure>;
+type StepResult = Result<SaslSessionStep, AuthenticationFailure>;
 
-impl ServerSession {
+impl SaslServerSession {
     /// The session of a new connection.
-    pub fn new(server: SaslServer) -> ServerSession {
-        ServerSession {
+    pub fn new(server: SaslServer) -> SaslServerSession {
+        SaslServerSession {
             server,
-            state: SessionState::New {
+            state: SaslServerState::New {
                 rejected_api_versions: 0,
             },
             mechanism: None,
@@ -122,58 +122,58 @@ impl ServerSession {
     }
 
     /// Decides on the next frame, which is given without its size.
-    pub fn on_frame(&mut self, frame: &[u8], context: &impl ServerContext) -> SessionStep {
-        if let (SessionState::Open, Some(login)) = (&self.state, &self.login) {
+    pub fn on_frame(&mut self, frame: &[u8], context: &impl SaslServerContext) -> SaslSessionStep {
+        if let (SaslServerState::Open, Some(login)) = (&self.state, &self.login) {
             let Some(expires) = login.expires else {
-                return SessionStep::Serve;
+                return SaslSessionStep::Serve;
             };
             let now = context.now();
             if !self.begins_reauthentication(frame, now) {
                 if now < expires {
-                    return SessionStep::Serve;
+                    return SaslSessionStep::Serve;
                 }
-                self.state = SessionState::Failed;
-                return SessionStep::Expired(login.principal.clone());
+                self.state = SaslServerState::Failed;
+                return SaslSessionStep::Expired(login.principal.clone());
             }
             self.reauthentication_began = Some(now);
-            self.state = SessionState::VersionsSent;
+            self.state = SaslServerState::VersionsSent;
         } else if let Some(began) = self.reauthentication_began
             && context.now().duration_since(began) > REAUTHENTICATION_WITHIN
         {
-            self.state = SessionState::Failed;
+            self.state = SaslServerState::Failed;
             let ms = REAUTHENTICATION_WITHIN.as_millis();
             let cause = format!("the re-authentication took longer than {ms} ms");
-            return SessionStep::Fail(None, AuthenticationFailure::because(cause));
+            return SaslSessionStep::Fail(None, AuthenticationFailure::because(cause));
         }
         // A step that succeeds sets the next state.
-        let step = match std::mem::replace(&mut self.state, SessionState::Failed) {
-            SessionState::New {
+        let step = match std::mem::replace(&mut self.state, SaslServerState::Failed) {
+            SaslServerState::New {
                 rejected_api_versions,
             } if has_api(frame, ApiKey::ApiVersions) => {
                 self.on_api_versions(frame, rejected_api_versions, context)
             }
-            SessionState::New { .. } | SessionState::VersionsSent => self.on_handshake(frame),
-            SessionState::Exchange(exchange, Framing::Bare) => {
+            SaslServerState::New { .. } | SaslServerState::VersionsSent => self.on_handshake(frame),
+            SaslServerState::Exchange(exchange, SaslFraming::Bare) => {
                 Ok(self.on_message(exchange, frame, None, context))
             }
-            SessionState::Exchange(exchange, Framing::InRequests) => {
+            SaslServerState::Exchange(exchange, SaslFraming::InRequests) => {
                 self.on_authenticate(exchange, frame, context)
             }
-            SessionState::LookingUp(..) | SessionState::Open | SessionState::Failed => {
+            SaslServerState::LookingUp(..) | SaslServerState::Open | SaslServerState::Failed => {
                 Err(AuthenticationFailure::because("no request is expected"))
             }
         };
-        step.unwrap_or_else(|failure| SessionStep::Fail(None, failure))
+        step.unwrap_or_else(|failure| SaslSessionStep::Fail(None, failure))
     }
 
-    /// Continues after [`SessionStep::LookUp`], and returns the response to send.
+    /// Continues after [`SaslSessionStep::LookUp`], and returns the response to send.
     ///
     /// # Panics
     ///
     /// If the last step was another one.
     pub fn on_credential(&mut self, credential: Option<ScramCredential>) -> Vec<u8> {
-        let state = std::mem::replace(&mut self.state, SessionState::Failed);
-        let SessionState::LookingUp(request, reply_to) = state else {
+        let state = std::mem::replace(&mut self.state, SaslServerState::Failed);
+        let SaslServerState::LookingUp(request, reply_to) = state else {
             panic!("no credential was asked for");
         };
         let challenge = request.challenge(credential);
@@ -184,7 +184,7 @@ impl ServerSession {
 
     /// Whether a login is complete, and no re-authentication is in progress.
     pub fn is_open(&self) -> bool {
-        matches!(self.state, SessionState::Open)
+        matches!(self.state, SaslServerState::Open)
     }
 
     /// Whether the client has logged in at least once.
@@ -212,7 +212,7 @@ impl ServerSession {
         &mut self,
         frame: &[u8],
         rejected_before: u8,
-        context: &impl ServerContext,
+        context: &impl SaslServerContext,
     ) -> StepResult {
         if rejected_before == REJECTED_API_VERSIONS_MAX {
             let cause = "too many ApiVersions requests were invalid";
@@ -227,13 +227,13 @@ impl ServerSession {
             unsupported_api_versions()
         };
         self.state = match response.error_code {
-            0 => SessionState::VersionsSent,
-            _ => SessionState::New {
+            0 => SaslServerState::VersionsSent,
+            _ => SaslServerState::New {
                 rejected_api_versions: rejected_before + 1,
             },
         };
         let response = id.response(&response, ApiVersionsResponse::encode);
-        Ok(SessionStep::Respond(response))
+        Ok(SaslSessionStep::Respond(response))
     }
 
     fn on_handshake(&mut self, frame: &[u8]) -> StepResult {
@@ -258,7 +258,7 @@ impl ServerSession {
             let cause = format!("sasl.enabled.mechanisms does not have the client's {name}");
             let response = respond(ErrorCode::UnsupportedSaslMechanism);
             let failure = AuthenticationFailure::because(cause);
-            return Ok(SessionStep::Fail(Some(response), failure));
+            return Ok(SaslSessionStep::Fail(Some(response), failure));
         };
         if let Some(before) = self.mechanism().filter(|it| *it != enabled.mechanism) {
             let message = format!(
@@ -271,24 +271,24 @@ impl ServerSession {
         let response = respond(ErrorCode::None);
         self.mechanism = Some((enabled.mechanism, enabled.session_ms_max));
         self.state = match id.version {
-            0 => SessionState::Exchange(exchange, Framing::Bare),
-            _ => SessionState::Exchange(exchange, Framing::InRequests),
+            0 => SaslServerState::Exchange(exchange, SaslFraming::Bare),
+            _ => SaslServerState::Exchange(exchange, SaslFraming::InRequests),
         };
-        Ok(SessionStep::Respond(response))
+        Ok(SaslSessionStep::Respond(response))
     }
 
     fn on_authenticate(
         &mut self,
         exchange: ServerExchange,
         frame: &[u8],
-        context: &impl ServerContext,
+        context: &impl SaslServerContext,
     ) -> StepResult {
         let (id, mut body) = parse_header(frame)?;
         if id.api != ApiKey::SaslAuthenticate {
             let api = id.api.name();
             let cause = format!("the client sent {api} instead of SaslAuthenticate");
             let failure = AuthenticationFailure::because(cause);
-            return Ok(SessionStep::Fail(illegal_state(id), failure));
+            return Ok(SaslSessionStep::Fail(illegal_state(id), failure));
         }
         let request = SaslAuthenticateRequest::decode(&mut body, id.version);
         let message = request.map_err(undecodable)?.auth_bytes;
@@ -299,42 +299,47 @@ impl ServerSession {
         &mut self,
         exchange: ServerExchange,
         message: &[u8],
-        reply_to: ReplyTo,
-        context: &impl ServerContext,
-    ) -> SessionStep {
+        reply_to: AuthenticateRequestId,
+        context: &impl SaslServerContext,
+    ) -> SaslSessionStep {
         let step = exchange.on_message(message, context.wall_clock_ms());
         let step = step.and_then(|step| match step {
             ExchangeStep::Rejection(message, next, failure) => {
                 let response = self.challenge(next, &message, reply_to);
-                Ok(SessionStep::Reject(response, failure))
+                Ok(SaslSessionStep::Reject(response, failure))
             }
             ExchangeStep::NeedsCredential(request) => {
                 let query = request.query.clone();
-                self.state = SessionState::LookingUp(Box::new(request), reply_to);
-                Ok(SessionStep::LookUp(query))
+                self.state = SaslServerState::LookingUp(Box::new(request), reply_to);
+                Ok(SaslSessionStep::LookUp(query))
             }
             ExchangeStep::Complete(message, identity) => {
                 let lifetime_ms = self.complete(&identity, context)?;
                 let response = success(reply_to, &message, lifetime_ms.unwrap_or(0));
-                Ok(SessionStep::Authenticated(response, identity.principal))
+                Ok(SaslSessionStep::Authenticated(response, identity.principal))
             }
         });
         step.unwrap_or_else(|failure| {
-            SessionStep::Fail(reply_to.map(|id| self.rejection(id, &failure)), failure)
+            SaslSessionStep::Fail(reply_to.map(|id| self.rejection(id, &failure)), failure)
         })
     }
 
-    fn challenge(&mut self, next: ServerExchange, message: &[u8], reply_to: ReplyTo) -> Vec<u8> {
-        let framing = reply_to.map_or(Framing::Bare, |_| Framing::InRequests);
-        self.state = SessionState::Exchange(next, framing);
+    fn challenge(
+        &mut self,
+        next: ServerExchange,
+        message: &[u8],
+        reply_to: AuthenticateRequestId,
+    ) -> Vec<u8> {
+        let framing = reply_to.map_or(SaslFraming::Bare, |_| SaslFraming::InRequests);
+        self.state = SaslServerState::Exchange(next, framing);
         success(reply_to, message, 0)
     }
 
     /// Opens the session, and returns its lifetime in milliseconds if it has one.
     fn complete(
         &mut self,
-        identity: &ProvenIdentity,
-        context: &impl ServerContext,
+        identity: &AuthenticatedClient,
+        context: &impl SaslServerContext,
     ) -> Result<Option<i64>, AuthenticationFailure> {
         let principal = &identity.principal;
         if let Some(before) = self.login.as_ref().map(|login| &login.principal)
@@ -359,11 +364,11 @@ impl ServerSession {
             principal: principal.clone(),
             expires: lifetime_ms.map(expires),
         });
-        self.state = SessionState::Open;
+        self.state = SaslServerState::Open;
         Ok(lifetime_ms)
     }
 
-    fn rejection(&self, id: RequestId, failure: &AuthenticationFailure) -> Vec<u8> {
+    fn rejection(&self, id: RequestCorrelation, failure: &AuthenticationFailure) -> Vec<u8> {
         let message = failure.message.clone().unwrap_or_else(|| {
             let again = if self.has_logged_in() { "re-" } else { "" };
             let mechanism = self.mechanism().map_or("", SaslMechanism::name);
@@ -386,7 +391,7 @@ fn has_api(frame: &[u8], api: ApiKey) -> bool {
 }
 
 /// Returns the header of a request, and the decoder of its body.
-fn parse_header(frame: &[u8]) -> Result<(RequestId, Decoder<'_>), AuthenticationFailure> {
+fn parse_header(frame: &[u8]) -> Result<(RequestCorrelation, Decoder<'_>), AuthenticationFailure> {
     let mut start = Decoder::new(frame);
     let (code, version) = (start.i16(), start.i16());
     let api = ApiKey::from_code(code).filter(|_| start.status().is_ok());
@@ -394,7 +399,7 @@ fn parse_header(frame: &[u8]) -> Result<(RequestId, Decoder<'_>), Authentication
         api.ok_or_else(|| AuthenticationFailure::because("a frame is not a Kafka request"))?;
     let mut decoder = Decoder::new(frame);
     let header = RequestHeader::decode(&mut decoder, api.spec().request_header_version(version));
-    let id = RequestId {
+    let id = RequestCorrelation {
         api,
         version,
         correlation_id: header.map_err(undecodable)?.correlation_id,
@@ -406,7 +411,7 @@ fn undecodable(error: DecodeError) -> AuthenticationFailure {
     AuthenticationFailure::because(format!("a request cannot be decoded: {error}"))
 }
 
-fn success(reply_to: ReplyTo, message: &[u8], session_lifetime_ms: i64) -> Vec<u8> {
+fn success(reply_to: AuthenticateRequestId, message: &[u8], session_lifetime_ms: i64) -> Vec<u8> {
     let Some(id) = reply_to else {
         return frames::bare(message);
     };
@@ -433,7 +438,7 @@ fn unsupported_api_versions() -> ApiVersionsResponse<'static> {
 
 /// The response to a request of the login that is out of turn. Those of other APIs would need the
 /// request's body.
-fn illegal_state(id: RequestId) -> Option<Vec<u8>> {
+fn illegal_state(id: RequestCorrelation) -> Option<Vec<u8>> {
     let error_code = ErrorCode::IllegalSaslState.code();
     match id.api {
         api if !api.spec().has_version(id.version) => None,

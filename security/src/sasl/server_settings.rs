@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use protocol::scram_formatter::ScramMechanism;
 
-use super::failure::SaslSettingsError;
+use super::error::SaslSettingsError;
 use super::jaas_file::JaasFile;
 use super::mechanism::{KERBEROS, PLAIN_MODULE, SaslMechanism};
 use super::mechanism_config::{
-    JAAS_CONFIG, LOGIN_CLASS, LOGIN_HANDLER, Lookup, MechanismConfig, SERVER_HANDLER, SaslConfig,
+    JAAS_CONFIG, LOGIN_CLASS, LOGIN_HANDLER, MechanismConfig, PropertyLookup, SERVER_HANDLER,
+    SaslConfig,
 };
 use super::plain::PlainUsers;
-use crate::oauth::{self, ValidatorSettings};
+use crate::oauth::{self, OAuthValidatorSettings};
 
 pub(super) const ENABLED_MECHANISMS: &str = "sasl.enabled.mechanisms";
 const FRAME_BYTES_MAX_DEFAULT: usize = 512 * 1024;
@@ -36,17 +37,17 @@ pub struct SaslServerSettings {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct EnabledMechanism {
     pub mechanism: SaslMechanism,
-    pub verifier: VerifierSettings,
+    pub verifier: MechanismVerifierSettings,
     /// `connections.max.reauth.ms`, unless sessions have no limit.
     pub session_ms_max: Option<i64>,
 }
 
 /// How a mechanism checks credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum VerifierSettings {
+pub(super) enum MechanismVerifierSettings {
     Plain(PlainUsers),
     Scram(ScramMechanism),
-    OAuthBearer(Box<ValidatorSettings>),
+    OAuthBearer(Box<OAuthValidatorSettings>),
 }
 
 impl SaslServerSettings {
@@ -54,7 +55,7 @@ impl SaslServerSettings {
     /// their prefixes.
     pub fn parse(
         listener: &str,
-        broker: Lookup<'_>,
+        broker: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
         let config = SaslConfig {
@@ -106,22 +107,24 @@ impl EnabledMechanism {
                         entry.origin
                     ));
                 }
-                VerifierSettings::Plain(users)
+                MechanismVerifierSettings::Plain(users)
             }
             SaslMechanism::Scram(mechanism) => {
                 let handlers = ["scram.internals.ScramServerCallbackHandler"];
                 config.check_class(SERVER_HANDLER, &handlers)?;
                 // The credentials are in the metadata. An entry is optional, but must be valid.
                 config.jaas_entry()?;
-                VerifierSettings::Scram(mechanism)
+                MechanismVerifierSettings::Scram(mechanism)
             }
             SaslMechanism::OAuthBearer => {
                 let entry = config.required_jaas_entry()?;
                 let module = entry.module(oauth::LOGIN_MODULE);
                 let module = module.ok_or_else(|| config.missing_module(&entry))?;
                 let lookup = |key: &str| config.find(key).map(|setting| setting.value);
-                let settings = ValidatorSettings::parse(&lookup, &module.options);
-                VerifierSettings::OAuthBearer(Box::new(settings.map_err(SaslSettingsError)?))
+                let settings = OAuthValidatorSettings::parse(&lookup, &module.options);
+                MechanismVerifierSettings::OAuthBearer(Box::new(
+                    settings.map_err(SaslSettingsError)?,
+                ))
             }
         };
         let session_ms_max = config.find("connections.max.reauth.ms");

@@ -33,12 +33,12 @@ struct TestNode {
 /// The server's end of a connection.
 struct TestConnection {
     node: TestNode,
-    session: ServerSession,
+    session: SaslServerSession,
     principal: Option<KafkaPrincipal>,
     failure: Option<AuthenticationFailure>,
 }
 
-impl ServerContext for TestNode {
+impl SaslServerContext for TestNode {
     fn now(&self) -> Instant {
         self.start + Duration::from_millis(self.elapsed_ms.get().unsigned_abs())
     }
@@ -66,39 +66,43 @@ impl TestConnection {
                 start: Instant::now(),
                 elapsed_ms: Cell::new(0),
             },
-            session: ServerSession::new(server.clone()),
+            session: SaslServerSession::new(server.clone()),
             principal: None,
             failure: None,
         }
     }
 
-    fn step(&mut self, frame: &[u8]) -> SessionStep {
+    fn step(&mut self, frame: &[u8]) -> SaslSessionStep {
         self.session.on_frame(frame, &self.node)
     }
 
     /// Returns the response to a frame of a login. Both are without their size.
     fn ask(&mut self, frame: &[u8]) -> Option<Vec<u8>> {
         let response = match self.step(frame) {
-            SessionStep::Respond(response) | SessionStep::Reject(response, _) => Some(response),
-            SessionStep::LookUp(query) => Some(self.session.on_credential(credential(&query))),
-            SessionStep::Authenticated(response, principal) => {
+            SaslSessionStep::Respond(response) | SaslSessionStep::Reject(response, _) => {
+                Some(response)
+            }
+            SaslSessionStep::LookUp(query) => Some(self.session.on_credential(credential(&query))),
+            SaslSessionStep::Authenticated(response, principal) => {
                 self.principal = Some(principal);
                 Some(response)
             }
-            SessionStep::Fail(response, failure) => {
+            SaslSessionStep::Fail(response, failure) => {
                 self.failure = Some(failure);
                 response
             }
-            step @ (SessionStep::Serve | SessionStep::Expired(_)) => panic!("{step:?} in a login"),
+            step @ (SaslSessionStep::Serve | SaslSessionStep::Expired(_)) => {
+                panic!("{step:?} in a login")
+            }
         };
         response.map(|response| without_size(&response).to_vec())
     }
 
-    fn log_in(&mut self, client: &SaslClient) -> Result<ClientSession, LoginError> {
+    fn log_in(&mut self, client: &SaslClient) -> Result<SaslClientSession, LoginError> {
         self.run(ClientLogin::begin(client, "test"))
     }
 
-    fn run(&mut self, begun: (ClientLogin, Vec<u8>)) -> Result<ClientSession, LoginError> {
+    fn run(&mut self, begun: (ClientLogin, Vec<u8>)) -> Result<SaslClientSession, LoginError> {
         let (mut login, mut request) = begun;
         loop {
             let response = self.ask(without_size(&request)).expect("it responds");

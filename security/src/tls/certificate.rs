@@ -14,7 +14,7 @@ use x509_parser::public_key::PublicKey as ParsedPublicKey;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
 use super::distinguished_name::X500Name;
-use super::{Peer, printable};
+use super::{PeerRole, printable};
 use crate::der_element::{DerElement, identifier_text};
 
 /// The algorithms of signatures in handshakes and certificates.
@@ -44,7 +44,7 @@ pub(super) struct Certificate {
     pub subject: X500Name,
     pub issuer: X500Name,
     pub public_key: PublicKey,
-    pub extensions: Extensions,
+    pub extensions: CertificateExtensions,
     not_before: ASN1Time,
     not_after: ASN1Time,
     /// The bytes that the issuer has signed.
@@ -65,7 +65,7 @@ pub(super) struct PublicKey {
 
 /// What the extensions say. The default is a certificate without any.
 #[derive(Debug, Default)]
-pub(super) struct Extensions {
+pub(super) struct CertificateExtensions {
     pub is_authority: bool,
     /// How many authorities may be between this one and a peer's certificate.
     pub authorities_below_max: Option<u32>,
@@ -129,7 +129,7 @@ impl Certificate {
             subject: X500Name::parse(content.subject.as_raw())?,
             issuer: X500Name::parse(content.issuer.as_raw())?,
             public_key: PublicKey::of(&content.subject_pki)?,
-            extensions: Extensions::of(content.extensions())?,
+            extensions: CertificateExtensions::of(content.extensions())?,
             not_before: content.validity.not_before,
             not_after: content.validity.not_after,
             signed: signed.encoded.to_vec(),
@@ -160,10 +160,10 @@ impl Certificate {
     }
 
     /// The extension that forbids the certificate to such a peer.
-    pub fn forbids(&self, peer: Peer) -> Option<&'static str> {
+    pub fn forbids(&self, peer: PeerRole) -> Option<&'static str> {
         match peer {
-            Peer::Client => self.extensions.forbids_client,
-            Peer::Server => self.extensions.forbids_server,
+            PeerRole::Client => self.extensions.forbids_client,
+            PeerRole::Server => self.extensions.forbids_server,
         }
     }
 
@@ -232,14 +232,14 @@ impl PublicKey {
     }
 }
 
-impl Extensions {
-    fn of(all: &[X509Extension<'_>]) -> Option<Extensions> {
+impl CertificateExtensions {
+    fn of(all: &[X509Extension<'_>]) -> Option<CertificateExtensions> {
         let mut numbers: Vec<&[u8]> = all.iter().map(|it| it.oid.as_bytes()).collect();
         numbers.sort_unstable();
         if numbers.windows(2).any(|pair| pair[0] == pair[1]) {
             return None;
         }
-        let mut extensions = Extensions::default();
+        let mut extensions = CertificateExtensions::default();
         for extension in all {
             extensions.add(extension)?;
         }

@@ -7,7 +7,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 
 use super::certificate::Certificate;
-use super::identities::ServerIdentities;
+use super::certified_keys::ServerCertificateResolver;
 use super::stores::LoadedStores;
 use super::verifier::ClientVerifier;
 use super::{
@@ -37,7 +37,7 @@ impl ServerTls {
             return reject(format!("{setting} has no private key with a certificate"));
         }
         let (provider, versions) = cipher_suites::provider(&settings.server_suites);
-        let identities = ServerIdentities {
+        let identities = ServerCertificateResolver {
             identities: stores.identities.clone(),
             suites: provider.cipher_suites.clone(),
         };

@@ -2,7 +2,7 @@
 
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-use super::cipher_suites::{self, NameList};
+use super::cipher_suites::{self, NameListSetting};
 use super::store_settings::{CERTIFICATES, CHAIN, KEY};
 use super::{SslPrincipalMapper, StoreSettings, TlsConfigError, reject};
 
@@ -102,12 +102,12 @@ pub struct TlsSettings {
 
 /// The values of a listener or a client, by the key without a listener's prefix.
 #[derive(Clone, Copy)]
-pub(super) struct TlsValues<'v>(&'v dyn Fn(&str) -> Option<String>);
+pub(super) struct TlsProperties<'v>(&'v dyn Fn(&str) -> Option<String>);
 
 impl TlsSettings {
     /// Parses the settings. `lookup` returns an empty text for a key that is set to nothing. No file is read.
     pub fn parse(lookup: &dyn Fn(&str) -> Option<String>) -> Result<TlsSettings, TlsConfigError> {
-        let values = TlsValues(lookup);
+        let values = TlsProperties(lookup);
         reject_misplaced_pem(values)?;
         reject_java_code(values)?;
         let mut warnings = Vec::new();
@@ -135,7 +135,7 @@ impl TlsSettings {
     }
 }
 
-impl TlsValues<'_> {
+impl TlsProperties<'_> {
     /// The value without spaces around it, as Kafka reads it. It may be empty.
     pub fn exact(self, key: &str) -> Option<String> {
         let value = (self.0)(key)?;
@@ -163,7 +163,7 @@ impl TlsValues<'_> {
 }
 
 /// Other errors show the values of these keys, and so would show a private key.
-fn reject_misplaced_pem(values: TlsValues<'_>) -> Result<(), TlsConfigError> {
+fn reject_misplaced_pem(values: TlsProperties<'_>) -> Result<(), TlsConfigError> {
     let is_shown =
         |key: &&&str| ![KEY, CHAIN, CERTIFICATES].contains(*key) && !key.ends_with("password");
     let has_pem = |key: &&&str| values.text(key).is_some_and(|it| it.contains("-----BEGIN"));
@@ -176,7 +176,7 @@ fn reject_misplaced_pem(values: TlsValues<'_>) -> Result<(), TlsConfigError> {
     }
 }
 
-fn reject_java_code(values: TlsValues<'_>) -> Result<(), TlsConfigError> {
+fn reject_java_code(values: TlsProperties<'_>) -> Result<(), TlsConfigError> {
     for (key, built_in) in JAVA_CODE {
         if let Some(value) = values.text(key)
             && !built_in.iter().any(|it| it.eq_ignore_ascii_case(&value))
@@ -189,7 +189,7 @@ fn reject_java_code(values: TlsValues<'_>) -> Result<(), TlsConfigError> {
     Ok(())
 }
 
-fn client_auth(values: TlsValues<'_>) -> Result<ClientAuth, TlsConfigError> {
+fn client_auth(values: TlsProperties<'_>) -> Result<ClientAuth, TlsConfigError> {
     let value = values.text(CLIENT_AUTH).map(|value| value.to_lowercase());
     match value.as_deref() {
         None | Some("none") => Ok(ClientAuth::None),
@@ -201,7 +201,7 @@ fn client_auth(values: TlsValues<'_>) -> Result<ClientAuth, TlsConfigError> {
     }
 }
 
-fn checks_host_names(values: TlsValues<'_>) -> Result<bool, TlsConfigError> {
+fn checks_host_names(values: TlsProperties<'_>) -> Result<bool, TlsConfigError> {
     match values.exact(IDENTIFICATION).as_deref() {
         None => Ok(true),
         Some("") => Ok(false),
@@ -213,7 +213,7 @@ fn checks_host_names(values: TlsValues<'_>) -> Result<bool, TlsConfigError> {
 }
 
 fn suites(
-    values: TlsValues<'_>,
+    values: TlsProperties<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<SupportedCipherSuite>, TlsConfigError> {
     let supported = ["TLSv1.2", "TLSv1.3"];
@@ -233,13 +233,13 @@ fn suites(
     };
     warn(VERSIONS, &versions, &|name| supported.contains(&name));
     warn(SUITES, &names, &cipher_suites::is_supported);
-    let list = |key, names| NameList { key, names };
+    let list = |key, names| NameListSetting { key, names };
     cipher_suites::select(list(VERSIONS, &versions), list(SUITES, &names)).map_err(TlsConfigError)
 }
 
 /// In Java an `ssl.protocol` below TLSv1.3 only takes TLS 1.3 out of a client's default cipher suites.
 fn client_suites(
-    values: TlsValues<'_>,
+    values: TlsProperties<'_>,
     mut suites: Vec<SupportedCipherSuite>,
 ) -> Result<Vec<CipherSuite>, TlsConfigError> {
     let is_tls12 = |suite: &SupportedCipherSuite| suite.tls13().is_none();

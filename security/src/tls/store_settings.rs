@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::settings::TlsValues;
+use super::settings::TlsProperties;
 use super::{TlsConfigError, reject};
 use crate::key_store::KeyStoreFormat;
 use crate::secret::Secret;
@@ -37,7 +37,7 @@ pub(super) enum StoreSource {
 }
 
 impl StoreSettings {
-    pub(super) fn key_store(values: TlsValues<'_>) -> Result<Option<Self>, TlsConfigError> {
+    pub(super) fn key_store(values: TlsProperties<'_>) -> Result<Option<Self>, TlsConfigError> {
         let prefix = "ssl.keystore";
         let source = match (values.text(KEY), values.text(CHAIN)) {
             (Some(key), Some(chain)) => {
@@ -69,7 +69,7 @@ impl StoreSettings {
         }))
     }
 
-    pub(super) fn trust_store(values: TlsValues<'_>) -> Result<Option<Self>, TlsConfigError> {
+    pub(super) fn trust_store(values: TlsProperties<'_>) -> Result<Option<Self>, TlsConfigError> {
         let prefix = "ssl.truststore";
         let source = match values.text(CERTIFICATES) {
             Some(certificates) => {
@@ -113,7 +113,7 @@ impl StoreSettings {
     }
 }
 
-fn format(values: TlsValues<'_>, prefix: &str) -> Result<KeyStoreFormat, TlsConfigError> {
+fn format(values: TlsProperties<'_>, prefix: &str) -> Result<KeyStoreFormat, TlsConfigError> {
     let kind = values.text(&format!("{prefix}.type"));
     let kind = kind.unwrap_or_else(|| "JKS".to_owned());
     match kind.to_uppercase().as_str() {
@@ -128,7 +128,7 @@ fn format(values: TlsValues<'_>, prefix: &str) -> Result<KeyStoreFormat, TlsConf
     }
 }
 
-fn check_inline(values: TlsValues<'_>, prefix: &str, key: &str) -> Result<(), TlsConfigError> {
+fn check_inline(values: TlsProperties<'_>, prefix: &str, key: &str) -> Result<(), TlsConfigError> {
     if format(values, prefix)? != KeyStoreFormat::Pem {
         return reject(format!("{key} needs {prefix}.type=PEM"));
     }
@@ -138,7 +138,7 @@ fn check_inline(values: TlsValues<'_>, prefix: &str, key: &str) -> Result<(), Tl
     }
 }
 
-fn file(values: TlsValues<'_>, prefix: &str) -> Result<Option<StoreSource>, TlsConfigError> {
+fn file(values: TlsProperties<'_>, prefix: &str) -> Result<Option<StoreSource>, TlsConfigError> {
     let password = values.exact(&format!("{prefix}.password"));
     match values.text(&format!("{prefix}.location")) {
         Some(path) => Ok(Some(StoreSource::File {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
-use super::identities::Identities;
+use super::certified_keys::CertifiedKeys;
 use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, StoreSource};
 use super::{StoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
 use crate::key_store::{KeyStore, KeyStoreError, KeyStoreFormat, PrivateKeyEntry, pem};
@@ -37,7 +37,7 @@ pub struct FileDigest {
 #[derive(Debug)]
 pub(super) struct LoadedStores {
     pub settings: TlsSettings,
-    pub identities: Arc<Identities>,
+    pub identities: Arc<CertifiedKeys>,
     /// The error is that of a trust store without its password, which counts only if the store is used.
     trusted: Result<Option<Arc<TrustedCertificates>>, TlsConfigError>,
     pub digest: FileDigest,
@@ -69,7 +69,7 @@ impl LoadedStores {
         };
         if let Some(store) = &settings.key_store {
             let content = read_key_store(store, &mut loaded.digest.key_store)?;
-            let identities = Identities::new(content, &store.described(), &mut loaded.warnings)?;
+            let identities = CertifiedKeys::new(content, &store.described(), &mut loaded.warnings)?;
             loaded.identities = Arc::new(identities);
         }
         if let Some(store) = &settings.trust_store {

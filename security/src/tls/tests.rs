@@ -92,7 +92,7 @@ fn key_pem(name: &str) -> String {
 fn connect(client: &ClientTls, server: &ServerTls, host: &str) -> Result<Connection, String> {
     let mut client = client.connect(host).map_err(|error| error.0)?.into();
     let mut server = ServerConnection::new(server.config()).unwrap().into();
-    let result = replacement::shake_hands(&mut client, &mut server);
+    let result = reload_check::shake_hands(&mut client, &mut server);
     result.map_err(|(peer, error)| explain(&error, peer))?;
     Ok(server)
 }

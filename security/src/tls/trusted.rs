@@ -13,7 +13,7 @@ use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use super::certificate::{ALGORITHMS, Certificate, SignatureCheck};
-use super::{Peer, host_name, printable};
+use super::{PeerRole, host_name, printable};
 
 /// How many certificates a peer may send, as in Java.
 const CHAIN_CERTIFICATES_MAX: usize = 10;
@@ -70,7 +70,7 @@ impl TrustedCertificates {
     pub fn verify(
         &self,
         (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
-        peer: Peer,
+        peer: PeerRole,
         host: Option<&str>,
         now: UnixTime,
     ) -> Result<(), CertificateRejection> {
@@ -113,7 +113,7 @@ impl TrustedCertificates {
         &self,
         own: &Certificate,
         sent: &[Certificate],
-        peer: Peer,
+        peer: PeerRole,
         now: UnixTime,
     ) -> Result<(), String> {
         // Java does not check the dates of a certificate that is in the trust store.
@@ -138,8 +138,8 @@ impl TrustedCertificates {
         check_extensions(own)?;
         if let Some(extension) = own.forbids(peer) {
             let role = match peer {
-                Peer::Client => "client",
-                Peer::Server => "server",
+                PeerRole::Client => "client",
+                PeerRole::Server => "server",
             };
             return Err(format!(
                 "cannot be used by a {role}: its {extension} does not allow that"
@@ -277,7 +277,7 @@ fn unknown_issuer(certificate: &Certificate) -> String {
 fn check_name_constraints(
     path: &[&Certificate],
     anchor: &Certificate,
-    peer: Peer,
+    peer: PeerRole,
     now: UnixTime,
 ) -> Result<(), String> {
     let verify = || -> Result<(), webpki::Error> {
@@ -286,8 +286,8 @@ fn check_name_constraints(
         let mut anchors = [webpki::anchor_from_trusted_cert(&anchor.der)?];
         anchors[0].name_constraints = None;
         let usage = match peer {
-            Peer::Client => webpki::KeyUsage::client_auth(),
-            Peer::Server => webpki::KeyUsage::server_auth(),
+            PeerRole::Client => webpki::KeyUsage::client_auth(),
+            PeerRole::Server => webpki::KeyUsage::server_auth(),
         };
         own.verify_for_usage(ALGORITHMS.all, &anchors, &issuers, now, usage, None, None)?;
         Ok(())

@@ -14,7 +14,7 @@ use rustls::{
 };
 
 use super::certificate::{ALGORITHMS, Certificate};
-use super::{Peer, TrustedCertificates};
+use super::{PeerRole, TrustedCertificates};
 
 /// Checks servers.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let host = self.checks_host_names.then(|| name.to_str());
         let Self { trusted, .. } = self;
-        trusted.verify((own, others), Peer::Server, host.as_deref(), now)?;
+        trusted.verify((own, others), PeerRole::Server, host.as_deref(), now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -85,7 +85,7 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let Self { trusted, .. } = self;
-        trusted.verify((own, others), Peer::Client, None, now)?;
+        trusted.verify((own, others), PeerRole::Client, None, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::acls::{AclIndex, AuthorizerKind, DefaultResult};
+use controller::acls::{AclIndex, AuthorizerKind, ResultWithoutAcls};
 use controller::image::ConfigOverrides;
 use security::principal::KafkaPrincipal;
 
@@ -28,7 +28,7 @@ pub struct AuthorizerSettings {
     /// `super.users`, each with its type.
     super_users: BTreeSet<String>,
     /// `allow.everyone.if.no.acl.found`.
-    pub default_result: DefaultResult,
+    pub default_result: ResultWithoutAcls,
 }
 
 impl AuthorizerSettings {
@@ -50,7 +50,7 @@ impl AuthorizerSettings {
 
     /// Whether every client may do everything, as after a recovery of ZooKeeper that has lost the ACLs.
     pub fn allows_everything(&self, acls: &AclIndex) -> bool {
-        self.default_result == DefaultResult::Allow && acls.is_empty()
+        self.default_result == ResultWithoutAcls::Allow && acls.is_empty()
     }
 
     /// Whether ACLs do not apply to the principal.
@@ -184,11 +184,11 @@ fn super_users(values: &ValidatedConfigValues) -> Result<BTreeSet<String>, Confi
         .collect()
 }
 
-fn default_result(values: &ValidatedConfigValues) -> Result<DefaultResult, ConfigError> {
+fn default_result(values: &ValidatedConfigValues) -> Result<ResultWithoutAcls, ConfigError> {
     match values.given().get(ALLOW_EVERYONE).map(|it| it.trim()) {
-        None | Some("") => Ok(DefaultResult::Deny),
-        Some(text) if text.eq_ignore_ascii_case("true") => Ok(DefaultResult::Allow),
-        Some(text) if text.eq_ignore_ascii_case("false") => Ok(DefaultResult::Deny),
+        None | Some("") => Ok(ResultWithoutAcls::Deny),
+        Some(text) if text.eq_ignore_ascii_case("true") => Ok(ResultWithoutAcls::Allow),
+        Some(text) if text.eq_ignore_ascii_case("false") => Ok(ResultWithoutAcls::Deny),
         Some(text) => reject(format!("{ALLOW_EVERYONE}={text}: expected true or false")),
     }
 }
@@ -243,7 +243,7 @@ mod tests {
         let config = load(&[STANDARD, users]).unwrap();
         assert_eq!(config.warnings, [""; 0]);
         let settings = config.authorizer.unwrap();
-        assert_eq!(settings.default_result, DefaultResult::Deny);
+        assert_eq!(settings.default_result, ResultWithoutAcls::Deny);
         for (name, expected) in [
             ("admin", true),
             ("CN=b, O=c", true),
@@ -299,7 +299,7 @@ mod tests {
         ]);
         let settings = config.unwrap().authorizer.unwrap();
         assert_eq!(settings.kind, AuthorizerKind::ZooKeeper);
-        assert_eq!(settings.default_result, DefaultResult::Allow);
+        assert_eq!(settings.default_result, ResultWithoutAcls::Allow);
     }
 
     #[test]

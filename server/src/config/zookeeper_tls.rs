@@ -9,7 +9,7 @@ use super::load::reject;
 use super::{ConfigError, ValidatedConfigValues};
 use security::key_store::KeyStoreFormat;
 use security::secret::Secret;
-use security::tls::cipher_suites::{NameList, select};
+use security::tls::cipher_suites::{NameListSetting, select};
 
 /// How connections to ZooKeeper are encrypted.
 #[derive(Clone, Debug, PartialEq)]
@@ -149,7 +149,7 @@ fn cipher_suites(values: &ValidatedConfigValues) -> Result<Vec<SupportedCipherSu
         versions => (VERSIONS, versions),
     };
     let names = values.words(SUITES);
-    let list = |key, names| NameList { key, names };
+    let list = |key, names| NameListSetting { key, names };
     select(list(versions_key, &versions), list(SUITES, &names)).or_else(reject)
 }
 

@@ -1,6 +1,6 @@
 //! Logs the client of a SASL listener in, and lets only requests of a valid session pass.
 //!
-//! [`ServerSession`] decides. This file looks credentials up, sends the responses, waits after a
+//! [`SaslServerSession`] decides. This file looks credentials up, sends the responses, waits after a
 //! failure and logs it. Invariant: after a failure no frame of the connection is read.
 
 mod credentials;
@@ -14,7 +14,8 @@ use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use ring::net::OutgoingChunk;
 use security::principal::KafkaPrincipal;
 use security::sasl::{
-    AuthenticationFailure, SaslMechanism, SaslServer, ServerContext, ServerSession, SessionStep,
+    AuthenticationFailure, SaslMechanism, SaslServer, SaslServerContext, SaslServerSession,
+    SaslSessionStep,
 };
 
 use crate::clock;
@@ -26,12 +27,12 @@ use crate::request::ConnectionCloseReason;
 use crate::shard::Shard;
 
 /// The SASL state of a connection. It moves with the connection to another shard.
-pub struct Authentication {
-    session: ServerSession,
+pub struct SaslAuthenticator {
+    session: SaslServerSession,
 }
 
 /// What the connection does with a frame.
-pub enum FrameVerdict {
+pub enum FrameAction {
     /// It is a request of a valid session.
     Serve,
     /// It belongs to a login, and its response is queued.
@@ -40,12 +41,12 @@ pub enum FrameVerdict {
     Authenticated(KafkaPrincipal),
 }
 
-struct ShardContext<'s>(&'s Shard);
+struct ShardSaslContext<'s>(&'s Shard);
 
-impl Authentication {
-    pub fn new(server: SaslServer) -> Authentication {
-        Authentication {
-            session: ServerSession::new(server),
+impl SaslAuthenticator {
+    pub fn new(server: SaslServer) -> SaslAuthenticator {
+        SaslAuthenticator {
+            session: SaslServerSession::new(server),
         }
     }
 
@@ -57,41 +58,41 @@ impl Authentication {
         responses: &Rc<ResponseQueue>,
         peer: SocketAddr,
         frame: &[u8],
-    ) -> FrameVerdict {
+    ) -> FrameAction {
         let respond = |response: Vec<u8>| {
             let response = vec![OutgoingChunk::Bytes(Bytes::from(response))];
             responses.reserve().fill(Ok(response));
         };
-        let reason = match self.session.on_frame(frame, &ShardContext(shard)) {
-            SessionStep::Serve => return FrameVerdict::Serve,
-            SessionStep::Respond(response) => {
+        let reason = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
+            SaslSessionStep::Serve => return FrameAction::Serve,
+            SaslSessionStep::Respond(response) => {
                 respond(response);
-                return FrameVerdict::Handled;
+                return FrameAction::Handled;
             }
-            SessionStep::Reject(response, failure) => {
+            SaslSessionStep::Reject(response, failure) => {
                 self.log_failure(peer, &failure);
                 respond(response);
-                return FrameVerdict::Handled;
+                return FrameAction::Handled;
             }
-            SessionStep::LookUp(query) => {
+            SaslSessionStep::LookUp(query) => {
                 let credential = credentials::find(shard, &query).await;
                 respond(self.session.on_credential(credential));
-                return FrameVerdict::Handled;
+                return FrameAction::Handled;
             }
-            SessionStep::Authenticated(response, principal) => {
+            SaslSessionStep::Authenticated(response, principal) => {
                 let name = QuotedText(principal.as_str());
                 tracing::debug!(%peer, principal = %name, "a client has authenticated");
                 respond(response);
-                return FrameVerdict::Authenticated(principal);
+                return FrameAction::Authenticated(principal);
             }
-            SessionStep::Fail(response, failure) => {
+            SaslSessionStep::Fail(response, failure) => {
                 self.log_failure(peer, &failure);
                 // The delay slows down guessing, and clients that reconnect at once.
                 ring::timer::sleep(self.session.server().settings().failure_delay).await;
                 response.into_iter().for_each(respond);
                 "authentication failed".to_owned()
             }
-            SessionStep::Expired(principal) => format!(
+            SaslSessionStep::Expired(principal) => format!(
                 "the SASL session of {} has expired, and the client did not re-authenticate",
                 QuotedText(principal.as_str())
             ),
@@ -128,7 +129,7 @@ impl Authentication {
     }
 }
 
-impl ServerContext for ShardContext<'_> {
+impl SaslServerContext for ShardSaslContext<'_> {
     fn now(&self) -> Instant {
         ring::timer::now()
     }

@@ -17,7 +17,7 @@ use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
 use crate::handle::{self, ApiDescriptor, RequestMemoryEstimate, RequestOrdering};
 use crate::logging::text::QuotedText;
-use crate::quota::connection_throttle::BegunRequest;
+use crate::quota::connection_throttle::QuotaRequestInfo;
 use crate::request::{self, ApiRequest, ConnectionCloseReason};
 use crate::shard::Shard;
 use crate::shard::memory_admission::MemoryPermit;
@@ -168,7 +168,7 @@ fn parse(
         "received a request"
     );
     let principal = connection.principal();
-    let begun = BegunRequest {
+    let begun = QuotaRequestInfo {
         user: principal.name(),
         client_id: header.client_id.as_deref().unwrap_or_default(),
         api: key,

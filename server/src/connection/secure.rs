@@ -8,7 +8,7 @@ use security::principal::KafkaPrincipal;
 use security::tls::ServerTls;
 
 use crate::connection::ClientConnection;
-use crate::connection::authentication::Authentication;
+use crate::connection::authentication::SaslAuthenticator;
 use crate::connection::pending_logins::PendingLoginGuard;
 use crate::connection::registry::ConnectionRegistry;
 use crate::logging::text::QuotedText;
@@ -18,14 +18,14 @@ use crate::transport::TransportError;
 /// What the task that reads requests needs for SASL. Both are `None` on listeners without it.
 #[derive(Default)]
 pub(super) struct SaslState<'a> {
-    pub authentication: Option<Box<Authentication>>,
+    pub authentication: Option<Box<SaslAuthenticator>>,
     /// Held until the first login is complete.
     pub pending: Option<PendingLoginGuard<'a>>,
 }
 
 impl SaslState<'_> {
     /// The state of a connection that comes from another shard.
-    pub fn logged_in(authentication: Option<Box<Authentication>>) -> Self {
+    pub fn logged_in(authentication: Option<Box<SaslAuthenticator>>) -> Self {
         SaslState {
             authentication,
             pending: None,
@@ -65,7 +65,7 @@ impl ClientConnection {
         }
         Some(match &security.sasl {
             Some(server) => SaslState {
-                authentication: Some(Box::new(Authentication::new(server.clone()))),
+                authentication: Some(Box::new(SaslAuthenticator::new(server.clone()))),
                 pending: Some(pending),
             },
             None => SaslState::default(),

@@ -30,7 +30,7 @@ use protocol::messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochR
 use protocol::messages::produce::in_frame::ProduceRequest;
 use protocol::wire::Decoder;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::{
     cluster, cluster_denials, configs, groups, records, security, topics, transactions,
 };
@@ -110,7 +110,7 @@ macro_rules! authorized {
     ($handler:path, Cluster($operation:ident, $denial:ident)) => {
         |shard, request| {
             let authorizer = RequestAuthorizer::new(&shard, &request);
-            if authorizer.allows(AclOperation::$operation, Resource::Cluster) {
+            if authorizer.allows(AclOperation::$operation, AclResource::Cluster) {
                 return Box::pin($handler(shard, request));
             }
             Box::pin(async move { cluster_denials::$denial(&request) })

@@ -3,31 +3,31 @@
 
 use controller::acls::ResourceType;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 
 /// The value if the authorized operations were not requested.
 pub const NOT_REQUESTED: i32 = i32::MIN;
 
 /// The client's operations on a topic.
 pub fn of_topic(authorizer: &RequestAuthorizer, name: &str) -> i32 {
-    bit_field(authorizer, Resource::Topic(name), ResourceType::Topic)
+    bit_field(authorizer, AclResource::Topic(name), ResourceType::Topic)
 }
 
 /// The client's operations on a group.
 pub fn of_group(authorizer: &RequestAuthorizer, id: &str) -> i32 {
-    bit_field(authorizer, Resource::Group(id), ResourceType::Group)
+    bit_field(authorizer, AclResource::Group(id), ResourceType::Group)
 }
 
 /// The client's operations on the cluster; none are shown without Describe.
 pub fn of_cluster(authorizer: &RequestAuthorizer) -> i32 {
-    match authorizer.allows(AclOperation::Describe, Resource::Cluster) {
-        true => bit_field(authorizer, Resource::Cluster, ResourceType::Cluster),
+    match authorizer.allows(AclOperation::Describe, AclResource::Cluster) {
+        true => bit_field(authorizer, AclResource::Cluster, ResourceType::Cluster),
         false => 0,
     }
 }
 
 /// The number of an operation's bit is its code.
-fn bit_field(authorizer: &RequestAuthorizer, resource: Resource<'_>, of: ResourceType) -> i32 {
+fn bit_field(authorizer: &RequestAuthorizer, resource: AclResource<'_>, of: ResourceType) -> i32 {
     let operations = of.operations().iter().copied();
     let allowed = operations.filter(|operation| authorizer.allows_silently(*operation, resource));
     allowed.fold(0, |bits, operation| bits | 1 << (operation as i32))

@@ -8,7 +8,7 @@ use coordinator::state_machine::ProducerIdAndEpoch;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::partition::PartitionKey;
 
 /// Looks up a topic for a client that needs `operation` on it. Without that right the error is the same
@@ -19,15 +19,15 @@ pub fn authorized_topic<'i>(
     image: &'i MetadataImage,
     name: &str,
 ) -> Result<Option<&'i Arc<TopicImage>>, ErrorCode> {
-    authorizer.check(operation, Resource::Topic(name))?;
+    authorizer.check(operation, AclResource::Topic(name))?;
     Ok(image.topic(name))
 }
 
 /// The resource whose ACLs apply to the configuration with this type and name.
-pub fn config_resource(resource_type: i8, name: &str) -> Resource<'_> {
+pub fn config_resource(resource_type: i8, name: &str) -> AclResource<'_> {
     match ConfigResourceType::from_wire(resource_type) {
-        Some(ConfigResourceType::Topic) => Resource::Topic(name),
-        _ => Resource::Cluster,
+        Some(ConfigResourceType::Topic) => AclResource::Topic(name),
+        _ => AclResource::Cluster,
     }
 }
 

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::quotas::mutations::TopicResult;
+use controller::quotas::mutations::TopicMutationResult;
 use controller::topics::CommitOrValidate;
 use controller::topics::create::{CreateTopicsResults, NewTopic, create};
 use controller::zookeeper::ConfigEntity;
@@ -65,7 +65,7 @@ impl<T> MetadataChangeShardRequest<T> {
     }
 }
 
-impl<R: TopicResult + 'static> MetadataChangeShardRequest<Vec<R>> {
+impl<R: TopicMutationResult + 'static> MetadataChangeShardRequest<Vec<R>> {
     /// The same change of topics, within the `controller_mutation_rate` of the request that makes it.
     pub fn limited_by(self, quotas: &RequestQuotas) -> Self {
         let Some(counter) = quotas.mutations() else {

@@ -13,7 +13,7 @@ use controller::{MetadataDecision, MetadataImage};
 use protocol::ids::BrokerId;
 
 use crate::entropy;
-use crate::metadata::first_credentials::FirstCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapCredentials;
 use crate::metadata::store::{
     DECISIONS_MAX, MetadataStoreStartupError, MetadataWriteOutcome, StandaloneMetadataStore,
 };
@@ -32,9 +32,9 @@ pub fn register(
 }
 
 /// Stores the credentials of `--add-scram`, unless the cluster has others.
-pub fn add_first_credentials(
+pub fn add_bootstrap_credentials(
     store: &mut dyn StandaloneMetadataStore,
-    credentials: &FirstCredentials,
+    credentials: &BootstrapCredentials,
 ) -> Result<(), MetadataStoreStartupError> {
     commit(store, |image| MetadataDecision {
         records: credentials.records(image),

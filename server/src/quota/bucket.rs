@@ -34,7 +34,7 @@ pub struct QuotaBucket {
 
 /// A bucket with the limit that applies to it.
 #[derive(Clone)]
-pub struct Quota {
+pub struct BucketWithLimit {
     bucket: Arc<QuotaBucket>,
     limit: QuotaLimit,
 }
@@ -67,11 +67,11 @@ impl QuotaBucket {
     }
 }
 
-impl Quota {
+impl BucketWithLimit {
     /// If the bucket had another rate, its debt is converted to this one, but is at most the burst: a changed quota
     /// neither allows a new burst nor delays a client for what the old quota allowed.
-    pub fn new(bucket: Arc<QuotaBucket>, limit: QuotaLimit, now: Instant) -> Quota {
-        let quota = Quota { bucket, limit };
+    pub fn new(bucket: Arc<QuotaBucket>, limit: QuotaLimit, now: Instant) -> BucketWithLimit {
+        let quota = BucketWithLimit { bucket, limit };
         let bits = limit.per_second.to_bits();
         let before = quota.bucket.per_second.swap(bits, Relaxed);
         if before != bits {
@@ -92,7 +92,7 @@ impl Quota {
         recorded.expect("no debt is larger")
     }
 
-    /// Like [`Quota::record`] if the time to wait so far is at most `excess_max`. Otherwise nothing is counted, and
+    /// Like [`BucketWithLimit::record`] if the time to wait so far is at most `excess_max`. Otherwise nothing is counted, and
     /// the error is the time until that is the case.
     pub fn record_unless_exceeded(
         &self,
@@ -164,10 +164,10 @@ mod tests {
         }
     }
 
-    fn quota(per_second: f64) -> (Quota, Instant) {
+    fn quota(per_second: f64) -> (BucketWithLimit, Instant) {
         let now = Instant::now();
         let bucket = Arc::new(QuotaBucket::new(limit(per_second), now));
-        (Quota::new(bucket, limit(per_second), now), now)
+        (BucketWithLimit::new(bucket, limit(per_second), now), now)
     }
 
     #[test]
@@ -206,9 +206,9 @@ mod tests {
     fn a_changed_rate_keeps_the_use_up_to_the_burst() {
         let (slow, now) = quota(10.0);
         slow.record(400.0, now);
-        let fast = Quota::new(slow.bucket.clone(), limit(100.0), now);
+        let fast = BucketWithLimit::new(slow.bucket.clone(), limit(100.0), now);
         assert_eq!(fast.bucket.debt(now), 4 * SECOND);
-        let slow = Quota::new(fast.bucket.clone(), limit(1.0), now);
+        let slow = BucketWithLimit::new(fast.bucket.clone(), limit(1.0), now);
         assert_eq!(slow.bucket.debt(now), 10 * SECOND);
     }
 

@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::bucket::{Quota, QuotaBucket, QuotaLimit};
+use super::bucket::{BucketWithLimit, QuotaBucket, QuotaLimit};
 use crate::logging::rate_limit::LogLineLimiter;
 
 /// The number of buckets, of about 80 bytes each.
@@ -54,14 +54,14 @@ impl QuotaBucketRegistry {
         group: impl Hash,
         limit: QuotaLimit,
         now: Instant,
-    ) -> Quota {
+    ) -> BucketWithLimit {
         let key = self.hasher.hash_one(owner);
         let own = self.own_bucket(key, limit, now);
         let bucket = own.unwrap_or_else(|| {
             let group = self.hasher.hash_one((group, limit.per_second.to_bits()));
             self.overflow_bucket(group % OVERFLOW_BUCKETS, limit, now)
         });
-        Quota::new(bucket, limit, now)
+        BucketWithLimit::new(bucket, limit, now)
     }
 
     fn own_bucket(&self, key: u64, limit: QuotaLimit, now: Instant) -> Option<Arc<QuotaBucket>> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use controller::MetadataImage;
 use controller::quotas::levels::{ClientQuotaKind, MatchingQuotas};
 
-use super::bucket::{Quota, QuotaLimit};
+use super::bucket::{BucketWithLimit, QuotaLimit};
 use super::bucket_registry::QuotaBucketRegistry;
 use super::request_time::RequestTimeQuota;
 use crate::config::QuotaWindows;
@@ -20,10 +20,10 @@ pub(super) struct ClientQuotas {
     pub user: Box<str>,
     pub client_id: Box<str>,
     pub windows: QuotaWindows,
-    pub producer_bytes: Option<Quota>,
-    pub consumer_bytes: Option<Quota>,
+    pub producer_bytes: Option<BucketWithLimit>,
+    pub consumer_bytes: Option<BucketWithLimit>,
     pub request_time: Option<RequestTimeQuota>,
-    pub mutations: Option<Quota>,
+    pub mutations: Option<BucketWithLimit>,
 }
 
 impl ClientQuotas {
@@ -60,7 +60,7 @@ impl ClientQuotas {
             ClientQuotaKind::RequestPercentage => self.request_time.as_ref().map(|it| &it.quota),
             ClientQuotaKind::ControllerMutations => self.mutations.as_ref(),
         };
-        quota.map(Quota::limit)
+        quota.map(BucketWithLimit::limit)
     }
 
     /// Whether the client has no quota.

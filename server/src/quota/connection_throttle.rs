@@ -29,7 +29,7 @@ pub struct ConnectionThrottle(OnceCell<Rc<ThrottleState>>);
 pub(super) struct ThrottleState {
     /// The quotas of the last request's client, with the number of their image.
     client: RefCell<Option<(u64, Rc<ClientQuotas>)>>,
-    hold: Cell<Option<ConnectionHold>>,
+    hold: Cell<Option<ThrottleDeadline>>,
     logged_at: Cell<Option<Instant>>,
     /// Whether the next request waits until all earlier ones are counted.
     pub is_serial: Cell<bool>,
@@ -39,14 +39,14 @@ pub(super) struct ThrottleState {
 
 /// The time until which a connection is not read, and the quota that caused it.
 #[derive(Clone, Copy)]
-struct ConnectionHold {
+struct ThrottleDeadline {
     until: Instant,
     kind: ClientQuotaKind,
     limit: Option<QuotaLimit>,
 }
 
 /// A request that begins.
-pub struct BegunRequest<'a> {
+pub struct QuotaRequestInfo<'a> {
     /// The name of the principal.
     pub user: &'a str,
     pub client_id: &'a str,
@@ -59,7 +59,7 @@ pub struct BegunRequest<'a> {
 impl ConnectionThrottle {
     /// Returns the quotas of a request. The bytes of a produce request are counted at once.
     #[inline]
-    pub fn begin(&self, shard: &ShardQuotas, request: &BegunRequest<'_>) -> RequestQuotas {
+    pub fn begin(&self, shard: &ShardQuotas, request: &QuotaRequestInfo<'_>) -> RequestQuotas {
         match shard.is_empty() && self.0.get().is_none() {
             true => RequestQuotas::default(),
             false => self.begin_at(shard, request, ring::timer::now()),
@@ -69,7 +69,7 @@ impl ConnectionThrottle {
     pub(super) fn begin_at(
         &self,
         shard: &ShardQuotas,
-        request: &BegunRequest<'_>,
+        request: &QuotaRequestInfo<'_>,
         now: Instant,
     ) -> RequestQuotas {
         let state = self.0.get_or_init(Rc::default);
@@ -120,7 +120,7 @@ impl ThrottleState {
         let until = now + delay;
         if self.hold.get().is_none_or(|hold| hold.until < until) {
             let limit = client.limit(kind);
-            self.hold.set(Some(ConnectionHold { until, kind, limit }));
+            self.hold.set(Some(ThrottleDeadline { until, kind, limit }));
         }
         if self
             .logged_at

@@ -8,16 +8,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
-use controller::quotas::mutations::{self, TopicResult};
+use controller::quotas::mutations::{self, TopicMutationResult};
 use controller::{MetadataDecision, MetadataImage};
 use protocol::api::ApiKey;
 
-use super::bucket::Quota;
+use super::bucket::BucketWithLimit;
 
 /// The quota of one request. The metadata shard counts, and the request's shard reads the delay.
 #[derive(Clone)]
 pub struct MutationQuota {
-    quota: Quota,
+    quota: BucketWithLimit,
     is_strict: bool,
     /// Whether a topic was refused, or exceeded the quota of a request that is not strict.
     must_wait: Arc<AtomicBool>,
@@ -32,7 +32,7 @@ pub struct MutationCounter {
 
 impl MutationQuota {
     /// The quota of a request; `None` if it cannot change topics.
-    pub(super) fn of(quota: &Quota, api: ApiKey, version: i16) -> Option<MutationQuota> {
+    pub(super) fn of(quota: &BucketWithLimit, api: ApiKey, version: i16) -> Option<MutationQuota> {
         let is_strict = match api {
             ApiKey::CreateTopics => version >= 6,
             ApiKey::CreatePartitions => version >= 3,
@@ -78,7 +78,7 @@ impl MutationQuota {
 
 impl MutationCounter {
     /// Counts a decision on `image` in place of the one before, and rejects its topics beyond the quota.
-    pub fn limit<R: TopicResult>(
+    pub fn limit<R: TopicMutationResult>(
         &self,
         image: &MetadataImage,
         decision: &mut MetadataDecision<Vec<R>>,

@@ -15,9 +15,9 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::wire::Encoder;
 
-use super::bucket::Quota;
+use super::bucket::BucketWithLimit;
 use super::client_quotas::ClientQuotas;
-use super::connection_throttle::{BegunRequest, THROTTLE_TIME_MAX, ThrottleState};
+use super::connection_throttle::{QuotaRequestInfo, THROTTLE_TIME_MAX, ThrottleState};
 use super::mutation_quota::{MutationCounter, MutationQuota};
 use super::shard_quotas::ShardQuotas;
 
@@ -53,7 +53,7 @@ impl RequestQuotas {
     pub(super) fn begin(
         connection: Rc<ThrottleState>,
         client: Rc<ClientQuotas>,
-        begun: &BegunRequest<'_>,
+        begun: &QuotaRequestInfo<'_>,
         now: Instant,
     ) -> RequestQuotas {
         let mutations = client.mutations.as_ref();
@@ -190,7 +190,7 @@ impl RequestQuotas {
         }))
     }
 
-    fn of_fetch(&self) -> Option<(&CountedRequest, &Quota)> {
+    fn of_fetch(&self) -> Option<(&CountedRequest, &BucketWithLimit)> {
         let request = self.0.as_deref()?;
         Some((request, request.fetch_quota()?))
     }
@@ -198,7 +198,7 @@ impl RequestQuotas {
 
 impl CountedRequest {
     /// The quota of a consumer's fetch.
-    fn fetch_quota(&self) -> Option<&Quota> {
+    fn fetch_quota(&self) -> Option<&BucketWithLimit> {
         let applies = self.api == ApiKey::Fetch && !self.is_from_broker.get();
         self.client.consumer_bytes.as_ref().filter(|_| applies)
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use super::bucket::Quota;
+use super::bucket::BucketWithLimit;
 
 /// The time that is not counted for a quota yet. Any shard may add to it.
 #[derive(Clone, Default)]
@@ -30,14 +30,14 @@ impl UncountedTime {
 
 /// A client's quota of request time, in seconds a second, on the shard of its connection.
 pub(super) struct RequestTimeQuota {
-    pub quota: Quota,
+    pub quota: BucketWithLimit,
     pub uncounted: UncountedTime,
     /// Set while a handler runs.
     running_since: Cell<Option<Instant>>,
 }
 
 impl RequestTimeQuota {
-    pub fn new(quota: Quota) -> RequestTimeQuota {
+    pub fn new(quota: BucketWithLimit) -> RequestTimeQuota {
         RequestTimeQuota {
             quota,
             uncounted: UncountedTime::default(),

@@ -16,7 +16,7 @@ use protocol::ids::Uuid;
 use protocol::wire::Encoder;
 
 use super::address_rates::AddressRates;
-use super::connection_throttle::{BegunRequest, ConnectionThrottle, THROTTLE_TIME_MAX};
+use super::connection_throttle::{ConnectionThrottle, QuotaRequestInfo, THROTTLE_TIME_MAX};
 use super::mutation_quota::MutationCounter;
 use super::request_quotas::{FetchAdmission, RequestQuotas};
 use super::shard_quotas::ShardQuotas;
@@ -37,7 +37,7 @@ struct Shards {
     begin: Instant,
 }
 
-struct Client {
+struct QuotaClient {
     shard: Rc<ShardQuotas>,
     throttle: ConnectionThrottle,
     user: &'static str,
@@ -72,8 +72,8 @@ impl Shards {
         self.shards.iter().for_each(|shard| shard.set_image(&image));
     }
 
-    fn client(&self, shard: usize, user: &'static str, id: &'static str) -> Client {
-        Client {
+    fn client(&self, shard: usize, user: &'static str, id: &'static str) -> QuotaClient {
+        QuotaClient {
             shard: self.shards[shard].clone(),
             throttle: ConnectionThrottle::default(),
             user,
@@ -82,9 +82,9 @@ impl Shards {
     }
 }
 
-impl Client {
+impl QuotaClient {
     fn begin(&self, (api, version): (ApiKey, i16), bytes: usize, now: Instant) -> RequestQuotas {
-        let request = BegunRequest {
+        let request = QuotaRequestInfo {
             user: self.user,
             client_id: self.id,
             api,
@@ -145,7 +145,7 @@ fn respond(request: &RequestQuotas, error_code: i16, now: Instant) -> i32 {
 /// Lets each client send a request whenever it is not held, at most one a millisecond. Returns the bytes that
 /// `request` reports for each from second 15 to 45.
 fn saturate(
-    clients: &[Client],
+    clients: &[QuotaClient],
     begin: Instant,
     request: impl Fn(usize, Instant) -> usize,
 ) -> Vec<usize> {

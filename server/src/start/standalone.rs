@@ -15,7 +15,7 @@ use crate::directories::StandaloneDirectoryOpener;
 use crate::entropy::random_uuid;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
-use crate::metadata::first_credentials::FirstCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapCredentials;
 use crate::metadata::{assign_directories, startup_records, store};
 use crate::node::Node;
 use crate::node::metadata_mode::MetadataMode;
@@ -23,7 +23,7 @@ use crate::node::metadata_mode::MetadataMode;
 /// Opens everything that the shards need.
 pub fn prepare(
     config: ServerConfig,
-    credentials: &FirstCredentials,
+    credentials: &BootstrapCredentials,
 ) -> Result<PreparedNode, ServeError> {
     let listeners = accept::bind(&config)?;
     let opening = StandaloneDirectoryOpener::begin(&config)?;
@@ -40,7 +40,7 @@ pub fn prepare(
         log_dirs: directories.ids(),
     };
     startup_records::register(&mut *store, registration)?;
-    startup_records::add_first_credentials(&mut *store, credentials)?;
+    startup_records::add_bootstrap_credentials(&mut *store, credentials)?;
     if let Some(found) = directories.of_zookeeper_broker()? {
         let internal = &config.internal_topics;
         startup_records::adopt_topics(&mut *store, config.node_id, &found, internal)?;

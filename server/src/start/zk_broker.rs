@@ -26,7 +26,7 @@ use crate::config::{ServerConfig, ZooKeeperSettings};
 use crate::directories::ZkDirectoryOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
-use crate::metadata::first_credentials::FirstCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapCredentials;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::encode_passwords::outdated_passwords;
@@ -38,7 +38,7 @@ pub fn prepare(
     config: &ServerConfig,
     settings: &ZooKeeperSettings,
     interface: ring::IoInterface,
-    credentials: &FirstCredentials,
+    credentials: &BootstrapCredentials,
 ) -> Result<PreparedNode, ServeError> {
     let mut session = StartupZkSession::begin(settings, interface)?;
     let mut opener = ZkDirectoryOpener::begin(config, session.cluster_id())?;
@@ -57,7 +57,7 @@ pub fn prepare(
     let passwords = config.check_stored_passwords(&live.newest());
     passwords.map_err(ServeError::StoredPassword)?;
     session.read_delegation_tokens(&config, &live)?;
-    session.add_first_credentials(&live, credentials)?;
+    session.add_bootstrap_credentials(&live, credentials)?;
     let (listeners, endpoints) = bind(&config, &live.newest())?;
     let security = load_listener_security::load(&config, &live.newest(), &listeners)?;
     // Nothing is known about the logs yet.

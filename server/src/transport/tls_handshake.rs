@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ring::buffer::PooledBuffer;
 use rustls::pki_types::CertificateDer;
-use security::tls::{ClientTls, Peer, ServerTls};
+use security::tls::{ClientTls, PeerRole, ServerTls};
 
 use super::handshake_queue::HandshakeQueue;
 use super::tls_session::{TlsFailure, TlsSession, complete_record_bytes};
@@ -38,7 +38,8 @@ impl Transport {
         on_received: impl Fn(usize),
     ) -> Result<Option<Vec<CertificateDer<'static>>>, TransportError> {
         let session = TlsSession::of_server(tls.config());
-        let session = session.map_err(|failure| TransportError::of_tls(failure, Peer::Client))?;
+        let session =
+            session.map_err(|failure| TransportError::of_tls(failure, PeerRole::Client))?;
         let done = self.shake_hands(session, queue, on_received).await?;
         let certificates = done.session.peer_certificates().map(<[_]>::to_vec);
         self.begin_tls(done);
@@ -52,7 +53,8 @@ impl Transport {
         let name = name.map_err(|error| TransportError::Tls(error.to_string()))?;
         let config = tls.config();
         let session = ring::compute(move || TlsSession::of_client(config, name)).await;
-        let session = session.map_err(|failure| TransportError::of_tls(failure, Peer::Server))?;
+        let session =
+            session.map_err(|failure| TransportError::of_tls(failure, PeerRole::Server))?;
         let done = self.shake_hands(session, &Rc::default(), |_| ()).await?;
         self.begin_tls(done);
         Ok(())
@@ -65,8 +67,8 @@ impl Transport {
         on_received: impl Fn(usize),
     ) -> Result<TlsHandshake, TransportError> {
         let bytes_max = match session.peer() {
-            Peer::Client => CLIENT_HANDSHAKE_BYTES_MAX,
-            Peer::Server => SERVER_HANDSHAKE_BYTES_MAX,
+            PeerRole::Client => CLIENT_HANDSHAKE_BYTES_MAX,
+            PeerRole::Server => SERVER_HANDSHAKE_BYTES_MAX,
         };
         let input = PooledBuffer::new();
         let mut handshake = TlsHandshake { session, input };
@@ -116,7 +118,12 @@ impl Transport {
         let (alert, peer) = (handshake.session.take_output(), handshake.session.peer());
         drop(handshake);
         let is_sent = !alert.is_empty() && self.socket.send_now(&alert).is_ok();
-        if is_sent && matches!((peer, &failure), (Peer::Client, TlsFailure::Protocol(_))) {
+        if is_sent
+            && matches!(
+                (peer, &failure),
+                (PeerRole::Client, TlsFailure::Protocol(_))
+            )
+        {
             // The connection is closed in any case.
             let _ = ring::timer::timeout(ALERT_READ_WITHIN, self.discard_until_closed()).await;
         }

@@ -13,7 +13,7 @@ use rustls::unbuffered::{
     ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic,
 };
 use rustls::{ClientConfig, CommonState, ServerConfig};
-use security::tls::{Peer, explain};
+use security::tls::{PeerRole, explain};
 
 /// Type, version and length.
 const HEADER_BYTES: usize = 5;
@@ -48,16 +48,16 @@ pub enum TlsFailure {
 
 impl TlsFailure {
     /// The cause in plain words, as a sentence about the peer.
-    pub fn explain(&self, peer: Peer) -> String {
+    pub fn explain(&self, peer: PeerRole) -> String {
         match self {
             Self::Protocol(error) => explain(error, peer),
             Self::NotARecord => match peer {
-                Peer::Client => {
+                PeerRole::Client => {
                     "it sent bytes that are not TLS; its security.protocol must be SSL \
                                  or SASL_SSL for this listener"
                         .to_owned()
                 }
-                Peer::Server => "it sent bytes that are not TLS".to_owned(),
+                PeerRole::Server => "it sent bytes that are not TLS".to_owned(),
             },
             Self::HandshakeTooLarge(max) => format!("its handshake has more than {max} bytes"),
             Self::Renegotiation => "it asked for a renegotiation, which is not supported".into(),
@@ -223,10 +223,10 @@ impl TlsSession {
     }
 
     /// The other side.
-    pub fn peer(&self) -> Peer {
+    pub fn peer(&self) -> PeerRole {
         match self.connection {
-            RustlsConnection::Server(_) => Peer::Client,
-            RustlsConnection::Client(_) => Peer::Server,
+            RustlsConnection::Server(_) => PeerRole::Client,
+            RustlsConnection::Client(_) => PeerRole::Server,
         }
     }
 

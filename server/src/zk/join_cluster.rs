@@ -35,7 +35,7 @@ use super::zookeeper::{
     ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError, read_valid, retry_until_response,
 };
 use crate::config::{ServerConfig, ZooKeeperSettings};
-use crate::metadata::first_credentials::FirstCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapCredentials;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
 use crate::node::Node;
 
@@ -60,7 +60,7 @@ pub enum JoinClusterError {
     #[error(transparent)]
     Registration(#[from] BrokerRegistrationError),
     #[error("--add-scram: the credentials cannot be written to ZooKeeper: {0}")]
-    FirstCredentials(String),
+    BootstrapCredentials(String),
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.
@@ -212,10 +212,10 @@ impl StartupZkSession {
     }
 
     /// Stores the credentials of `--add-scram`, unless the cluster has others.
-    pub fn add_first_credentials(
+    pub fn add_bootstrap_credentials(
         &self,
         live: &Arc<LiveMetadataImage>,
-        credentials: &FirstCredentials,
+        credentials: &BootstrapCredentials,
     ) -> Result<(), JoinClusterError> {
         let store = ZooKeeperStore::new(
             self.session.clone(),
@@ -224,7 +224,7 @@ impl StartupZkSession {
         );
         let credentials = credentials.clone();
         run(&self.control, async move || {
-            let fail = JoinClusterError::FirstCredentials;
+            let fail = JoinClusterError::BootstrapCredentials;
             for _ in 0..DECISIONS_MAX {
                 let records = credentials.records(&store.image());
                 let written = match records.is_empty() {

@@ -6,14 +6,16 @@ use chiplog_tests::batch::FetchedBatch;
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::raw::{API_VERSIONS, Body, FETCH, PRODUCE, end_offset};
 
-use super::requests::{ANONYMOUS, Client, Fetched, fetch_body, produce_body, produced, set_quota};
+use super::requests::{
+    ANONYMOUS, DecodedFetchResponse, QuotaClient, fetch_body, produce_body, produced, set_quota,
+};
 use super::{assert_rate, sharded};
 
 const PRODUCER_RATE: &str = "producer_byte_rate";
 const CONSUMER_RATE: &str = "consumer_byte_rate";
 
 /// Returns a client that has sent two produce requests at once, and is held for minutes after the first.
-fn held_producer(node: &Node) -> Client {
+fn held_producer(node: &Node) -> QuotaClient {
     node.create_topic("t", 1);
     set_quota(
         &mut node.connect(),
@@ -21,7 +23,7 @@ fn held_producer(node: &Node) -> Client {
         PRODUCER_RATE,
         Some(1000.0),
     );
-    let mut client = Client::new(node, "held");
+    let mut client = QuotaClient::new(node, "held");
     let (large, small) = (produce_body("t", 1, 200_000), produce_body("t", 1, 1));
     client.send(&[(PRODUCE, 7, &large), (PRODUCE, 7, &small)]);
     let (error, throttle_time_ms) = produced(client.receive());
@@ -40,7 +42,7 @@ fn a_producer_gets_its_response_and_is_then_held() {
     let _held = held_producer(&node);
     assert_eq!(end_offset(&mut node.connect(), "t"), 1);
     for id in ["on", "all", "shards"] {
-        let (error, throttle_time_ms) = Client::new(&node, id).produce("t", 1);
+        let (error, throttle_time_ms) = QuotaClient::new(&node, id).produce("t", 1);
         assert!(
             error == 0 && throttle_time_ms > 0,
             "the user's clients share"
@@ -48,12 +50,12 @@ fn a_producer_gets_its_response_and_is_then_held() {
     }
     let own = [ANONYMOUS, ("client-id", Some("own"))];
     set_quota(&mut node.connect(), &own, PRODUCER_RATE, Some(1000.0));
-    assert_eq!(Client::new(&node, "own").produce("t", 1), (0, 0));
+    assert_eq!(QuotaClient::new(&node, "own").produce("t", 1), (0, 0));
     assert_eq!(end_offset(&mut node.connect(), "t"), 5);
     if node.target() == Target::Chiplog {
         assert!(node.stop().success(), "a held connection does not delay it");
         node.start_again();
-        assert!(Client::new(&node, "again").produce("t", 20_000).1 > 0);
+        assert!(QuotaClient::new(&node, "again").produce("t", 20_000).1 > 0);
     }
 }
 
@@ -79,7 +81,7 @@ fn a_producer_without_acks_is_held() {
         PRODUCER_RATE,
         Some(1000.0),
     );
-    let (mut client, began) = (Client::new(&node, "app"), Instant::now());
+    let (mut client, began) = (QuotaClient::new(&node, "app"), Instant::now());
     let records = produce_body("t", 0, 11_500);
     client.send(&[(PRODUCE, 7, &records), (API_VERSIONS, 0, &Body::new())]);
     assert_eq!(client.receive().i16(), 0);
@@ -92,14 +94,15 @@ fn throttled_fetches_are_empty_and_keep_their_session() {
     const BATCHES: i64 = 20;
     let node = Node::start_with(sharded().set("quota.window.num", "2"));
     node.create_topic("t", 1);
-    let mut client = Client::new(&node, "app");
+    let mut client = QuotaClient::new(&node, "app");
     for _ in 0..BATCHES {
         assert_eq!(client.produce("t", 24_000), (0, 0));
     }
     set_quota(&mut node.connect(), &[ANONYMOUS], CONSUMER_RATE, Some(1e5));
     let (mut session, mut offset, mut bytes, began) = ((0, 0), 0, 0, Instant::now());
     while offset < BATCHES {
-        let fetched = Fetched::of(client.ask(FETCH, 7, &fetch_body(-1, session, offset)));
+        let fetched =
+            DecodedFetchResponse::of(client.ask(FETCH, 7, &fetch_body(-1, session, offset)));
         assert_eq!(fetched.records.is_none(), fetched.throttle_time_ms > 0);
         assert!(session.0 == 0 || fetched.session == session.0);
         if fetched.session != 0 {
@@ -122,14 +125,16 @@ fn throttled_fetches_are_empty_and_keep_their_session() {
 fn a_batch_larger_than_the_burst_is_fetched_after_a_delay() {
     let node = Node::start_with(sharded().of(Target::Chiplog).set("quota.window.num", "2"));
     node.create_topic("t", 1);
-    let mut client = Client::new(&node, "app");
+    let mut client = QuotaClient::new(&node, "app");
     client.produce("t", 150_000);
     set_quota(&mut node.connect(), &[ANONYMOUS], CONSUMER_RATE, Some(1e5));
     let (fetch, began) = (fetch_body(-1, (0, -1), 0), Instant::now());
     client.send(&[(FETCH, 7, &fetch), (FETCH, 7, &fetch)]);
-    let first = Fetched::of(client.receive());
+    let first = DecodedFetchResponse::of(client.receive());
     assert!(first.records.is_none() && first.throttle_time_ms >= 500);
-    let records = Fetched::of(client.receive()).records.unwrap_or_default();
+    let records = DecodedFetchResponse::of(client.receive())
+        .records
+        .unwrap_or_default();
     assert_eq!(FetchedBatch::all(&records).count(), 1);
     assert_rate(records.len(), began, 1e5, 1.1);
 }
@@ -139,7 +144,7 @@ fn a_fetch_of_very_many_unknown_partitions_is_throttled_too() {
     const PARTITIONS: i32 = 5000;
     let node = Node::start_with(sharded());
     node.create_topic("t", 1);
-    let mut client = Client::new(&node, "app");
+    let mut client = QuotaClient::new(&node, "app");
     client.produce("t", 100_000);
     set_quota(
         &mut node.connect(),
@@ -151,7 +156,7 @@ fn a_fetch_of_very_many_unknown_partitions_is_throttled_too() {
     let topic = head.i32(0).i32(-1).i32(1).string("t").i32(PARTITIONS);
     let partition = |body: Body, index| body.i32(index).i64(0).i64(-1).i32(1 << 20);
     let fetch = (0..PARTITIONS).fold(topic, partition).i32(0);
-    let fetched = Fetched::of(client.ask(FETCH, 7, &fetch));
+    let fetched = DecodedFetchResponse::of(client.ask(FETCH, 7, &fetch));
     assert!(fetched.records.is_none() && fetched.throttle_time_ms >= 80_000);
 }
 
@@ -168,13 +173,13 @@ mod long {
         let node = Node::start_with(sharded());
         node.create_topic("t", 1);
         set_quota(&mut node.connect(), &[ANONYMOUS], PRODUCER_RATE, Some(RATE));
-        let mut clients = ["a", "b", "c"].map(|id| Client::new(&node, id));
+        let mut clients = ["a", "b", "c"].map(|id| QuotaClient::new(&node, id));
         let request = produce_body("t", 1, RECORD_BYTES);
-        let produce = |client: &mut Client| produced(client.ask(PRODUCE, 7, &request));
+        let produce = |client: &mut QuotaClient| produced(client.ask(PRODUCE, 7, &request));
         let burst = Instant::now();
         while produce(&mut clients[0]).1 == 0 && burst.elapsed().as_secs() < 30 {}
         let began = Instant::now();
-        let measure = |client: &mut Client| {
+        let measure = |client: &mut QuotaClient| {
             let mut bytes = 0;
             while began.elapsed() < Duration::from_secs(30) {
                 assert_eq!(produce(client).0, 0);

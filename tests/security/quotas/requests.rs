@@ -42,21 +42,21 @@ pub fn set_quota(admin: &mut Connection, entity: &[EntityPart<'_>], key: &str, v
 }
 
 /// A connection whose requests have a client id. All have the correlation id 1.
-pub struct Client {
+pub struct QuotaClient {
     connection: Connection,
     id: &'static str,
 }
 
-impl Client {
-    pub fn new(node: &Node, id: &'static str) -> Client {
+impl QuotaClient {
+    pub fn new(node: &Node, id: &'static str) -> QuotaClient {
         let connection = node.connect();
-        Client { connection, id }
+        QuotaClient { connection, id }
     }
 
     /// Connects to a listener and logs in with PLAIN.
-    pub fn logged_in(port: u16, user: &str, password: &str) -> Client {
+    pub fn logged_in(port: u16, user: &str, password: &str) -> QuotaClient {
         let connection = Connection::open(port).expect("the node listens");
-        let mut client = Client {
+        let mut client = QuotaClient {
             connection,
             id: "app",
         };
@@ -115,15 +115,15 @@ pub fn fetch_body(replica: i32, (session, epoch): (i32, i32), offset: i64) -> Bo
 }
 
 /// The response to [`fetch_body`].
-pub struct Fetched {
+pub struct DecodedFetchResponse {
     pub throttle_time_ms: i32,
     pub session: i32,
     /// `None` if the response has no partition.
     pub records: Option<Vec<u8>>,
 }
 
-impl Fetched {
-    pub fn of(mut response: Response) -> Fetched {
+impl DecodedFetchResponse {
+    pub fn of(mut response: Response) -> DecodedFetchResponse {
         let (throttle_time_ms, error, session) = (response.i32(), response.i16(), response.i32());
         assert_eq!(error, 0);
         let records = (response.i32() > 0).then(|| {
@@ -133,7 +133,7 @@ impl Fetched {
             assert!(response.i32() <= 0, "no aborted transactions");
             response.bytes()
         });
-        Fetched {
+        DecodedFetchResponse {
             throttle_time_ms,
             session,
             records,

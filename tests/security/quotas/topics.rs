@@ -3,7 +3,7 @@
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::raw::{Body, CREATE_TOPICS, DELETE_TOPICS, METADATA, Response};
 
-use super::requests::{Client, set_quota};
+use super::requests::{QuotaClient, set_quota};
 use super::sharded;
 
 const CREATE_PARTITIONS: i16 = 37;
@@ -57,7 +57,7 @@ fn recent_versions_are_refused_once_the_quota_is_exceeded() {
     let node = start();
     let ask = |id, api, version, body: &Body, topic| {
         let (throttle_time_ms, error) =
-            result_of(Client::new(&node, id).ask(api, version, body), topic);
+            result_of(QuotaClient::new(&node, id).ask(api, version, body), topic);
         (throttle_time_ms > 0, error)
     };
     let refused = (true, THROTTLING_QUOTA_EXCEEDED);
@@ -94,7 +94,8 @@ fn recent_versions_are_refused_once_the_quota_is_exceeded() {
 #[test]
 fn older_versions_are_carried_out_and_then_throttled() {
     let node = start();
-    let response = Client::new(&node, "a").ask(CREATE_TOPICS, 5, &creation(&["first", "second"]));
+    let response =
+        QuotaClient::new(&node, "a").ask(CREATE_TOPICS, 5, &creation(&["first", "second"]));
     let (throttle_time_ms, error) = result_of(response, "second");
     assert_eq!(error, 0);
     // Six partitions, less the 11 s of the burst and the time since the decision.
@@ -105,11 +106,11 @@ fn older_versions_are_carried_out_and_then_throttled() {
     if node.target() == Target::Chiplog {
         let created_on_demand = Body::new().i32(1).string("third").i8(1);
         assert!(
-            Client::new(&node, "b")
+            QuotaClient::new(&node, "b")
                 .ask(METADATA, 4, &created_on_demand)
                 .i32()
                 > 0
         );
-        assert_eq!(Client::new(&node, "b").produce("third", 1), (0, 0));
+        assert_eq!(QuotaClient::new(&node, "b").produce("third", 1), (0, 0));
     }
 }

@@ -12,7 +12,7 @@ use rustix::process::setpriority_process;
 use rustix::thread::gettid;
 
 use super::ScenarioRunner;
-use crate::broker::BrokerAdditions;
+use crate::broker::ExtraBrokerSetup;
 use crate::compared_server::{ComparedServer, ListenerAccess};
 use crate::options::BenchScenario::{Acls, LoginBurst, ProduceMax, Quota, Small, SmallPaced, Tls};
 use crate::options::{ComparisonOptions, ComparisonSide};
@@ -107,9 +107,9 @@ impl ScenarioRunner<'_> {
     }
 
     fn start_with_acls(&self, side: ComparisonSide) -> Result<ComparedServer> {
-        let additions = BrokerAdditions {
+        let additions = ExtraBrokerSetup {
             settings: AUTHORIZER.to_owned(),
-            ..BrokerAdditions::default()
+            ..ExtraBrokerSetup::default()
         };
         let dir = self.dir.join("with-acls");
         let server = ComparedServer::start_with(side, self.options, &dir, &additions)?;

@@ -8,10 +8,10 @@ use protocol::base64;
 use protocol::scram_formatter::ScramMechanism;
 use subtle::ConstantTimeEq;
 
-use super::messages::{ServerFirst, escape, server_signature};
+use super::messages::{ServerFirstMessage, escape, server_signature};
 use super::{ITERATIONS_MIN, random_text, xor};
-use crate::sasl::client_settings::PasswordLogin;
-use crate::sasl::failure::LoginError;
+use crate::sasl::client_settings::UserAndPassword;
+use crate::sasl::error::LoginError;
 
 /// Limits the work that a server can demand. Kafka's API stores at most 16,384.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -19,14 +19,14 @@ const ITERATIONS_MAX: u32 = 1_000_000;
 const HEADER: &str = "n,,";
 
 /// The credentials of a client, which all its connections share.
-pub struct ScramLogin {
+pub struct ScramClientCredentials {
     mechanism: ScramMechanism,
-    login: PasswordLogin,
+    login: UserAndPassword,
     /// The last result. Computing it takes milliseconds, and all brokers have the same salt for a user.
-    salted: Mutex<Option<SaltedPassword>>,
+    salted: Mutex<Option<CachedSaltedPassword>>,
 }
 
-struct SaltedPassword {
+struct CachedSaltedPassword {
     salt: Vec<u8>,
     iterations: u32,
     bytes: Vec<u8>,
@@ -34,16 +34,16 @@ struct SaltedPassword {
 
 /// One login.
 pub struct ScramClient {
-    credentials: Arc<ScramLogin>,
+    credentials: Arc<ScramClientCredentials>,
     nonce: String,
     bare: String,
     /// Known once the final message is sent.
     server_signature: Option<Vec<u8>>,
 }
 
-impl ScramLogin {
-    pub fn new(mechanism: ScramMechanism, login: PasswordLogin) -> ScramLogin {
-        ScramLogin {
+impl ScramClientCredentials {
+    pub fn new(mechanism: ScramMechanism, login: UserAndPassword) -> ScramClientCredentials {
+        ScramClientCredentials {
             mechanism,
             login,
             salted: Mutex::new(None),
@@ -59,7 +59,7 @@ impl ScramLogin {
         }
         let password = self.login.password.0.as_bytes();
         let bytes = self.mechanism.salted_password(password, &salt, iterations);
-        *last() = Some(SaltedPassword {
+        *last() = Some(CachedSaltedPassword {
             salt,
             iterations,
             bytes: bytes.clone(),
@@ -70,7 +70,7 @@ impl ScramLogin {
 
 impl ScramClient {
     /// Returns the login and its first message.
-    pub fn begin(credentials: Arc<ScramLogin>) -> (ScramClient, Vec<u8>) {
+    pub fn begin(credentials: Arc<ScramClientCredentials>) -> (ScramClient, Vec<u8>) {
         let nonce = random_text();
         let mut bare = format!("n={},r={nonce}", escape(&credentials.login.user));
         if credentials.login.is_token {
@@ -101,7 +101,7 @@ impl ScramClient {
     }
 
     fn final_message(&mut self, message: &[u8]) -> Result<Vec<u8>, LoginError> {
-        let first = ServerFirst::parse(message).map_err(LoginError::InvalidResponse)?;
+        let first = ServerFirstMessage::parse(message).map_err(LoginError::InvalidResponse)?;
         let server_nonce = first.nonce.strip_prefix(&self.nonce);
         if server_nonce.is_none_or(str::is_empty) {
             return Err(LoginError::invalid(
@@ -133,12 +133,16 @@ mod tests {
     use crate::secret::Secret;
 
     fn begin() -> ScramClient {
-        let login = PasswordLogin {
+        let login = UserAndPassword {
             user: "user".to_owned(),
             password: Secret("pencil".to_owned()),
             is_token: false,
         };
-        ScramClient::begin(Arc::new(ScramLogin::new(ScramMechanism::Sha256, login))).0
+        ScramClient::begin(Arc::new(ScramClientCredentials::new(
+            ScramMechanism::Sha256,
+            login,
+        )))
+        .0
     }
 
     #[test]

@@ -5,7 +5,7 @@ use protocol::base64;
 /// A server keeps the first message until the final one arrives.
 const MESSAGE_BYTES_MAX: usize = 8 * 1024;
 
-pub struct ClientFirst<'m> {
+pub struct ClientFirstMessage<'m> {
     pub authorization_id: Option<String>,
     pub user: String,
     pub nonce: &'m str,
@@ -14,36 +14,36 @@ pub struct ClientFirst<'m> {
     pub bare: &'m str,
 }
 
-pub struct ServerFirst<'m> {
+pub struct ServerFirstMessage<'m> {
     pub nonce: &'m str,
     pub salt: Vec<u8>,
     pub iterations: u32,
     pub whole: &'m str,
 }
 
-pub struct ClientFinal<'m> {
+pub struct ClientFinalMessage<'m> {
     pub nonce: &'m str,
     pub proof: Vec<u8>,
     pub without_proof: &'m str,
 }
 
 /// The attributes of a message: `NAME=VALUE`, separated by commas.
-struct Attributes<'m>(std::str::Split<'m, char>);
+struct ScramAttributes<'m>(std::str::Split<'m, char>);
 
-impl<'m> ClientFirst<'m> {
+impl<'m> ClientFirstMessage<'m> {
     pub fn parse(message: &'m [u8]) -> Result<Self, String> {
         let rest = text(message)?.strip_prefix("n,");
         let rest = rest.ok_or("it does not begin with n, (there is no channel binding)")?;
         let (authorization_id, bare) = rest.split_once(',').ok_or("its header has no end")?;
         let authorization_id = match authorization_id {
             "" => None,
-            attribute => Some(unescape(Attributes::of(attribute).next("a")?)?),
+            attribute => Some(unescape(ScramAttributes::of(attribute).next("a")?)?),
         };
-        let mut attributes = Attributes::of(bare);
+        let mut attributes = ScramAttributes::of(bare);
         let user = unescape(attributes.next("n")?)?;
         let nonce = attributes.nonce()?;
         let is_token = attributes.extension("tokenauth")?;
-        Ok(ClientFirst {
+        Ok(ClientFirstMessage {
             authorization_id,
             user,
             nonce,
@@ -53,14 +53,14 @@ impl<'m> ClientFirst<'m> {
     }
 }
 
-impl<'m> ServerFirst<'m> {
+impl<'m> ServerFirstMessage<'m> {
     pub fn parse(message: &'m [u8]) -> Result<Self, String> {
         let whole = text(message)?;
-        let mut attributes = Attributes::of(whole);
+        let mut attributes = ScramAttributes::of(whole);
         let nonce = attributes.nonce()?;
         let salt = attributes.bytes("s")?;
         let iterations = attributes.next("i")?.parse();
-        Ok(ServerFirst {
+        Ok(ServerFirstMessage {
             nonce,
             salt,
             iterations: iterations.map_err(|_| "its iterations are not a number")?,
@@ -69,15 +69,15 @@ impl<'m> ServerFirst<'m> {
     }
 }
 
-impl<'m> ClientFinal<'m> {
+impl<'m> ClientFinalMessage<'m> {
     pub fn parse(message: &'m [u8]) -> Result<Self, String> {
         let (without_proof, proof) = text(message)?.rsplit_once(',').ok_or("it has no proof")?;
-        let mut attributes = Attributes::of(without_proof);
+        let mut attributes = ScramAttributes::of(without_proof);
         // It should repeat the header. Kafka does not compare them, and some clients send a constant.
         attributes.bytes("c")?;
-        Ok(ClientFinal {
+        Ok(ClientFinalMessage {
             nonce: attributes.nonce()?,
-            proof: Attributes::of(proof).bytes("p")?,
+            proof: ScramAttributes::of(proof).bytes("p")?,
             without_proof,
         })
     }
@@ -85,7 +85,7 @@ impl<'m> ClientFinal<'m> {
 
 /// The signature in the server's final message.
 pub fn server_signature(message: &[u8]) -> Result<Vec<u8>, String> {
-    Attributes::of(text(message)?).bytes("v")
+    ScramAttributes::of(text(message)?).bytes("v")
 }
 
 /// A user's name as messages have it.
@@ -117,9 +117,9 @@ fn text(message: &[u8]) -> Result<&str, String> {
     text.ok_or_else(|| "it is not a text in UTF-8".to_owned())
 }
 
-impl<'m> Attributes<'m> {
+impl<'m> ScramAttributes<'m> {
     fn of(text: &'m str) -> Self {
-        Attributes(text.split(','))
+        ScramAttributes(text.split(','))
     }
 
     fn next(&mut self, name: &str) -> Result<&'m str, String> {

@@ -8,12 +8,12 @@ use protocol::base64;
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 use subtle::ConstantTimeEq;
 
-use super::messages::{ClientFinal, ClientFirst};
+use super::messages::{ClientFinalMessage, ClientFirstMessage};
 use super::{CredentialQuery, ITERATIONS_MIN, ScramCredential, letters, random_text, xor};
-use crate::sasl::failure::AuthenticationFailure;
+use crate::sasl::error::AuthenticationFailure;
 
 /// A client's first message, whose credential is being looked up.
-pub struct ScramRequest {
+pub struct PendingScramLookup {
     pub query: CredentialQuery,
     client_nonce: String,
     bare: String,
@@ -21,22 +21,22 @@ pub struct ScramRequest {
 
 /// The state until the client's final message.
 pub struct ScramChallenge {
-    request: ScramRequest,
+    request: PendingScramLookup,
     nonce: String,
     server_first: String,
     /// The error is the reason why no proof is accepted.
     credential: Result<ScramCredential, &'static str>,
 }
 
-impl ScramRequest {
+impl PendingScramLookup {
     pub fn parse(mechanism: ScramMechanism, message: &[u8]) -> Result<Self, AuthenticationFailure> {
-        let first = ClientFirst::parse(message).map_err(|cause| {
+        let first = ClientFirstMessage::parse(message).map_err(|cause| {
             AuthenticationFailure::because(format!("the first message is invalid: {cause}"))
         })?;
         if first.authorization_id.is_some_and(|id| id != first.user) {
             return Err(AuthenticationFailure::other_authorization_id(&first.user));
         }
-        Ok(ScramRequest {
+        Ok(PendingScramLookup {
             query: CredentialQuery {
                 mechanism,
                 name: first.user,
@@ -93,7 +93,7 @@ impl ScramChallenge {
             mechanism, name, ..
         } = &self.request.query;
         let fail = |cause: &str| AuthenticationFailure::because(cause).of_user(name);
-        let last = ClientFinal::parse(message)
+        let last = ClientFinalMessage::parse(message)
             .map_err(|cause| fail(&format!("the final message is invalid: {cause}")))?;
         // The nonce binds the proof to this login (CVE-2024-56128). Older versions of librdkafka send
         // their part twice.
@@ -148,7 +148,7 @@ mod tests {
 
     fn challenge(iterations: u32) -> ScramChallenge {
         let first = format!("n,,n=user,r={CLIENT_NONCE}");
-        let request = ScramRequest::parse(MECHANISM, first.as_bytes()).unwrap();
+        let request = PendingScramLookup::parse(MECHANISM, first.as_bytes()).unwrap();
         let credential = ScramCredential {
             principal: KafkaPrincipal::user("user"),
             expires_at_ms: None,
@@ -210,7 +210,7 @@ mod tests {
     fn unknown_users_keep_their_invented_salt() {
         let first = |user: &str| {
             let first = format!("n,,n={user},r=x");
-            let request = ScramRequest::parse(MECHANISM, first.as_bytes()).unwrap();
+            let request = PendingScramLookup::parse(MECHANISM, first.as_bytes()).unwrap();
             request.challenge_with_nonce(None, "y").server_first
         };
         assert_eq!(first("a"), first("a"));
@@ -240,7 +240,7 @@ mod tests {
             ("", None),
             (&long, None),
         ] {
-            let request = ScramRequest::parse(MECHANISM, message.as_bytes()).ok();
+            let request = PendingScramLookup::parse(MECHANISM, message.as_bytes()).ok();
             let query = request.as_ref().map(|request| &request.query);
             let found = query.map(|query| (query.name.as_str(), query.is_token));
             assert_eq!(found, expected, "{message}");

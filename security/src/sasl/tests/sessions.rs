@@ -40,7 +40,7 @@ fn each_mechanism_gives_the_principal() {
         let session = connection.log_in(&client(mechanism, options)).unwrap();
         assert_eq!(session.lifetime.is_some(), mechanism == "OAUTHBEARER");
         assert_eq!(connection.principal, Some(KafkaPrincipal::user(user)));
-        assert_eq!(connection.step(&metadata()), SessionStep::Serve);
+        assert_eq!(connection.step(&metadata()), SaslSessionStep::Serve);
     }
 }
 
@@ -66,7 +66,7 @@ fn clients_cannot_tell_an_unknown_user_from_a_wrong_password() {
             assert_eq!(error.to_string(), expected);
             assert!(matches!(
                 connection.step(&metadata()),
-                SessionStep::Fail(None, _)
+                SaslSessionStep::Fail(None, _)
             ));
             let failure = connection.failure.unwrap();
             assert_eq!(failure.user.as_deref(), Some(user));
@@ -141,12 +141,15 @@ fn sessions_expire_unless_the_client_reauthenticates() {
         let again = ClientLogin::reauthenticate(&alice, "test", &session);
         connection.run(again).unwrap();
         connection.node.elapsed_ms.set(now_ms + 999);
-        assert_eq!(connection.step(&handshake(1, "PLAIN")), SessionStep::Serve);
+        assert_eq!(
+            connection.step(&handshake(1, "PLAIN")),
+            SaslSessionStep::Serve
+        );
     }
     connection.node.elapsed_ms.set(10_999);
-    assert_eq!(connection.step(&metadata()), SessionStep::Serve);
+    assert_eq!(connection.step(&metadata()), SaslSessionStep::Serve);
     connection.node.elapsed_ms.set(11_000);
-    let expired = SessionStep::Expired(KafkaPrincipal::user("alice"));
+    let expired = SaslSessionStep::Expired(KafkaPrincipal::user("alice"));
     assert_eq!(connection.step(&metadata()), expired);
     assert_eq!(connection.ask(&handshake(1, "PLAIN")), None);
 }
@@ -226,6 +229,9 @@ fn sessions_end_with_their_delegation_token() {
         let owner = KafkaPrincipal::token_owner("carol");
         assert_eq!(connection.principal.as_ref(), Some(&owner));
         connection.node.elapsed_ms.set(now_ms + lifetime_ms);
-        assert_eq!(connection.step(&metadata()), SessionStep::Expired(owner));
+        assert_eq!(
+            connection.step(&metadata()),
+            SaslSessionStep::Expired(owner)
+        );
     }
 }

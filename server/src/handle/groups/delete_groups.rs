@@ -10,7 +10,7 @@ use protocol::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
@@ -27,7 +27,8 @@ pub async fn handle(
     let ids: Vec<&str> = ids.into_iter().collect();
     let mut results = Vec::with_capacity(ids.len());
     for ids in ids.chunks(STEPS_MAX) {
-        let is_allowed = |id: &&str| authorizer.allows(AclOperation::Delete, Resource::Group(id));
+        let is_allowed =
+            |id: &&str| authorizer.allows(AclOperation::Delete, AclResource::Group(id));
         let (ids, denied): (Vec<&str>, Vec<&str>) = ids.iter().copied().partition(is_allowed);
         results.extend(denied.into_iter().map(|id| DeletableGroupResult {
             group_id: Cow::Borrowed(id),

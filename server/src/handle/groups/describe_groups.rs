@@ -11,7 +11,7 @@ use protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
@@ -33,7 +33,7 @@ pub async fn handle(
     for named in body.groups.chunks(STEPS_MAX) {
         let ids: BTreeSet<&str> = named.iter().map(|id| &**id).collect();
         let is_allowed =
-            |id: &String| authorizer.allows(AclOperation::Describe, Resource::Group(id));
+            |id: &String| authorizer.allows(AclOperation::Describe, AclResource::Group(id));
         let (ids, denied): (Vec<_>, Vec<_>) =
             ids.into_iter().map(str::to_owned).partition(is_allowed);
         let responses = groups::send_to_each(&shard, ids, GroupRequest::Describe).await;

@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::internal_topic;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
@@ -127,15 +127,15 @@ async fn find(
 ) -> Result<BrokerAddress, ErrorCode> {
     let topic = match key_type {
         GROUP => {
-            authorizer.check(AclOperation::Describe, Resource::Group(key))?;
+            authorizer.check(AclOperation::Describe, AclResource::Group(key))?;
             CONSUMER_OFFSETS
         }
         TRANSACTION => {
-            authorizer.check(AclOperation::Describe, Resource::TransactionalId(key))?;
+            authorizer.check(AclOperation::Describe, AclResource::TransactionalId(key))?;
             TRANSACTION_STATE
         }
         SHARE if request.version() >= SHARE_SINCE => {
-            authorizer.check(AclOperation::ClusterAction, Resource::Cluster)?;
+            authorizer.check(AclOperation::ClusterAction, AclResource::Cluster)?;
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         _ => return Err(ErrorCode::InvalidRequest),

@@ -6,7 +6,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -19,7 +19,7 @@ pub async fn handle(
     let body = request.body(HeartbeatRequest::decode)?;
     let requested = Box::new(body.into_owned());
     let group_id = requested.group_id.to_string();
-    let result = match authorizer.check(AclOperation::Read, Resource::Group(&group_id)) {
+    let result = match authorizer.check(AclOperation::Read, AclResource::Group(&group_id)) {
         Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Heartbeat(requested)).await,
         Err(denied) => Err(denied),
     };

@@ -11,7 +11,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse, JoinGroupInput};
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::entropy::random_uuid;
 use crate::logging::rate_limit::LogLineLimiter;
@@ -50,7 +50,7 @@ pub async fn handle(
         request: requested,
     };
     let client_id = join.client_id.clone();
-    let authorized = authorizer.check(AclOperation::Read, Resource::Group(&group_id));
+    let authorized = authorizer.check(AclOperation::Read, AclResource::Group(&group_id));
     // The coordinator has what it needs, and the response may take minutes.
     request.frame = Bytes::new();
     drop((request.permit.take(), authorizer));

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -27,7 +27,7 @@ pub async fn handle(
         }];
     }
     let group_id = requested.group_id.to_string();
-    let result = match authorizer.check(AclOperation::Read, Resource::Group(&group_id)) {
+    let result = match authorizer.check(AclOperation::Read, AclResource::Group(&group_id)) {
         Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Leave(requested)).await,
         Err(denied) => Err(denied),
     };

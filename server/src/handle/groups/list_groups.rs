@@ -9,7 +9,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse, ListGroupsFilter}
 use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::{call_coordinators, internal_topic};
 use crate::request::{ApiRequest, RequestOutcome};
@@ -33,7 +33,7 @@ pub async fn handle(
     };
     let authorizer = authorizer.unless_cluster_allows(AclOperation::Describe);
     let is_visible =
-        |id: &str| authorizer.allows_quietly(AclOperation::Describe, Resource::Group(id));
+        |id: &str| authorizer.allows_quietly(AclOperation::Describe, AclResource::Group(id));
     let partitions = internal_topic::partitions(&shard, CONSUMER_OFFSETS).into_iter();
     let mut parts: Vec<_> = partitions.map(|key| (key, None)).collect();
     let mut response = ListGroupsResponse::default();

@@ -14,7 +14,7 @@ use protocol::messages::offset_commit::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::partition_key;
@@ -27,7 +27,7 @@ pub async fn handle(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(OffsetCommitRequest::decode)?;
-    if let Err(denied) = authorizer.check(AclOperation::Read, Resource::Group(&body.group_id)) {
+    if let Err(denied) = authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id)) {
         return respond(&request, topic_results(&body.topics, denied).await);
     }
     let image = shard.image();
@@ -89,7 +89,7 @@ async fn split_by_right(
     }
     let (mut allowed, mut denied) = (Vec::new(), Vec::new());
     for (n, topic) in topics.into_iter().enumerate() {
-        match authorizer.allows(AclOperation::Read, Resource::Topic(&topic.name)) {
+        match authorizer.allows(AclOperation::Read, AclResource::Topic(&topic.name)) {
             true => allowed.push(topic),
             false => denied.push(topic),
         }

@@ -10,7 +10,7 @@ use protocol::messages::offset_delete::{
     OffsetDeleteResponseTopic,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::logging::rate_limit::LogLineLimiter;
@@ -24,7 +24,8 @@ pub async fn handle(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(OffsetDeleteRequest::decode)?;
-    if let Err(denied) = authorizer.check(AclOperation::Delete, Resource::Group(&body.group_id)) {
+    if let Err(denied) = authorizer.check(AclOperation::Delete, AclResource::Group(&body.group_id))
+    {
         let response = OffsetDeleteResponse {
             error_code: denied.code(),
             ..Default::default()

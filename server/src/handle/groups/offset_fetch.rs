@@ -14,7 +14,7 @@ use protocol::messages::offset_fetch::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::partition_walker::yield_between_steps;
@@ -111,12 +111,12 @@ async fn fetch(
     mut requested: OffsetFetchRequestGroup<'_>,
     require_stable: bool,
 ) -> OffsetFetchResponseGroup<'static> {
-    let group = Resource::Group(&requested.group_id);
+    let group = AclResource::Group(&requested.group_id);
     if let Err(denied) = authorizer.check(AclOperation::Describe, group) {
         return failed(&requested, version, denied);
     }
     let is_visible =
-        |topic: &str| authorizer.allows(AclOperation::Describe, Resource::Topic(topic));
+        |topic: &str| authorizer.allows(AclOperation::Describe, AclResource::Topic(topic));
     let mut denied = Vec::new();
     if let Some(topics) = requested
         .topics

@@ -8,7 +8,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -25,7 +25,7 @@ pub async fn handle(
     let has_protocol = body.protocol_type.is_some() && body.protocol_name.is_some();
     let accepted = match request.version() >= PROTOCOL_SINCE && !has_protocol {
         true => Err(ErrorCode::InconsistentGroupProtocol),
-        false => authorizer.check(AclOperation::Read, Resource::Group(&body.group_id)),
+        false => authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id)),
     };
     let result = match accepted {
         Err(error) => Err(error),

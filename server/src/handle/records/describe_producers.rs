@@ -14,7 +14,7 @@ use protocol::messages::describe_producers::{
     TopicResponse,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::partition::PartitionKey;
@@ -48,7 +48,7 @@ pub async fn handle(
     for topic in &body.topics {
         let indexes = &topic.partition_indexes;
         let is_allowed =
-            authorizer.allows_silently(AclOperation::Read, Resource::Topic(&topic.name));
+            authorizer.allows_silently(AclOperation::Read, AclResource::Topic(&topic.name));
         let known = image.topic(&topic.name).filter(|_| is_allowed);
         let id = known.map(|topic| topic.id);
         let head = TopicResponse {

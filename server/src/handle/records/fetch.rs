@@ -22,7 +22,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::legacy_record_set::LegacyMagic;
 use protocol::messages::fetch::in_frame::FetchRequest;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
 use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
@@ -93,7 +93,7 @@ pub async fn handle(
     };
     let authorizer = match follower_of(&request, &body) {
         None => authorizer,
-        Some(_) if authorizer.allows(AclOperation::ClusterAction, Resource::Cluster) => {
+        Some(_) if authorizer.allows(AclOperation::ClusterAction, AclResource::Cluster) => {
             request.quotas.exempt_follower();
             RequestAuthorizer::UNRESTRICTED
         }

@@ -29,7 +29,7 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Encoder;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactional_append;
 use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::partition_walker::{
@@ -322,7 +322,7 @@ async fn transaction_of(
             if writer.is_none() {
                 let id = body.transactional_id.as_deref();
                 let id = id.ok_or(ErrorCode::TransactionalIdAuthorizationFailed)?;
-                authorizer.check(AclOperation::Write, Resource::TransactionalId(id))?;
+                authorizer.check(AclOperation::Write, AclResource::TransactionalId(id))?;
             }
             if *writer.get_or_insert(producer) != producer {
                 return Err(ErrorCode::InvalidProducerIdMapping);

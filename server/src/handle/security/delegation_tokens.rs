@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use controller::delegation_tokens::{
-    self as decide, DelegationToken, ExpiryChange, NewToken, RENEWERS_MAX,
+    self as decide, DelegationToken, NewDelegationToken, RENEWERS_MAX, TokenExpiryChange,
 };
 use protocol::error::ErrorCode;
 use protocol::messages::create_delegation_token::{
@@ -26,7 +26,7 @@ use protocol::messages::renew_delegation_token::{
 };
 use security::principal::KafkaPrincipal;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::clock;
 use crate::config::delegation_tokens::DelegationTokenSettings;
 use crate::config::listeners::SecurityProtocol;
@@ -101,7 +101,8 @@ async fn create_token(
         format!("{owner_type}:{owner_name}"),
         request.principal.as_str(),
     );
-    if owner != requester && !authorizer.allows(AclOperation::CreateTokens, Resource::User(&owner))
+    if owner != requester
+        && !authorizer.allows(AclOperation::CreateTokens, AclResource::User(&owner))
     {
         return Err(ErrorCode::DelegationTokenAuthorizationFailed);
     }
@@ -112,7 +113,7 @@ async fn create_token(
     let settings = enabled(shard)?;
     // One more than the limit shows that it is exceeded.
     let renewers = body.renewers.iter().take(RENEWERS_MAX + 1);
-    let new = NewToken {
+    let new = NewDelegationToken {
         id: entropy::random_uuid().to_string(),
         owner,
         requester: requester.to_owned(),
@@ -145,7 +146,7 @@ async fn create_token(
 /// No ACL concerns it: owner and renewers may renew.
 pub async fn renew(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) -> RequestOutcome {
     let body = request.body(RenewDelegationTokenRequest::decode)?;
-    let change = ExpiryChange::Renew {
+    let change = TokenExpiryChange::Renew {
         period_ms: body.renew_period_ms,
     };
     let changed = change_expiry(&shard, &request, &body.hmac, change).await;
@@ -160,7 +161,7 @@ pub async fn renew(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) 
 /// No ACL concerns it: owner and renewers may expire.
 pub async fn expire(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) -> RequestOutcome {
     let body = request.body(ExpireDelegationTokenRequest::decode)?;
-    let change = ExpiryChange::Expire {
+    let change = TokenExpiryChange::Expire {
         period_ms: body.expiry_time_period_ms,
     };
     let changed = change_expiry(&shard, &request, &body.hmac, change).await;
@@ -177,7 +178,7 @@ async fn change_expiry(
     shard: &Rc<Shard>,
     request: &ApiRequest,
     hmac: &[u8],
-    change: ExpiryChange,
+    change: TokenExpiryChange,
 ) -> Result<i64, ErrorCode> {
     check_connection(shard, request)?;
     let settings = enabled(shard)?;
@@ -264,9 +265,12 @@ fn may_describe(
     decide::principals(token).any(|principal| principal == request.principal.as_str())
         || authorizer.allows(
             AclOperation::Describe,
-            Resource::DelegationToken(&token.token_id),
+            AclResource::DelegationToken(&token.token_id),
         )
-        || authorizer.allows(AclOperation::DescribeTokens, Resource::User(&token.owner))
+        || authorizer.allows(
+            AclOperation::DescribeTokens,
+            AclResource::User(&token.owner),
+        )
 }
 
 fn described<'a>(

@@ -16,7 +16,7 @@ use protocol::messages::create_partitions::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::entropy::random_u64;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, message_of};
@@ -75,7 +75,7 @@ async fn grow_chunk(
     let (mut results, mut allowed) = (CreatePartitionsResults::new(), Vec::new());
     for topic in topics {
         let name = &*topic.name;
-        let rejection = if !authorizer.allows(AclOperation::Alter, Resource::Topic(name)) {
+        let rejection = if !authorizer.allows(AclOperation::Alter, AclResource::Topic(name)) {
             ApiError::silent(ErrorCode::TopicAuthorizationFailed)
         } else if busy.deleted.contains(name) {
             let text = "The topic is queued for deletion.";

@@ -17,7 +17,7 @@ use protocol::messages::create_topics::{
 };
 use protocol::wire::Elements;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::change_deadline::TopicChangeDeadline;
@@ -110,7 +110,7 @@ async fn create_chunk<'a>(
                 topics.push(rejected(&topic.name, &rejection));
             }
             Some(_) => {}
-            None if !authorizer.allows(AclOperation::Create, Resource::Topic(&topic.name)) => {
+            None if !authorizer.allows(AclOperation::Create, AclResource::Topic(&topic.name)) => {
                 let denial =
                     ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
                 topics.push(rejected(&topic.name, &denial));
@@ -233,7 +233,7 @@ fn hide_configs(
     version: i16,
 ) {
     let has_configs = version >= CONFIGS_SINCE && result.error_code == ErrorCode::None.code();
-    let topic = Resource::Topic(&result.name);
+    let topic = AclResource::Topic(&result.name);
     if has_configs && !authorizer.allows_quietly(AclOperation::DescribeConfigs, topic) {
         result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
         (result.num_partitions, result.replication_factor) = (-1, -1);

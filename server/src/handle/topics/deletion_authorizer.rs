@@ -7,7 +7,7 @@ use controller::topics::delete::{TopicDeletionResult, TopicToDelete};
 use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::shard::Shard;
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
@@ -91,7 +91,7 @@ impl DeletionAuthorizer {
 
     /// Whether the client may describe the topic, and whether it may delete it.
     fn rights_on(&self, name: &str) -> (bool, bool) {
-        let allows = |operation| self.0.allows(operation, Resource::Topic(name));
+        let allows = |operation| self.0.allows(operation, AclResource::Topic(name));
         (allows(AclOperation::Describe), allows(AclOperation::Delete))
     }
 }

@@ -15,7 +15,7 @@ use protocol::messages::describe_topic_partitions::{
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, ResponseCursor,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
@@ -64,7 +64,7 @@ pub async fn handle(
     for (n, name) in names.range(from_topic..).enumerate() {
         yield_between_steps(n).await;
         // The cursor must not name such a topic either.
-        if let Err(error) = authorizer.check(AclOperation::Describe, Resource::Topic(name)) {
+        if let Err(error) = authorizer.check(AclOperation::Describe, AclResource::Topic(name)) {
             response.topics.extend((!all).then(|| failed(name, error)));
             continue;
         }

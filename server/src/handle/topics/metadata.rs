@@ -21,7 +21,7 @@ use protocol::messages::metadata::{
 };
 use protocol::wire::{Elements, Encoder};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
@@ -71,7 +71,7 @@ pub async fn handle(
             .clone()
             .unless_cluster_allows(AclOperation::Create);
         let may_create = |name: &str| {
-            let topic = Resource::Topic(name);
+            let topic = AclResource::Topic(name);
             authorizer.allows_silently(AclOperation::Describe, topic)
                 && creation.allows(AclOperation::Create, topic)
         };
@@ -239,7 +239,7 @@ impl TopicMetadataWriter<'_> {
         match requested {
             RequestedTopics::All => {
                 for (n, topic) in self.image.topics().enumerate() {
-                    let resource = Resource::Topic(&topic.name);
+                    let resource = AclResource::Topic(&topic.name);
                     if self
                         .authorizer
                         .allows_quietly(AclOperation::Describe, resource)
@@ -293,7 +293,7 @@ impl TopicMetadataWriter<'_> {
         }
         let found = self.image.topic_by_id(requested.topic_id);
         let found = found.ok_or(ErrorCode::UnknownTopicId).and_then(|topic| {
-            let resource = Resource::Topic(&topic.name);
+            let resource = AclResource::Topic(&topic.name);
             self.authorizer.check(AclOperation::Describe, resource)?;
             Ok(topic)
         });
@@ -312,7 +312,7 @@ impl TopicMetadataWriter<'_> {
         let Some(name) = requested.name else {
             return;
         };
-        let (found, resource) = (self.image.topic(&name), Resource::Topic(&name));
+        let (found, resource) = (self.image.topic(&name), AclResource::Topic(&name));
         let is_allowed = self.authorizer.allows(AclOperation::Describe, resource)
             && (found.is_some()
                 || self

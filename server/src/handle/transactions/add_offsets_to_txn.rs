@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use super::init_producer_id::supported_error;
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::{internal_topic, transactions};
 use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -38,9 +38,9 @@ async fn add(
     authorizer: &RequestAuthorizer,
     body: &AddOffsetsToTxnRequest<'_>,
 ) -> Result<(), ErrorCode> {
-    let transactional_id = Resource::TransactionalId(&body.transactional_id);
+    let transactional_id = AclResource::TransactionalId(&body.transactional_id);
     authorizer.check(AclOperation::Write, transactional_id)?;
-    authorizer.check(AclOperation::Read, Resource::Group(&body.group_id))?;
+    authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id))?;
     // The topic may not exist yet.
     internal_topic::ensure(shard, CONSUMER_OFFSETS).await?;
     let key = internal_topic::partition_of(shard, CONSUMER_OFFSETS, &body.group_id)?;

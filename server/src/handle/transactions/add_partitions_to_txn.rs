@@ -18,7 +18,7 @@ use protocol::messages::add_partitions_to_txn::{
 };
 
 use super::init_producer_id::supported_error;
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{partition_key, txn_producer};
@@ -39,7 +39,7 @@ pub async fn handle(
     let is_batched = request.version() >= BATCHED_SINCE;
     let authorizer = match is_batched {
         false => authorizer,
-        true if authorizer.allows(AclOperation::ClusterAction, Resource::Cluster) => {
+        true if authorizer.allows(AclOperation::ClusterAction, AclResource::Cluster) => {
             RequestAuthorizer::UNRESTRICTED
         }
         true => {
@@ -85,13 +85,13 @@ async fn serve<'a>(
     transaction: &AddPartitionsToTxnTransaction<'a>,
     version: i16,
 ) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
-    let id = Resource::TransactionalId(&transaction.transactional_id);
+    let id = AclResource::TransactionalId(&transaction.transactional_id);
     if let Err(denied) = authorizer.check(AclOperation::Write, id) {
         return results(transaction, |_, _| denied);
     }
     let mut denied = BTreeSet::new();
     for (n, topic) in transaction.topics.iter().enumerate() {
-        let (resource, references) = (Resource::Topic(&topic.name), topic.partitions.len());
+        let (resource, references) = (AclResource::Topic(&topic.name), topic.partitions.len());
         if !authorizer.allows_references(AclOperation::Write, resource, references) {
             denied.insert(&*topic.name);
         }

@@ -10,7 +10,7 @@ use protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::partition_walker::yield_between_steps;
@@ -50,14 +50,15 @@ async fn describe(
     authorizer: &RequestAuthorizer,
     id: &str,
 ) -> TransactionState<'static> {
-    let described = match authorizer.check(AclOperation::Describe, Resource::TransactionalId(id)) {
+    let described = match authorizer.check(AclOperation::Describe, AclResource::TransactionalId(id))
+    {
         Ok(()) => transactions::send_request(shard, id, TxnRequest::Describe(id.into())).await,
         Err(denied) => Err(denied),
     };
     match described {
         Ok(TxnResponse::Described(mut state)) => {
             let is_visible =
-                |topic: &str| authorizer.allows(AclOperation::Describe, Resource::Topic(topic));
+                |topic: &str| authorizer.allows(AclOperation::Describe, AclResource::Topic(topic));
             state.topics.retain(|it| is_visible(&it.topic));
             state
         }

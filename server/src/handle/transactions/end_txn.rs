@@ -8,7 +8,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::supported_error;
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -32,7 +32,7 @@ pub async fn handle(
         },
     };
     let id = &*body.transactional_id;
-    let ended = match authorizer.check(AclOperation::Write, Resource::TransactionalId(id)) {
+    let ended = match authorizer.check(AclOperation::Write, AclResource::TransactionalId(id)) {
         Ok(()) => transactions::send_request(&shard, id, requested).await,
         Err(denied) => Err(denied),
     };

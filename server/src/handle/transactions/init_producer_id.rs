@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::request_fields::txn_producer;
 use crate::metadata::producer_ids::ProducerIdManager;
@@ -47,7 +47,7 @@ async fn initialise(
     body: &InitProducerIdRequest<'_>,
 ) -> Result<ProducerIdAndEpoch, ErrorCode> {
     match &body.transactional_id {
-        Some(id) => authorizer.check(AclOperation::Write, Resource::TransactionalId(id))?,
+        Some(id) => authorizer.check(AclOperation::Write, AclResource::TransactionalId(id))?,
         None if authorizer.allows_idempotent_write() => {}
         None => return Err(ErrorCode::ClusterAuthorizationFailed),
     }

@@ -10,7 +10,7 @@ use protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions::Transactions;
 use crate::coordination::{call_coordinators, internal_topic};
 use crate::request::{ApiRequest, RequestOutcome};
@@ -48,7 +48,7 @@ async fn list(
     let mut parts: Vec<_> = partitions.map(|key| (key, None)).collect();
     let mut states = Vec::new();
     let is_visible = |state: &TransactionState<'_>| {
-        let id = Resource::TransactionalId(&state.transactional_id);
+        let id = AclResource::TransactionalId(&state.transactional_id);
         authorizer.allows(AclOperation::Describe, id)
     };
     while !parts.is_empty() {

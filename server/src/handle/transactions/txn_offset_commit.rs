@@ -12,7 +12,7 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
@@ -36,10 +36,10 @@ pub async fn handle(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(TxnOffsetCommitRequest::decode)?;
-    let id = Resource::TransactionalId(&body.transactional_id);
+    let id = AclResource::TransactionalId(&body.transactional_id);
     let authorized = authorizer
         .check(AclOperation::Write, id)
-        .and_then(|()| authorizer.check(AclOperation::Read, Resource::Group(&body.group_id)));
+        .and_then(|()| authorizer.check(AclOperation::Read, AclResource::Group(&body.group_id)));
     let image = shard.image();
     let mut requested = body.into_owned();
     let (mut codes, mut sent) = (PartitionErrorsByTopic::new(), PartitionErrorsByTopic::new());

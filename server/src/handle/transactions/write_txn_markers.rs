@@ -10,7 +10,7 @@ use protocol::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
 use crate::handle::request_fields::txn_producer;
@@ -35,7 +35,7 @@ pub async fn handle(
     let wanted: Vec<_> = wanted.collect();
     // Brokers have ClusterAction, and operators who abort a transaction Alter.
     let authorizer = authorizer.unless_cluster_allows(AclOperation::Alter);
-    let authorized = authorizer.check(AclOperation::ClusterAction, Resource::Cluster);
+    let authorized = authorizer.check(AclOperation::ClusterAction, AclResource::Cluster);
     let mut errors = Vec::with_capacity(wanted.len());
     for some in wanted.chunks(STEPS_MAX) {
         match authorized {

@@ -7,14 +7,14 @@ use std::time::Instant;
 
 use ring::event::oneshot;
 use ring::net::OutgoingChunk;
-use security::sasl::{ClientLogin, ClientSession, LoginStep, SaslClient};
+use security::sasl::{ClientLogin, LoginStep, SaslClient, SaslClientSession};
 
 use super::{BrokerConnectionError, BrokerConnectionState};
 
 /// A login that has a lifetime.
 pub(super) struct ExpiringLogin {
     client: SaslClient,
-    session: ClientSession,
+    session: SaslClientSession,
     repeat_at: Instant,
 }
 

@@ -17,7 +17,7 @@ use super::response::{partition_data, session_error};
 use super::session::{
     FetchSessionCache, FetchSessionContext, FetchSessionMetadata, RequestedFetchPartition,
 };
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::partition_walker::{TopicPartitionStep, yield_between_steps};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -49,7 +49,7 @@ pub(super) fn denial_of(
     partitions: usize,
 ) -> Option<ErrorCode> {
     let is_denied = !topic.is_empty()
-        && !authorizer.allows_references(AclOperation::Read, Resource::Topic(topic), partitions);
+        && !authorizer.allows_references(AclOperation::Read, AclResource::Topic(topic), partitions);
     is_denied.then_some(ErrorCode::TopicAuthorizationFailed)
 }
 

@@ -21,7 +21,7 @@ use super::{
     LogReadResult, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough,
     reject,
 };
-use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
@@ -95,7 +95,7 @@ pub(super) async fn named_partitions(
             TopicPartitionStep::Topic(named) => {
                 let (name, _) = topic.insert(topic_of(shard, &named, naming));
                 is_denied = count > STEPS_MAX
-                    && !authorizer.allows_silently(AclOperation::Read, Resource::Topic(name));
+                    && !authorizer.allows_silently(AclOperation::Read, AclResource::Topic(name));
             }
             TopicPartitionStep::End => {}
             TopicPartitionStep::Partition(part) => {

@@ -4,9 +4,9 @@ use rustls::pki_types::UnixTime;
 use rustls::{Connection, Error, ServerConnection};
 
 use super::certificate::{AlternativeName, Certificate};
-use super::identities::Identities;
+use super::certified_keys::CertifiedKeys;
 use super::settings::{ALLOW_DN_CHANGES, ALLOW_SAN_CHANGES};
-use super::{ClientTls, Peer, ServerTls, TlsConfigError, TlsSettings, explain, reject};
+use super::{ClientTls, PeerRole, ServerTls, TlsConfigError, TlsSettings, explain, reject};
 
 impl ServerTls {
     /// Checks Kafka's conditions for a reload: no trust store is added, and each entry of the key store has a
@@ -95,8 +95,8 @@ impl ServerTls {
             let server = server.map_err(|error| TlsConfigError(error.to_string()))?;
             if let Err((peer, error)) = shake_hands(&mut client.into(), &mut server.into()) {
                 let rejection = match peer {
-                    Peer::Client => "the server rejects the client",
-                    Peer::Server => "the client rejects the server",
+                    PeerRole::Client => "the server rejects the client",
+                    PeerRole::Server => "the client rejects the server",
                 };
                 let cause = explain(&error, peer);
                 return reject(format!(
@@ -109,7 +109,7 @@ impl ServerTls {
 }
 
 /// The certificates of a key store by their kind.
-fn entries(store: &Identities) -> [(&'static str, Vec<&Certificate>); 2] {
+fn entries(store: &CertifiedKeys) -> [(&'static str, Vec<&Certificate>); 2] {
     let own = store.usable.iter().map(|identity| &identity.chain[0]);
     [
         ("private keys", own.collect()),
@@ -169,13 +169,13 @@ fn check_successor(
 pub(super) fn shake_hands(
     client: &mut Connection,
     server: &mut Connection,
-) -> Result<(), (Peer, Error)> {
+) -> Result<(), (PeerRole, Error)> {
     while client.wants_write() || server.wants_write() {
-        transfer(client, server).map_err(|error| (Peer::Client, error))?;
-        transfer(server, client).map_err(|error| (Peer::Server, error))?;
+        transfer(client, server).map_err(|error| (PeerRole::Client, error))?;
+        transfer(server, client).map_err(|error| (PeerRole::Server, error))?;
     }
     match client.is_handshaking() || server.is_handshaking() {
-        true => Err((Peer::Server, Error::HandshakeNotComplete)),
+        true => Err((PeerRole::Server, Error::HandshakeNotComplete)),
         false => Ok(()),
     }
 }

@@ -16,15 +16,15 @@ use crate::key_store::{KeyStore, PrivateKeyEntry};
 
 /// The content of a key store.
 #[derive(Debug, Default)]
-pub(super) struct Identities {
+pub(super) struct CertifiedKeys {
     /// RSA keys come last: their signatures cost the most.
-    pub usable: Vec<Identity>,
+    pub usable: Vec<KeyWithChain>,
     /// The certificates that the store has as entries of their own, usually those of authorities.
     pub other_certificates: Vec<Certificate>,
 }
 
 #[derive(Debug)]
-pub(super) struct Identity {
+pub(super) struct KeyWithChain {
     /// The own certificate, followed by those of its issuers.
     pub chain: Vec<Certificate>,
     certified: Arc<CertifiedKey>,
@@ -32,22 +32,22 @@ pub(super) struct Identity {
 
 /// Chooses a server's certificate.
 #[derive(Debug)]
-pub(super) struct ServerIdentities {
-    pub identities: Arc<Identities>,
+pub(super) struct ServerCertificateResolver {
+    pub identities: Arc<CertifiedKeys>,
     pub suites: Vec<SupportedCipherSuite>,
 }
 
-impl Identities {
+impl CertifiedKeys {
     /// Prepares the keys of a store, which messages call `setting`. One that cannot be used is an error
     /// unless another one can.
     pub fn new(
         store: KeyStore,
         setting: &str,
         warnings: &mut Vec<String>,
-    ) -> Result<Identities, TlsConfigError> {
+    ) -> Result<CertifiedKeys, TlsConfigError> {
         let (mut usable, mut faults) = (Vec::new(), Vec::new());
         for entry in store.identities {
-            match Identity::new(entry) {
+            match KeyWithChain::new(entry) {
                 Ok(identity) => usable.push(identity),
                 Err(cause) => faults.push(format!("{setting}: {cause}")),
             }
@@ -73,15 +73,15 @@ impl Identities {
             (identity.chain[0].check_dates(now).is_err(), is_rsa)
         });
         let others = store.trusted.iter().filter_map(|it| Certificate::parse(it));
-        Ok(Identities {
+        Ok(CertifiedKeys {
             usable,
             other_certificates: others.collect(),
         })
     }
 }
 
-impl Identity {
-    fn new(PrivateKeyEntry { chain, key }: PrivateKeyEntry) -> Result<Identity, String> {
+impl KeyWithChain {
+    fn new(PrivateKeyEntry { chain, key }: PrivateKeyEntry) -> Result<KeyWithChain, String> {
         let parsed: Option<Vec<_>> = chain.iter().map(|it| Certificate::parse(it)).collect();
         let parsed = parsed.ok_or("one of its certificates is malformed")?;
         let own = parsed.first().ok_or("a private key has no certificate")?;
@@ -100,7 +100,7 @@ impl Identity {
                 "the private key does not belong to the first certificate, that of {name}"
             ));
         }
-        Ok(Identity {
+        Ok(KeyWithChain {
             chain: parsed,
             certified: Arc::new(CertifiedKey::new(chain, key)),
         })
@@ -116,7 +116,7 @@ impl Identity {
     }
 }
 
-impl ServerIdentities {
+impl ServerCertificateResolver {
     /// Whether any of the cipher suites can be used with any of the keys.
     pub fn has_cipher_suite(&self) -> bool {
         let mut usable = self.identities.usable.iter();
@@ -124,21 +124,21 @@ impl ServerIdentities {
     }
 }
 
-impl ResolvesServerCert for ServerIdentities {
+impl ResolvesServerCert for ServerCertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let has_suite = |identity: &Identity| {
+        let has_suite = |identity: &KeyWithChain| {
             let mut suites = self.suites.iter().filter(|suite| identity.can_use(suite));
             suites.any(|suite| hello.cipher_suites().contains(&suite.suite()))
         };
         let all = &self.identities.usable;
-        let fits = |it: &&Identity| it.can_sign(hello.signature_schemes()) && has_suite(it);
+        let fits = |it: &&KeyWithChain| it.can_sign(hello.signature_schemes()) && has_suite(it);
         // With a key that does not fit, rustls reports what is missing.
         let chosen = all.iter().find(fits).or(all.first())?;
         Some(chosen.certified.clone())
     }
 }
 
-impl ResolvesClientCert for Identities {
+impl ResolvesClientCert for CertifiedKeys {
     /// As Java does, sends no certificate if the server has named its authorities and none has issued the chain.
     fn resolve(
         &self,

@@ -6,30 +6,32 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
-use super::{CertificateRejection, Peer, printable};
+use super::{CertificateRejection, PeerRole, printable};
 
 const VERSIONS: &str = "it has no version of TLS in common with this side: check ssl.enabled.protocols \
                         on both. Versions before TLSv1.2 are not supported";
 
 /// Explains an error of a connection whose other end is `peer`.
-pub fn explain(error: &Error, peer: Peer) -> String {
+pub fn explain(error: &Error, peer: PeerRole) -> String {
     let text = match (error, peer) {
         (Error::InvalidCertificate(error), _) => return certificate(error),
         (Error::AlertReceived(description), _) => return alert(*description, peer),
         (Error::PeerIncompatible(reason), _) => return incompatibility(reason),
-        (Error::NoCertificatesPresented, Peer::Client) => {
+        (Error::NoCertificatesPresented, PeerRole::Client) => {
             "it has sent no certificate, which ssl.client.auth=required demands. A Java client sends none \
              if its issuer is not in this listener's trust store"
         }
-        (Error::NoCertificatesPresented, Peer::Server) => "it has sent no certificate",
+        (Error::NoCertificatesPresented, PeerRole::Server) => "it has sent no certificate",
         (
             Error::InvalidMessage(
                 InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
             ),
             _,
         ) => match peer {
-            Peer::Client => "it does not use TLS: its security.protocol must be SSL or SASL_SSL",
-            Peer::Server => "it does not respond in TLS: is this its port for TLS?",
+            PeerRole::Client => {
+                "it does not use TLS: its security.protocol must be SSL or SASL_SSL"
+            }
+            PeerRole::Server => "it does not respond in TLS: is this its port for TLS?",
         },
         (Error::InvalidMessage(InvalidMessage::HandshakePayloadTooLarge), _) => {
             "it has sent a handshake message of more than 64 KiB"
@@ -59,7 +61,7 @@ pub fn explain(error: &Error, peer: Peer) -> String {
 }
 
 /// Explains an error of reading or writing, if it is one of TLS.
-pub fn explain_io(error: &io::Error, peer: Peer) -> Option<String> {
+pub fn explain_io(error: &io::Error, peer: PeerRole) -> Option<String> {
     Some(explain(error.get_ref()?.downcast_ref()?, peer))
 }
 
@@ -80,7 +82,7 @@ fn certificate(error: &CertificateError) -> String {
     }
 }
 
-fn alert(description: AlertDescription, peer: Peer) -> String {
+fn alert(description: AlertDescription, peer: PeerRole) -> String {
     let text = match (description, peer) {
         (AlertDescription::ProtocolVersion, _) => VERSIONS,
         (AlertDescription::CertificateRequired, _) => {
@@ -101,11 +103,11 @@ fn alert(description: AlertDescription, peer: Peer) -> String {
             | AlertDescription::DecryptError,
             _,
         ) => match peer {
-            Peer::Client => {
+            PeerRole::Client => {
                 "it rejects this listener's certificate: its trust store needs the issuer, and the \
                  certificate must be valid now and have the host name that the client uses"
             }
-            Peer::Server => {
+            PeerRole::Server => {
                 "it rejects the certificate of this side, or requires one: check ssl.keystore.location, \
                  the certificate's dates, and that the server's trust store has its issuer"
             }
