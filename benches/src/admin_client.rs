@@ -25,7 +25,7 @@ use crate::clock::Nanos;
 use crate::endpoint::{BrokerConnector, SOCKET_TIMEOUT};
 use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, IoContext, Result};
-pub use access::TopicAcl;
+pub use access::{TopicAcl, TopicAclPermission};
 pub use leaders::{LiveBrokersView, PartitionLeaderStatus, PartitionName};
 pub use topics::BenchTopicSpec;
 

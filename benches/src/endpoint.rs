@@ -51,14 +51,14 @@ impl BrokerConnector {
             .establish(socket, &self.host, CLIENT_ID, &|_| false)
     }
 
-    /// Connects, and leaves handshake and login to the caller. The socket is not blocking.
-    pub(crate) fn begin_connection(&self) -> io::Result<ClientStream> {
-        let socket = self.socket()?;
+    /// Prepares handshake and login on a connected socket, and leaves them to the caller. The socket is not blocking.
+    pub(crate) fn begin_setup(&self, socket: TcpStream) -> io::Result<ClientStream> {
         socket.set_nonblocking(true)?;
         self.connector.begin(socket, &self.host, CLIENT_ID)
     }
 
-    fn socket(&self) -> io::Result<TcpStream> {
+    /// Connects, and sends nothing.
+    pub(crate) fn socket(&self) -> io::Result<TcpStream> {
         let socket = TcpStream::connect_timeout(&self.address, SOCKET_TIMEOUT)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(SOCKET_TIMEOUT))?;

@@ -24,5 +24,6 @@ mod poller;
 pub mod process_cost;
 pub mod produce;
 mod schedule;
+pub mod thread_cpu;
 
 pub use error::{BenchError, IoContext, Result};

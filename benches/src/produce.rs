@@ -8,6 +8,7 @@ mod load;
 mod options;
 mod report;
 mod request;
+mod slices;
 
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
@@ -18,6 +19,7 @@ use protocol::batch::BATCH_OVERHEAD;
 
 pub use options::ProduceBenchOptions;
 pub use report::ProduceReport;
+pub use slices::SlicedProducer;
 
 use crate::acknowledged_offsets::AcknowledgedOffsets;
 use crate::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopic, BenchTopicSpec};
@@ -37,32 +39,56 @@ use request::BenchProduceSettings;
 /// The time between the start of the threads and the first record.
 const START_AFTER: Nanos = Nanos(20_000_000);
 
+/// The topic of a run, and what its threads share.
+struct ProduceSetup {
+    topic: BenchTopic,
+    first_offsets: Vec<i64>,
+    plan: ProduceRunContext,
+}
+
+/// A producer with its connections to all leaders.
+type ConnectedProducer = (ProducerSequencer, Vec<BenchConnection>);
+
 /// Runs `bench produce`.
 pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport> {
-    options.check()?;
-    let connector = client_properties::connector(options.command_config.as_deref())?;
-    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
-    let topic = find_topic(&mut cluster, &options)?;
-    let first_offsets = match options.raw_target {
-        true => vec![0; topic.leaders.len()],
-        false => BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?,
-    };
-    let senders = senders(&mut cluster, &options, topic.leaders.len())?;
-    let wire = wire(&cluster, &options, &topic)?;
-    let template = template(&options)?;
-    let connections = connections(&options, &topic)?;
-    let begin = Nanos::now().plus(START_AFTER);
-    let plan = plan(&options, wire, template, begin, &first_offsets)?;
-    let producers = senders.into_iter().zip(connections);
-    let loads = loads(&options, &plan, &topic, producers)?;
-    let (tally, end_to_end) = run_all(&options, &plan, &topic, &first_offsets, loads)?;
+    let (setup, producers) = set_up(&options)?;
+    let ProduceSetup {
+        topic,
+        first_offsets,
+        plan,
+    } = &setup;
+    let loads = loads(&options, plan, topic, producers)?;
+    let (tally, end_to_end) = run_all(&options, plan, topic, first_offsets, loads)?;
     let payload_bytes = tally.records * options.record_size as u64;
     let costs = plan
         .window
         .close(tally.last_ack, tally.records, payload_bytes);
-    check_offsets(&options, &plan, &topic, &first_offsets, &tally)?;
-    let report = ProduceReport::new(&options, &topic, &tally, costs?, end_to_end.as_ref());
+    check_offsets(&options, &setup, &tally)?;
+    let report = ProduceReport::new(&options, topic, &tally, costs?, end_to_end.as_ref());
     Ok(report)
+}
+
+fn set_up(options: &ProduceBenchOptions) -> Result<(ProduceSetup, Vec<ConnectedProducer>)> {
+    options.check()?;
+    let connector = client_properties::connector(options.command_config.as_deref())?;
+    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
+    let topic = find_topic(&mut cluster, options)?;
+    let first_offsets = match options.raw_target {
+        true => vec![0; topic.leaders.len()],
+        false => BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?,
+    };
+    let senders = senders(&mut cluster, options, topic.leaders.len())?;
+    let wire = wire(&cluster, options, &topic)?;
+    let template = template(options)?;
+    let connections = connections(options, &topic)?;
+    let begin = Nanos::now().plus(START_AFTER);
+    let plan = plan(options, wire, template, begin, &first_offsets)?;
+    let setup = ProduceSetup {
+        topic,
+        first_offsets,
+        plan,
+    };
+    Ok((setup, senders.into_iter().zip(connections).collect()))
 }
 
 fn find_topic(cluster: &mut BenchAdminClient, options: &ProduceBenchOptions) -> Result<BenchTopic> {
@@ -178,14 +204,14 @@ fn loads<'a>(
     options: &ProduceBenchOptions,
     plan: &'a ProduceRunContext,
     topic: &BenchTopic,
-    producers: impl Iterator<Item = (ProducerSequencer, Vec<BenchConnection>)>,
+    producers: Vec<ConnectedProducer>,
 ) -> Result<Vec<ProducerThread<'a>>> {
     let threads = options.threads.min(options.connections);
     let mut loads: Vec<ProducerThread> = (0..threads)
         .map(|_| ProducerThread::new(plan))
         .collect::<Result<_>>()?;
     let partitions_by_leader = topic.by_leader();
-    for (at, (sender, connections)) in producers.enumerate() {
+    for (at, (sender, connections)) in producers.into_iter().enumerate() {
         let feed = feed(options, at, topic.leaders.len(), plan.begin);
         let leaders = partitions_by_leader.iter().zip(connections);
         let own_leaders = leaders.map(|((leader, partitions), connection)| {
@@ -254,11 +280,14 @@ fn run_all(
 /// Checks that the acknowledged offsets have no gaps, and that the logs contain all records.
 fn check_offsets(
     options: &ProduceBenchOptions,
-    plan: &ProduceRunContext,
-    topic: &BenchTopic,
-    first_offsets: &[i64],
+    setup: &ProduceSetup,
     tally: &ProduceThreadStats,
 ) -> Result<()> {
+    let ProduceSetup {
+        topic,
+        first_offsets,
+        plan,
+    } = setup;
     for (partition, acknowledged) in plan.acknowledged.iter().enumerate() {
         let acknowledged = acknowledged.lock().expect("no thread panicked");
         if let Some((from, to)) = acknowledged.gap() {

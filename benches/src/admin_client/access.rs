@@ -22,9 +22,8 @@ const RESOURCE_TOPIC: i8 = 2;
 const PATTERN_LITERAL: i8 = 3;
 const PATTERN_PREFIXED: i8 = 4;
 const OPERATION_ALL: i8 = 2;
-const PERMISSION_ALLOW: i8 = 3;
 
-/// An ACL that allows a user every operation on topics, from any host.
+/// An ACL that allows or denies a user every operation on topics, from any host.
 #[derive(Clone, Debug)]
 pub struct TopicAcl {
     /// The name without `User:`.
@@ -33,6 +32,17 @@ pub struct TopicAcl {
     pub topic: String,
     /// Whether `topic` is the beginning of names.
     pub is_prefix: bool,
+    /// What the ACL decides.
+    pub permission: TopicAclPermission,
+}
+
+/// The decision of an ACL, with its code in requests.
+#[derive(Clone, Copy, Debug)]
+pub enum TopicAclPermission {
+    /// Takes precedence over every ACL that allows.
+    Deny = 2,
+    /// Applies unless another ACL denies.
+    Allow = 3,
 }
 
 impl BenchAdminClient {
@@ -116,7 +126,7 @@ impl TopicAcl {
             principal: format!("User:{}", self.user).into(),
             host: "*".into(),
             operation: OPERATION_ALL,
-            permission_type: PERMISSION_ALLOW,
+            permission_type: self.permission as i8,
         }
     }
 }

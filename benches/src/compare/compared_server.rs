@@ -84,7 +84,17 @@ impl ComparedServer {
         topic: &str,
         load: ProduceBenchOptions,
     ) -> Result<ProduceReport> {
-        produce::run(ProduceBenchOptions {
+        produce::run(self.load_by(access, topic, load))
+    }
+
+    /// Directs a load to a new topic of the broker through one of its listeners.
+    pub fn load_by(
+        &self,
+        access: &ListenerAccess,
+        topic: &str,
+        load: ProduceBenchOptions,
+    ) -> ProduceBenchOptions {
+        ProduceBenchOptions {
             bootstrap_server: access.address.to_string(),
             command_config: access.properties.clone(),
             broker_pid: self.pid().into_iter().collect(),
@@ -93,7 +103,7 @@ impl ComparedServer {
             partitions: PARTITIONS,
             verify_offsets: true,
             ..load
-        })
+        }
     }
 
     /// Consumes a topic, or the prepared files of the bare loop.
@@ -113,10 +123,15 @@ impl ComparedServer {
         consume(access, self.pid(), topic)
     }
 
+    /// The plain listener. Panics for the bare loops.
+    pub fn plain(&self) -> ListenerAccess {
+        let broker = self.broker.as_ref().expect("the server is a broker");
+        broker.address.into()
+    }
+
     /// Connects to the plain listener. Panics for the bare loops.
     pub fn admin(&self) -> Result<BenchAdminClient> {
-        let broker = self.broker.as_ref().expect("the server is a broker");
-        BenchAdminClient::connect_to(broker.address)
+        BenchAdminClient::connect_to(self.plain().address)
     }
 
     /// Changes the configuration of a topic; has no effect on bare loops.

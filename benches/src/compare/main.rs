@@ -5,13 +5,16 @@
 //! affect all of them. The program only stops processes and deletes data of its own.
 
 mod availability_probe;
+mod binary_cache;
 mod broker;
+mod burst_process;
 mod child_process;
 mod cleaner_impact;
 mod compared_server;
 mod fail_over;
 mod floor_process;
 mod frozen_disk;
+mod jvm_warm_up;
 mod kernel_events;
 mod loop_disk;
 mod machine;
@@ -34,6 +37,7 @@ use benches::floor::{receive, sendfile};
 use benches::{IoContext, Result};
 use clap::{Parser, Subcommand};
 
+use burst_process::LoginBurstOptions;
 use frozen_disk::FrozenDiskOptions;
 use options::ComparisonOptions;
 
@@ -50,6 +54,8 @@ enum CompareCommand {
     Run(Box<ComparisonOptions>),
     /// Measure how long clients wait while one of a broker's two disks is frozen; needs root.
     FrozenDisk(Box<FrozenDiskOptions>),
+    /// Repeat bursts of logins until the standard input is closed.
+    LoginBursts(LoginBurstOptions),
     /// Run the bare loop for produce requests: receive, CRC-32C, write.
     FloorReceive {
         /// Address to listen on.
@@ -88,6 +94,7 @@ fn run(command: CompareCommand) -> Result<()> {
     match command {
         CompareCommand::Run(options) => scenario_runner::run(&options),
         CompareCommand::FrozenDisk(options) => frozen_disk::run(&options),
+        CompareCommand::LoginBursts(options) => burst_process::run(options),
         CompareCommand::FloorReceive {
             listen,
             dir,

@@ -52,6 +52,9 @@ pub struct ComparisonOptions {
     /// Duration of the warm-up in seconds, for each load and broker.
     #[arg(long, default_value_t = 20.0)]
     pub warmup: f64,
+    /// Seconds after which Kafka's warm-up for a scenario ends although its cost is not steady.
+    #[arg(long, default_value_t = 180.0)]
+    pub warmup_max: f64,
     /// Records per second in open-loop runs.
     #[arg(long, default_value_t = 50_000)]
     pub rate: u64,

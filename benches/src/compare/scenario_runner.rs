@@ -1,5 +1,6 @@
 //! Runs the scenarios, alternating between the participants.
 
+mod acls;
 mod security;
 
 use std::fs;
@@ -12,6 +13,7 @@ use serde::Serialize;
 
 use crate::broker::{BenchBroker, BrokerImplementation};
 use crate::compared_server::ComparedServer;
+use crate::jvm_warm_up::JvmWarmUp;
 use crate::kernel_events::KernelEventCounter;
 use crate::machine::MachineDescription;
 use crate::options::BenchScenario::{
@@ -22,7 +24,7 @@ use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
 use crate::summary::{RunSamples, SummaryRow};
 use crate::workloads::{self, FlushComparisonLoad, NamedMetrics};
 use crate::zk_cluster::ZkBenchCluster;
-use crate::{child_process, cleaner_impact, fail_over, markdown, memory_warm_up};
+use crate::{binary_cache, child_process, cleaner_impact, fail_over, markdown, memory_warm_up};
 
 /// The time between the start of a broker and the measurement of its idle memory.
 const IDLE: Nanos = Nanos(3_000_000_000);
@@ -103,6 +105,7 @@ struct ScenarioRunner<'a> {
 
 impl ScenarioRunner<'_> {
     fn run(&mut self) -> Result<()> {
+        binary_cache::reload(self.options, &self.dir)?;
         if self.options.wants(Startup) {
             self.startup()?;
         }
@@ -174,11 +177,18 @@ impl ScenarioRunner<'_> {
             if !options.wants(scenario) {
                 continue;
             }
-            for (_, cluster) in &clusters {
+            for (side, cluster) in &clusters {
                 // The maximum rate ends after its GB, long before a JVM is warm.
                 let begin = Nanos::now();
                 while begin.elapsed().seconds() < options.warmup {
                     cluster.produce("warm", load(scenario, options.warmup))?;
+                }
+                if *side == ComparisonSide::Kafka && options.warmup > 0.0 {
+                    let pids: Vec<u32> = cluster.brokers.iter().map(BenchBroker::pid).collect();
+                    self.until_steady(scenario, &pids).run(|_| {
+                        let report = cluster.produce("warm", load(scenario, options.seconds))?;
+                        Ok(workloads::produce_figures(scenario, &report))
+                    })?;
                 }
             }
             for run in 0..options.runs {
@@ -284,8 +294,67 @@ impl ScenarioRunner<'_> {
                 contestant.consume(&topic)?;
                 contestant.delete(&topic)?;
             }
+            if contestant.side == ComparisonSide::Kafka {
+                self.warm_up_kafka(contestant)?;
+            }
         }
         Ok(())
+    }
+
+    /// Repeats the selected ones of these loads until their costs are steady.
+    fn warm_up_kafka(&self, kafka: &ComparedServer) -> Result<()> {
+        let options = self.options;
+        for scenario in [ProduceMax, Consume, Small, SmallPaced, OpenLoop] {
+            if !options.wants(scenario) {
+                continue;
+            }
+            self.until_steady(scenario, kafka.pid().as_slice())
+                .run(|name| {
+                    self.settle((options.produce_gb * 1.5e9) as u64);
+                    let topic = format!("{}-{name}", scenario.name());
+                    let load = workloads::load(scenario, options, options.seconds);
+                    let produced = kafka.produce(&topic, load)?;
+                    let figures = match scenario {
+                        Consume => workloads::consume_figures(&kafka.consume(&topic)?),
+                        _ => workloads::produce_figures(scenario, &produced),
+                    };
+                    kafka.delete(&topic).map(|()| figures)
+                })?;
+        }
+        Ok(())
+    }
+
+    /// Repeats a load for the time of the warm-up, and at Kafka until its cost is steady. It gets a new name each time.
+    fn warm_up_by(
+        &self,
+        scenario: BenchScenario,
+        server: &ComparedServer,
+        round: impl Fn(&str) -> Result<NamedMetrics>,
+    ) -> Result<()> {
+        let (seconds_min, pid, begun) = (self.options.warmup, server.pid(), Nanos::now());
+        if server.side == ComparisonSide::Kafka && seconds_min > 0.0 {
+            let steady = self.until_steady(scenario, pid.as_slice());
+            return JvmWarmUp {
+                seconds_min,
+                ..steady
+            }
+            .run(round);
+        }
+        for number in (0..).take_while(|_| begun.elapsed().seconds() < seconds_min) {
+            let name = format!("warm-{number}");
+            let text = workloads::text(&round(&name)?);
+            eprintln!("{} {} {name}: {text}", scenario.name(), server.side.name());
+        }
+        Ok(())
+    }
+
+    fn until_steady<'a>(&self, scenario: BenchScenario, pids: &'a [u32]) -> JvmWarmUp<'a> {
+        JvmWarmUp {
+            scenario: scenario.name(),
+            pids,
+            seconds_min: 0.0,
+            seconds_max: self.options.warmup_max,
+        }
     }
 
     fn prepare_sendfile(&self) -> Result<()> {
@@ -402,12 +471,8 @@ impl ScenarioRunner<'_> {
         run: usize,
         figures: NamedMetrics,
     ) {
-        let text: Vec<String> = figures
-            .iter()
-            .map(|(name, value)| format!("{name} {value:.3}"))
-            .collect();
-        let (scenario_name, side_name) = (scenario.name(), side.name());
-        eprintln!("{scenario_name} {side_name} {run}: {}", text.join("; "));
+        let text = workloads::text(&figures);
+        eprintln!("{} {} {run}: {text}", scenario.name(), side.name());
         self.samples.add(scenario, side, run, figures);
     }
 }

@@ -21,6 +21,8 @@ const OTHER_USER: &str = "other";
 /// Of both users. The broker listens on the loopback interface only, and its data is deleted.
 const PASSWORD: &str = "bench-compare";
 const MECHANISM: ScramMechanism = ScramMechanism::Sha256;
+/// The only one that clients offer, so that all brokers do the same work. It is the first choice of Java.
+const CIPHER_SUITE: &str = "TLS_AES_256_GCM_SHA384";
 /// The timeout for a new user to be able to log in.
 const KNOWN_WITHIN: Nanos = Nanos(30_000_000_000);
 const POLL_INTERVAL: Nanos = Nanos(100_000_000);
@@ -30,17 +32,20 @@ pub struct SecuredServer {
     pub server: ComparedServer,
     /// SSL, without a client's certificate.
     pub tls: ListenerAccess,
-    /// SASL_SSL.
+    /// SASL_SSL as a user without a quota.
     pub tls_and_scram: ListenerAccess,
-    /// SASL_PLAINTEXT as [`LIMITED_USER`].
+    /// SASL_PLAINTEXT as [`LIMITED_USER`], who has this listener alone.
     pub limited_user: ListenerAccess,
-    /// SASL_PLAINTEXT as a user without a quota.
-    pub other_user: ListenerAccess,
 }
 
 impl SecuredServer {
-    /// Starts the broker of a side, with its data and files in a new folder of `dir`.
-    pub fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<Self> {
+    /// Starts the broker of a side, with its data and files in a new folder of `dir`, and more lines of `settings`.
+    pub fn start(
+        side: ComparisonSide,
+        options: &ComparisonOptions,
+        dir: &Path,
+        settings: &str,
+    ) -> Result<Self> {
         let dir = dir.join(format!("{}-secured", side.name()));
         fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
         let (key_store, certificate) = create_certificate(&dir)?;
@@ -51,7 +56,7 @@ impl SecuredServer {
                 ("SASL_SSL", sasl_ssl),
                 ("SASL_PLAINTEXT", sasl),
             ],
-            settings: broker_settings(&key_store),
+            settings: broker_settings(&key_store) + settings,
             ..ExtraBrokerSetup::default()
         };
         let access = |address: SocketAddr, protocol: &str, user: &str| {
@@ -68,13 +73,12 @@ impl SecuredServer {
             tls: access(ssl, "SSL", OTHER_USER)?,
             tls_and_scram: access(sasl_ssl, "SASL_SSL", OTHER_USER)?,
             limited_user: access(sasl, "SASL_PLAINTEXT", LIMITED_USER)?,
-            other_user: access(sasl, "SASL_PLAINTEXT", OTHER_USER)?,
             server: ComparedServer::start_with(side, options, &dir, &additions)?,
         };
         let mut admin = secured.server.admin()?;
         for (user, access) in [
             (LIMITED_USER, &secured.limited_user),
-            (OTHER_USER, &secured.other_user),
+            (OTHER_USER, &secured.tls_and_scram),
         ] {
             admin.create_user(user, MECHANISM, PASSWORD)?;
             wait_for_login(&endpoint(access)?)?;
@@ -139,6 +143,8 @@ fn client_settings(protocol: &str, user: &str, certificate: &Path) -> String {
     let (mechanism, certificate) = (MECHANISM.name(), certificate.display());
     format!(
         "security.protocol={protocol}\n\
+         ssl.enabled.protocols=TLSv1.3\n\
+         ssl.cipher.suites={CIPHER_SUITE}\n\
          ssl.truststore.type=PEM\n\
          ssl.truststore.location={certificate}\n\
          sasl.mechanism={mechanism}\n\

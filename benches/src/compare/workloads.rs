@@ -238,6 +238,14 @@ fn from_intended(summary: &Option<LatencyPercentiles>) -> NamedMetrics {
     ]
 }
 
+/// The values in one line.
+pub fn text(figures: &NamedMetrics) -> String {
+    let each = figures
+        .iter()
+        .map(|(name, value)| format!("{name} {value:.3}"));
+    each.collect::<Vec<_>>().join("; ")
+}
+
 /// The broker's cost in a report.
 pub fn cost(cost: &Option<WorkCost>) -> &WorkCost {
     cost.as_ref().expect("the process id was given")

@@ -107,6 +107,13 @@ impl RecordFeed {
         }
     }
 
+    /// Lets an unthrottled feed continue, without a limit on its records.
+    pub fn resume(&mut self) {
+        if let Self::Flood(flood) = self {
+            flood.left = u64::MAX;
+        }
+    }
+
     pub fn stop(&mut self) {
         if let Self::Flood(flood) = self {
             flood.left = 0;

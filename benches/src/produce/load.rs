@@ -159,19 +159,36 @@ impl<'a> ProducerThread<'a> {
 
     /// Sends all records, and waits for the responses.
     pub fn run(mut self) -> Result<ProduceThreadStats> {
-        let mut ready = Vec::new();
         self.plan.begin.since(Nanos::now()).pause();
+        self.run_until(self.plan.stop_at)?;
+        Ok(self.tally)
+    }
+
+    /// Sends from unthrottled feeds for `span`, waits for the responses, and returns the number of records.
+    pub fn run_slice(&mut self, span: Nanos) -> Result<u64> {
+        let before = self.tally.records_ever;
+        self.producers.iter_mut().for_each(|it| it.feed.resume());
+        self.run_until(Nanos::now().plus(span))?;
+        Ok(self.tally.records_ever - before)
+    }
+
+    pub fn stats(&self) -> &ProduceThreadStats {
+        &self.tally
+    }
+
+    fn run_until(&mut self, stop_at: Nanos) -> Result<()> {
+        let mut ready = Vec::new();
         loop {
             let now = Nanos::now();
             self.plan.window.is_open(now);
-            if now >= self.plan.stop_at {
+            if now >= stop_at {
                 self.producers.iter_mut().for_each(|it| it.feed.stop());
             }
             for link in 0..self.links.len() {
                 self.send_due(link, now)?;
             }
             let Some(timeout) = self.sleep_for()? else {
-                return Ok(self.tally);
+                return Ok(());
             };
             let waiting = self.poller.wait(Some(timeout), &mut ready);
             waiting.context("waiting for answers")?;
