@@ -11,6 +11,7 @@ use aws_lc_rs::hmac;
 use protocol::base64;
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 
+use crate::random::random_bytes;
 use crate::secret::Secret;
 
 /// The least that Kafka's clients accept.
@@ -78,8 +79,7 @@ impl TokenSigner {
     }
 
     fn derive(&self, token_id: &str, mechanism: ScramMechanism) -> TokenCredential {
-        let mut salt = vec![0; SALT_BYTES];
-        aws_lc_rs::rand::fill(&mut salt).expect("the operating system gives random bytes");
+        let salt = random_bytes(SALT_BYTES);
         let password = base64::encode(&self.hmac(token_id));
         let salted = mechanism.salted_password(password.as_bytes(), &salt, ITERATIONS);
         TokenCredential {

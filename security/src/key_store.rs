@@ -10,6 +10,10 @@ mod pkcs12;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+/// The error for an empty trust store. It follows the name of the store.
+pub const NO_TRUSTED_CERTIFICATE: &str = "has no trusted certificate. In a store of OpenSSL they are not \
+    marked as trusted: import them with keytool -importcert, or name a PEM file";
+
 /// The type of a store, as settings name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyStoreFormat {
@@ -130,4 +134,4 @@ fn content(fault: impl ToString) -> KeyStoreError {
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

@@ -7,10 +7,13 @@ pub mod delegation_token;
 mod der_element;
 pub mod java_pattern;
 pub mod key_store;
+#[cfg(test)]
+mod mutation;
 pub mod oauth;
 pub mod password_encoder;
 pub mod principal;
 pub mod properties_file;
+mod random;
 pub mod sasl;
 pub mod secret;
 pub mod tls;

@@ -25,8 +25,6 @@ mod validator;
 pub use login::OAuthTokenSource;
 pub use login_settings::OAuthLoginSettings;
 pub use server::{OAuthServer, OAuthStep};
-#[cfg(test)]
-pub(crate) use tests::mutate;
 pub use validator::{OAuthTokenValidator, OAuthValidatorSettings};
 
 /// The class of the mechanism's JAAS entry.
@@ -36,17 +34,23 @@ pub const LOGIN_MODULE: &str =
 /// The message with which a client acknowledges that its token was rejected.
 pub const FAILURE_ACKNOWLEDGEMENT: &[u8] = b"\x01";
 
-/// Passes bytes to each parser of what peers and identity providers send. For fuzzing.
+/// Passes bytes to each parser of what identity providers send, which needs no connection. For fuzzing.
 #[doc(hidden)]
-pub fn parse_all(bytes: &[u8]) {
-    let _ = initial_response::parse(bytes);
-    let _ = http::read_response(&mut &*bytes);
-    let keys = key_set::JsonWebKeySet::parse(bytes);
-    if let Ok(text) = str::from_utf8(bytes) {
-        let _ = endpoint::HttpUrl::parse(text);
-        if let Ok(token) = jwt::Jwt::parse(text) {
-            let _ = (token.time_ms("exp"), token.texts("aud"));
-            let _ = keys.map(|keys| keys.verify(&token));
-        }
+pub fn parse_provider_input(bytes: &[u8]) {
+    if let Ok(response) = http::read_response(&mut &*bytes) {
+        assert!(response.body.len() <= bytes.len());
+        let _ = login::access_token(&response);
+    }
+    let text = String::from_utf8_lossy(bytes);
+    let first = endpoint::HttpUrl::parse("https://a.test/").expect("the URL is valid");
+    let urls = [endpoint::HttpUrl::parse(&text), first.redirected(&text)];
+    for url in urls.into_iter().flatten() {
+        let mut in_request = url.authority.bytes().chain(url.target.bytes());
+        assert!(in_request.all(|byte| byte.is_ascii_graphic()) && url.target.starts_with('/'));
+    }
+    let (keys, token) = text.split_once('\0').unwrap_or((&text, &text));
+    let keys = key_set::JsonWebKeySet::parse(keys.as_bytes());
+    if let (Ok(keys), Ok(token)) = (keys, jwt::Jwt::parse(token)) {
+        let _ = keys.verify(&token);
     }
 }

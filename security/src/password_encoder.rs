@@ -17,6 +17,7 @@ use aws_lc_rs::error::Unspecified;
 use aws_lc_rs::pbkdf2;
 use protocol::base64;
 
+use crate::random::random_bytes;
 use crate::secret::Secret;
 
 const SALT_BYTES: usize = 256;
@@ -135,7 +136,8 @@ impl EncodingParameters {
 
     /// Encrypts a password with a new salt.
     pub fn encode(&self, secret: &Secret, password: &Secret) -> String {
-        let (salt, iv) = (random(SALT_BYTES), random(self.mode.iv_bytes()));
+        let salt = random_bytes(SALT_BYTES);
+        let iv = random_bytes(self.mode.iv_bytes());
         let key = self.derive_key(secret, &salt);
         let mut data = password.0.as_bytes().to_vec();
         let encrypted = self.mode.encrypt(&key, &iv, &mut data);
@@ -237,12 +239,6 @@ fn fields(encoded: &str) -> BTreeMap<&str, &str> {
     fields.collect()
 }
 
-fn random(bytes: usize) -> Vec<u8> {
-    let mut random = vec![0; bytes];
-    aws_lc_rs::rand::fill(&mut random).expect("the operating system gives random bytes");
-    random
-}
-
 #[cfg(test)]
 mod tests {
     use test_rng::Rng;
@@ -305,7 +301,7 @@ mod tests {
         let mut rng = Rng::new(1);
         for _ in 0..2000 {
             let mut damaged = |text: &str| {
-                String::from_utf8_lossy(&crate::oauth::mutate(&mut rng, text)).into_owned()
+                String::from_utf8_lossy(&crate::mutation::mutated_text(text, &mut rng)).into_owned()
             };
             if let Ok(decoded) = decode(&secret("s"), &damaged(&gcm)) {
                 assert_eq!(decoded, secret("password"));

@@ -20,6 +20,7 @@ use rustls::pki_types::pem::PemObject;
 use test_rng::Rng;
 
 use super::*;
+use crate::mutation::mutated;
 
 const PASSWORD: Option<&str> = Some("changeit");
 
@@ -247,24 +248,6 @@ fn faults_in_pem_have_their_line() {
         let error = KeyStore::read_keys(&bytes, KeyStoreFormat::Pem, None, None).unwrap_err();
         assert!(error.to_string().ends_with(expected), "{error}");
     }
-}
-
-/// The bytes with up to three random changes.
-pub(crate) fn mutated(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
-    let mut bytes = bytes.to_vec();
-    for _ in 0..=rng.below(3) {
-        let at = rng.below(bytes.len());
-        let Some(&old) = bytes.get(at) else { break };
-        match rng.below(8) {
-            0 => bytes.truncate(at),
-            1 => bytes.insert(at, rng.one_of(&bytes)),
-            2 => _ = bytes.remove(at),
-            3 => bytes[at] = rng.one_of(&bytes),
-            4 => bytes[at] = rng.one_of(&[0, 0x7f, 0x80, 0xff, old.wrapping_sub(1)]),
-            _ => bytes[at] ^= 1 << rng.below(8u8),
-        }
-    }
-    bytes
 }
 
 #[test]

@@ -13,6 +13,7 @@ use super::initial_response;
 use super::jwt::{self, JsonObject, Jwt};
 use super::login_settings::{OAuthLoginSettings, TokenOrigin, URL_KEY};
 use super::retry::{self, OwnerDropped, ProviderError};
+use crate::random::random_bytes;
 
 /// The pause after a renewal that failed or gave an expired token.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
@@ -112,9 +113,8 @@ impl TokenRenewal {
             tracing::warn!("the new token for OAUTHBEARER has expired: compare the clocks");
             return Ok(PAUSE_AFTER_FAILURE);
         }
-        let mut random = [0];
-        aws_lc_rs::rand::fill(&mut random).expect("the operating system gives random bytes");
-        let delay_ms = self.settings.refresh.delay_ms(age_ms, left_ms, random[0]);
+        let random = random_bytes(1)[0];
+        let delay_ms = self.settings.refresh.delay_ms(age_ms, left_ms, random);
         Ok(Duration::from_millis(delay_ms.max(PAUSE_MS_MIN) as u64))
     }
 }
@@ -154,7 +154,7 @@ fn unsigned_token(mut claims: JsonObject, lifetime_seconds: u32) -> String {
 }
 
 /// Of an error only the standard fields are shown: other text may repeat the request.
-fn access_token(response: &HttpResponse) -> Result<String, ProviderError> {
+pub(super) fn access_token(response: &HttpResponse) -> Result<String, ProviderError> {
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let field = |name: &str| body.get(name).and_then(Value::as_str);
     if !matches!(response.status, 200 | 201) {

@@ -15,6 +15,7 @@ use super::key_refresh::URL_KEY as KEYS_URL;
 use super::login_settings::URL_KEY as TOKEN_URL;
 use super::setting_lookup::CallbackHandlerRole;
 use super::*;
+use crate::mutation::mutated_text;
 
 /// Keys, and a token of ann for each algorithm, by jose4j, the library that Kafka uses.
 const SAMPLE_KEYS: &str = include_str!("../../samples/oauth/keys.json");
@@ -24,23 +25,6 @@ const NOW_MS: i64 = 2_000_000;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
-
-/// Changes, inserts or removes a few bytes.
-pub fn mutate(rng: &mut Rng, text: &str) -> Vec<u8> {
-    let mut bytes = text.as_bytes().to_vec();
-    for _ in 0..=rng.below(3) {
-        let (at, byte) = (
-            rng.below(bytes.len()),
-            rng.one_of(b"\x01\r\n\xff,.:=\"{[0Af"),
-        );
-        match rng.below(3) {
-            0 => bytes[at] = byte,
-            1 => bytes.insert(at, byte),
-            _ => drop(bytes.remove(at)),
-        }
-    }
-    bytes
-}
 
 fn map(pairs: Pairs<'_>) -> BTreeMap<String, String> {
     let owned = |(key, value): &(&str, &str)| (key.to_string(), value.to_string());
@@ -471,9 +455,10 @@ fn mutated_input_neither_panics_nor_changes_the_user() {
     let mut rng = Rng::new(1);
     for _ in 0..1000 {
         for text in [SAMPLE_KEYS, response, &token, "https://[::1]:1/a?b"] {
-            parse_all(&mutate(&mut rng, text));
+            parse_provider_input(&mutated_text(text, &mut rng));
         }
-        let step = OAuthServer::new(validator.clone()).step(&mutate(&mut rng, &message), NOW_MS);
+        let step =
+            OAuthServer::new(validator.clone()).step(&mutated_text(&message, &mut rng), NOW_MS);
         if let OAuthStep::Authenticated {
             user,
             expires_at_ms,

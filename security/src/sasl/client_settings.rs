@@ -7,7 +7,7 @@ use super::jaas_file::{JaasEntry, JaasFile};
 use super::mechanism::{KERBEROS, PLAIN_MODULE, SCRAM_MODULE, SaslMechanism};
 use super::mechanism_config::{MechanismConfig, PropertyLookup, SaslConfig};
 use super::server_settings::{ENABLED_MECHANISMS, enabled_mechanisms};
-use crate::oauth::{self, OAuthLoginSettings};
+use crate::oauth::OAuthLoginSettings;
 use crate::secret::Secret;
 
 const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
@@ -41,11 +41,7 @@ impl SaslClientSettings {
         client: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
-        let config = SaslConfig {
-            listener: None,
-            lookup: client,
-            jaas_file,
-        };
+        let config = SaslConfig::new(None, client, jaas_file);
         Self::of(&config.of(mechanism(&config, "sasl.mechanism")?))
     }
 
@@ -56,11 +52,7 @@ impl SaslClientSettings {
         broker: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
-        let config = SaslConfig {
-            listener: Some(listener),
-            lookup: broker,
-            jaas_file,
-        };
+        let config = SaslConfig::new(Some(listener), broker, jaas_file);
         let mechanism = mechanism(&config, INTER_BROKER_MECHANISM)?;
         if !enabled_mechanisms(&config)?.contains(&mechanism) {
             let cause = format!(
@@ -92,11 +84,8 @@ impl SaslClientSettings {
                 CredentialSettings::Scram(mechanism, password_login(config, &entry)?)
             }
             SaslMechanism::OAuthBearer => {
-                let module = entry.module(oauth::LOGIN_MODULE);
-                let module = module.ok_or_else(|| config.missing_module(&entry))?;
-                let lookup = |key: &str| config.find(key).map(|setting| setting.value);
-                let settings = OAuthLoginSettings::parse(&lookup, &module.options);
-                CredentialSettings::OAuthBearer(Box::new(settings.map_err(SaslSettingsError)?))
+                let settings = config.oauth_settings(&entry, OAuthLoginSettings::parse)?;
+                CredentialSettings::OAuthBearer(settings)
             }
         }))
     }

@@ -2,12 +2,15 @@
 //!
 //! Settings that name Java classes are compared with a closed list (CVE-2023-25194).
 
+use std::collections::BTreeMap;
+
 use text::jaas;
 use text::jvm_options::JAAS_FILE;
 
 use super::error::SaslSettingsError;
 use super::jaas_file::{JaasEntry, JaasFile};
 use super::mechanism::SaslMechanism;
+use crate::oauth;
 
 /// Returns the value of a key, if it is set.
 pub type PropertyLookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -34,9 +37,9 @@ pub(super) struct SettingValue {
 /// The properties of a client, or of one listener of a broker.
 #[derive(Clone, Copy)]
 pub(super) struct SaslConfig<'a> {
-    pub listener: Option<&'a str>,
-    pub lookup: PropertyLookup<'a>,
-    pub jaas_file: &'a JaasFile,
+    listener: Option<&'a str>,
+    lookup: PropertyLookup<'a>,
+    jaas_file: &'a JaasFile,
 }
 
 /// The same for one mechanism.
@@ -69,6 +72,19 @@ impl SettingValue {
 }
 
 impl<'a> SaslConfig<'a> {
+    /// `listener` is `None` for a client.
+    pub fn new(
+        listener: Option<&'a str>,
+        lookup: PropertyLookup<'a>,
+        jaas_file: &'a JaasFile,
+    ) -> Self {
+        SaslConfig {
+            listener,
+            lookup,
+            jaas_file,
+        }
+    }
+
     pub fn of(self, mechanism: SaslMechanism) -> MechanismConfig<'a> {
         MechanismConfig {
             config: self,
@@ -129,7 +145,7 @@ impl MechanismConfig<'_> {
     }
 
     /// Checks the classes that obtain a client's credentials. The handler of OAUTHBEARER is a choice,
-    /// which [`crate::oauth`] reads.
+    /// which [`oauth`] reads.
     pub fn check_login_classes(&self) -> Result<(), SaslSettingsError> {
         self.check_class(LOGIN_CLASS, LOGINS)?;
         match self.mechanism {
@@ -161,6 +177,19 @@ impl MechanismConfig<'_> {
             let cause = format!("it is not set, and {file}; {mechanism} needs a {module}");
             SaslSettingsError::of(&self.key(JAAS_CONFIG), cause)
         })
+    }
+
+    /// Calls `parse` with the settings of OAUTHBEARER and the options of its module in `entry`.
+    pub fn oauth_settings<T>(
+        &self,
+        entry: &JaasEntry,
+        parse: impl FnOnce(PropertyLookup<'_>, &BTreeMap<String, String>) -> Result<T, String>,
+    ) -> Result<Box<T>, SaslSettingsError> {
+        let module = entry.module(oauth::LOGIN_MODULE);
+        let module = module.ok_or_else(|| self.missing_module(entry))?;
+        let lookup = |key: &str| self.find(key).map(|setting| setting.value);
+        let settings = parse(&lookup, &module.options);
+        settings.map(Box::new).map_err(SaslSettingsError)
     }
 
     /// The error for an entry without the mechanism's module.

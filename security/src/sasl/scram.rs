@@ -20,6 +20,7 @@ use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 pub(super) use self::client::{ScramClient, ScramClientCredentials};
 pub(super) use self::server::{PendingScramLookup, ScramChallenge};
 use crate::principal::KafkaPrincipal;
+use crate::random::random_bytes;
 
 /// Kafka rejects credentials with fewer iterations, as a server and as a client.
 const ITERATIONS_MIN: u32 = 4096;
@@ -65,9 +66,7 @@ pub fn random_salt() -> Vec<u8> {
 }
 
 fn random_text() -> String {
-    let mut bytes = [0; RANDOM_LETTERS];
-    getrandom::fill(&mut bytes).expect("the kernel has random numbers");
-    letters(&bytes)
+    letters(&random_bytes(RANDOM_LETTERS))
 }
 
 fn letters(bytes: &[u8]) -> String {

@@ -12,7 +12,7 @@ use super::mechanism_config::{
     SaslConfig,
 };
 use super::plain::PlainUsers;
-use crate::oauth::{self, OAuthValidatorSettings};
+use crate::oauth::OAuthValidatorSettings;
 
 pub(super) const ENABLED_MECHANISMS: &str = "sasl.enabled.mechanisms";
 const FRAME_BYTES_MAX_DEFAULT: usize = 512 * 1024;
@@ -58,11 +58,7 @@ impl SaslServerSettings {
         broker: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
-        let config = SaslConfig {
-            listener: Some(listener),
-            lookup: broker,
-            jaas_file,
-        };
+        let config = SaslConfig::new(Some(listener), broker, jaas_file);
         let builders = ["authenticator.DefaultKafkaPrincipalBuilder"];
         config.check_class("principal.builder.class", &builders)?;
         let (mut enabled, mut warnings) = (Vec::new(), Vec::new());
@@ -118,13 +114,8 @@ impl EnabledMechanism {
             }
             SaslMechanism::OAuthBearer => {
                 let entry = config.required_jaas_entry()?;
-                let module = entry.module(oauth::LOGIN_MODULE);
-                let module = module.ok_or_else(|| config.missing_module(&entry))?;
-                let lookup = |key: &str| config.find(key).map(|setting| setting.value);
-                let settings = OAuthValidatorSettings::parse(&lookup, &module.options);
-                MechanismVerifierSettings::OAuthBearer(Box::new(
-                    settings.map_err(SaslSettingsError)?,
-                ))
+                let settings = config.oauth_settings(&entry, OAuthValidatorSettings::parse)?;
+                MechanismVerifierSettings::OAuthBearer(settings)
             }
         };
         let session_ms_max = config.find("connections.max.reauth.ms");

@@ -24,16 +24,19 @@ pub struct StoreSettings {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum StoreSource {
-    File {
-        path: PathBuf,
-        format: KeyStoreFormat,
-        password: Option<Secret>,
-    },
+    File(StoreFileSettings),
     /// PEM text in the settings. A trust store has no key.
     Inline {
         certificates: Secret,
         key: Option<Secret>,
     },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct StoreFileSettings {
+    pub path: PathBuf,
+    pub format: KeyStoreFormat,
+    pub password: Option<Secret>,
 }
 
 impl StoreSettings {
@@ -51,11 +54,11 @@ impl StoreSettings {
             (None, Some(_)) => return reject(format!("{CHAIN} is set without {KEY}")),
             (None, None) => file(values, prefix)?,
         };
-        if let Some(StoreSource::File {
+        if let Some(StoreSource::File(StoreFileSettings {
             format: KeyStoreFormat::Java,
             password: None,
             ..
-        }) = source
+        })) = source
         {
             return reject(format!(
                 "{prefix}.location is set without {prefix}.password. A PEM file has none, but needs \
@@ -91,21 +94,24 @@ impl StoreSettings {
     /// The store's file; `None` if the settings have its content.
     pub fn path(&self) -> Option<&Path> {
         match &self.source {
-            StoreSource::File { path, .. } => Some(path),
+            StoreSource::File(file) => Some(&file.path),
             StoreSource::Inline { .. } => None,
         }
     }
 
     /// Whether the store has a password that is not empty.
     pub(super) fn has_password(&self) -> bool {
-        matches!(&self.source, StoreSource::File { password: Some(it), .. } if !it.0.is_empty())
+        let StoreSource::File(file) = &self.source else {
+            return false;
+        };
+        file.password.as_ref().is_some_and(|it| !it.0.is_empty())
     }
 
     /// The setting that names the store, for messages.
     pub(super) fn described(&self) -> String {
         match &self.source {
-            StoreSource::File { path, .. } => {
-                format!("{}.location={}", self.prefix, path.display())
+            StoreSource::File(file) => {
+                format!("{}.location={}", self.prefix, file.path.display())
             }
             StoreSource::Inline { key: Some(_), .. } => CHAIN.to_owned(),
             StoreSource::Inline { key: None, .. } => CERTIFICATES.to_owned(),
@@ -141,11 +147,11 @@ fn check_inline(values: TlsProperties<'_>, prefix: &str, key: &str) -> Result<()
 fn file(values: TlsProperties<'_>, prefix: &str) -> Result<Option<StoreSource>, TlsConfigError> {
     let password = values.exact(&format!("{prefix}.password"));
     match values.text(&format!("{prefix}.location")) {
-        Some(path) => Ok(Some(StoreSource::File {
+        Some(path) => Ok(Some(StoreSource::File(StoreFileSettings {
             path: path.into(),
             format: format(values, prefix)?,
             password: password.map(Secret),
-        })),
+        }))),
         None if password.is_some_and(|password| !password.is_empty()) => reject(format!(
             "{prefix}.password is set without {prefix}.location"
         )),

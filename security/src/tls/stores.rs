@@ -10,7 +10,9 @@ use sha2::{Digest, Sha256};
 use super::certified_keys::CertifiedKeys;
 use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, StoreSource};
 use super::{StoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
-use crate::key_store::{KeyStore, KeyStoreError, KeyStoreFormat, PrivateKeyEntry, pem};
+use crate::key_store::{
+    KeyStore, KeyStoreError, KeyStoreFormat, NO_TRUSTED_CERTIFICATE, PrivateKeyEntry, pem,
+};
 use crate::properties_file::as_read_by_java;
 use crate::secret::Secret;
 
@@ -99,11 +101,9 @@ impl LoadedStores {
     /// The content of the trust store, if one is set. As in Kafka, an empty one is an error only when it is used.
     pub fn trusted(&self) -> Result<Option<Arc<TrustedCertificates>>, TlsConfigError> {
         match (self.trusted.clone()?, &self.settings.trust_store) {
-            (Some(trusted), Some(store)) if trusted.certificates().is_empty() => reject(format!(
-                "{} has no trusted certificate. In a store of OpenSSL they are not marked as trusted: \
-                 import them with keytool -importcert, or name a PEM file",
-                store.described()
-            )),
+            (Some(trusted), Some(store)) if trusted.certificates().is_empty() => {
+                reject(format!("{} {NO_TRUSTED_CERTIFICATE}", store.described()))
+            }
             (trusted, _) => Ok(trusted),
         }
     }
@@ -137,14 +137,11 @@ fn read_key_store(
 ) -> Result<KeyStore, TlsConfigError> {
     let key_password = &store.key_password;
     match &store.source {
-        StoreSource::File {
-            path,
-            format,
-            password,
-        } => {
-            let bytes = read_store_file(store, path, digest)?;
-            let read = in_either_encoding([password, key_password], |[password, key_password]| {
-                KeyStore::read_keys(&bytes, *format, password, key_password)
+        StoreSource::File(file) => {
+            let bytes = read_store_file(store, &file.path, digest)?;
+            let passwords = [&file.password, key_password];
+            let read = in_either_encoding(passwords, |[password, key_password]| {
+                KeyStore::read_keys(&bytes, file.format, password, key_password)
             });
             read.map_err(|error| fault(store, &store.described(), error))
         }
@@ -169,14 +166,10 @@ fn read_trust_store(
     digest: &mut Option<[u8; 32]>,
 ) -> Result<Option<KeyStore>, TlsConfigError> {
     match &store.source {
-        StoreSource::File {
-            path,
-            format,
-            password,
-        } => {
-            let bytes = read_store_file(store, path, digest)?;
-            let read = in_either_encoding([password], |[password]| {
-                KeyStore::read_trusted(&bytes, *format, password)
+        StoreSource::File(file) => {
+            let bytes = read_store_file(store, &file.path, digest)?;
+            let read = in_either_encoding([&file.password], |[password]| {
+                KeyStore::read_trusted(&bytes, file.format, password)
             });
             match read {
                 Ok(content) => Ok(Some(content)),

@@ -1,26 +1,10 @@
-//! Damages frames of logins and JAAS texts at random. Nothing may panic, and nobody may log in as
-//! somebody else.
+//! Damages frames of logins and JAAS texts at random. Nothing may panic, and no login may get the
+//! principal of another user.
 
 use test_rng::Rng;
 
 use super::*;
-
-fn damage(rng: &mut Rng, bytes: &mut Vec<u8>) {
-    for _ in 0..=rng.below(3) {
-        let at = rng.below(bytes.len() + 1);
-        let byte = match rng.one_in(2) {
-            true => *rng.of(b"\0\x01\x7f\xff,=;\"'\\/*{}$"),
-            false => rng.bits() as u8,
-        };
-        match rng.below(8) {
-            0 => bytes.truncate(at),
-            1 => bytes.insert(at, byte),
-            2 if at < bytes.len() => drop(bytes.remove(at)),
-            _ if at < bytes.len() => bytes[at] = byte,
-            _ => bytes.push(byte),
-        }
-    }
-}
+use crate::mutation::mutated_text;
 
 #[test]
 fn damaged_logins_give_no_other_principal() {
@@ -35,7 +19,7 @@ fn damaged_logins_give_no_other_principal() {
             let mut frame = without_size(&request).to_vec();
             let is_request = rng.percent(75);
             if step == damaged_step && is_request {
-                damage(&mut rng, &mut frame);
+                frame = mutated_text(&frame, &mut rng);
             }
             let Some(mut response) = connection.ask(&frame) else {
                 break;
@@ -46,7 +30,7 @@ fn damaged_logins_give_no_other_principal() {
                 break;
             }
             if step == damaged_step && !is_request && !has_salt {
-                damage(&mut rng, &mut response);
+                response = mutated_text(&response, &mut rng);
             }
             match login.on_response(&response) {
                 Ok(LoginStep::Send(next)) if !connection.session.is_open() => request = next,
@@ -65,9 +49,7 @@ fn damaged_jaas_texts_are_parsed_or_rejected() {
     let content = format!("KafkaServer {{\n{module} // e\n}};");
     for seed in 0..2000 {
         let mut rng = Rng::scrambled(seed);
-        let (mut module, mut content) = (module.clone().into_bytes(), content.clone().into_bytes());
-        damage(&mut rng, &mut module);
-        damage(&mut rng, &mut content);
+        let [module, content] = [&module, &content].map(|text| mutated_text(text, &mut rng));
         let _ = text::jaas::parse_modules(&String::from_utf8_lossy(&module));
         let file = JaasFile::read("-Djava.security.auth.login.config=/a -Db", |_| Ok(content));
         let _ =

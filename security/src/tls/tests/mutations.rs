@@ -4,7 +4,7 @@ use rustls::pki_types::UnixTime;
 use test_rng::Rng;
 
 use super::*;
-use crate::key_store::tests::mutated;
+use crate::mutation::mutated;
 
 #[test]
 fn changed_certificates_are_rejected() {

@@ -17,7 +17,7 @@ use zookeeper_client::TlsOptions;
 use crate::config::ZooKeeperTls;
 use crate::config::zookeeper_tls::TlsStoreFile;
 use crate::zk::zookeeper::connect_string::ZkServerAddress;
-use security::key_store::{KeyStore, KeyStoreError, PrivateKeyEntry};
+use security::key_store::{KeyStore, KeyStoreError, NO_TRUSTED_CERTIFICATE, PrivateKeyEntry};
 
 /// How connections are encrypted.
 #[derive(Debug)]
@@ -47,8 +47,7 @@ impl ZkTlsContext {
         let (usable, _) = roots.add_parsable_certificates(trusted.iter().cloned());
         if usable == 0 {
             return Err(format!(
-                "{} has no trusted certificate. In a store of OpenSSL they are not marked as trusted: \
-                 import them with keytool -importcert, or name a PEM file",
+                "{} {NO_TRUSTED_CERTIFICATE}",
                 described(&settings.trust_store)
             ));
         }
@@ -176,7 +175,8 @@ fn config(
     }
 }
 
-/// Checks certificates, but not the name of their holders.
+/// Checks certificates, but not the name of their holders. It uses webpki as the client library does, because
+/// `security::tls` accepts more certificates.
 #[derive(Debug)]
 struct AnyHostnameVerifier(Arc<WebPkiServerVerifier>);
 
