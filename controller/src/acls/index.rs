@@ -108,11 +108,6 @@ impl AclIndex {
         }
     }
 
-    /// The number of ACLs.
-    pub fn len(&self) -> usize {
-        self.0.by_id.len()
-    }
-
     /// Whether there is no ACL.
     pub fn is_empty(&self) -> bool {
         self.0.by_id.is_empty()
@@ -121,11 +116,6 @@ impl AclIndex {
     /// Whether one index is an unchanged clone of the other. This compares two pointers.
     pub fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
-    }
-
-    /// The ACL with an id.
-    pub fn get(&self, id: Uuid) -> Option<&Arc<AclBinding>> {
-        self.0.by_id.get(&id)
     }
 
     /// All ACLs, sorted by id.

@@ -161,7 +161,7 @@ proptest! {
             12,
         ),
     ) {
-        prop_assert_eq!(index.len(), acls.len());
+        prop_assert_eq!(index.iter().len(), acls.len());
         for (address, operation, resource_type, name) in requests {
             for principal in ["User:a", "User:ab", "User:"] {
                 let client = subject(principal, address);
