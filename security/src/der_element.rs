@@ -5,6 +5,7 @@ use x509_parser::der_parser::oid::Oid;
 /// The longest object identifier. The time to print one grows with the square of its size.
 const IDENTIFIER_BYTES_MAX: usize = 256;
 
+pub(crate) const BIT_STRING: u8 = 0x03;
 pub(crate) const OBJECT_IDENTIFIER: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
@@ -61,9 +62,17 @@ impl<'d> DerElement<'d> {
 /// padded or incomplete would give it the text of another identifier.
 pub(crate) fn identifier_text(content: &[u8]) -> Option<String> {
     let is_last_digit = |byte: &u8| byte & 0x80 == 0;
-    let mut numbers = content.split_inclusive(is_last_digit);
+    let numbers = || content.split_inclusive(is_last_digit);
     let is_valid = content.len() <= IDENTIFIER_BYTES_MAX
         && content.last().is_some_and(is_last_digit)
-        && numbers.all(|digits| digits[0] != 0x80);
-    is_valid.then(|| Oid::new(content.into()).to_id_string())
+        && numbers().all(|digits| digits[0] != 0x80);
+    let first = numbers().next().filter(|it| is_valid && it.len() <= 9)?;
+    // The first number stands for two. `Oid` reads only one byte of it.
+    let both = (first.iter()).fold(0, |both, digit| (both << 7) | u64::from(digit & 0x7f));
+    let root = (both / 40).min(2);
+    let text = format!("{root}.{}", both - 40 * root);
+    Some(match &content[first.len()..] {
+        [] => text,
+        rest => format!("{text}.{}", Oid::new_relative(rest.into()).to_id_string()),
+    })
 }

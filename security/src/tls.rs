@@ -6,13 +6,16 @@
 //! Sessions are not resumed. Each connection is therefore checked against the current trust store and the
 //! current time, and handshakes share no lock.
 
+mod alternative_name;
 mod certificate;
+mod certificate_policies;
 mod certified_keys;
 pub mod cipher_suites;
 mod client;
 mod distinguished_name;
 mod explain_error;
 mod host_name;
+mod name_constraints;
 mod principal_mapper;
 mod reload_check;
 mod server;

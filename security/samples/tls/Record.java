@@ -6,6 +6,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.*;
 import java.security.*;
 import java.security.cert.Certificate;
+import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
 import java.security.spec.PKCS8EncodedKeySpec;
 import java.util.*;
@@ -24,11 +25,17 @@ public class Record {
         for (String line : Files.readAllLines(Path.of("certificates.txt"))) {
             CERTIFICATES.put(line.split(" ")[0], line.split(" "));
         }
-        table("handshakes.txt", 3, given -> {
-            SSLContext holder = context(given[0], "root");
-            SSLContext checker = context("plain", given[1]);
-            return handshake(checker, holder, given[2]) + "\t" + handshake(holder, checker, null);
-        });
+        Recorder bothRoles = given -> {
+            try {
+                SSLContext holder = context(given[0], "root");
+                SSLContext checker = context("plain", given[1]);
+                return handshake(checker, holder, given[2]) + "\t" + handshake(holder, checker, null);
+            } catch (CertificateException malformed) {
+                return "rejected\trejected";
+            }
+        };
+        table("handshakes.txt", 3, bothRoles);
+        table("paths.txt", 3, bothRoles);
         table("names.txt", 1, given -> {
             StringBuilder text = new StringBuilder();
             for (char c : new X500Principal(HexFormat.of().parseHex(given[0])).getName().toCharArray()) {
@@ -98,7 +105,7 @@ public class Record {
             }
             (host == null ? server : client).getSession().getPeerCertificates();
             return "accepted";
-        } catch (SSLException e) {
+        } catch (SSLException | RuntimeException e) {
             return "rejected";
         }
     }

@@ -1,21 +1,21 @@
 //! The fields of an X.509 certificate that decide whether it is accepted. Parses all three versions.
 
-use std::fmt;
-use std::net::IpAddr;
 use std::sync::LazyLock;
 
 use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, UnparsedPublicKey};
-use data_encoding::HEXLOWER;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime, alg_id};
-use x509_parser::extensions::{GeneralName, GeneralSubtree, ParsedExtension, X509Extension};
+use x509_parser::extensions::{ParsedExtension, X509Extension};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 use x509_parser::public_key::PublicKey as ParsedPublicKey;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
+use super::alternative_name::AlternativeName;
+use super::certificate_policies::{ANY_POLICY, CertificatePolicies};
 use super::distinguished_name::X500Name;
+use super::name_constraints::NameConstraints;
 use super::{PeerRole, printable};
-use crate::der_element::{DerElement, identifier_text};
+use crate::der_element::{BIT_STRING, DerElement, SEQUENCE, identifier_text};
 
 /// The algorithms of signatures in handshakes and certificates.
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
@@ -25,12 +25,13 @@ pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
 /// `sha1WithRSAEncryption` without parameters.
 const RSA_WITH_SHA1: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x05\x05\x00";
 
+const NAME_CONSTRAINTS: &str = "2.5.29.30";
+
 /// Extensions that restrict a certificate. It is invalid if one of them cannot be parsed.
-const RESTRICTIONS: [&str; 7] = [
+const RESTRICTIONS: [&str; 6] = [
     "2.5.29.15",
     "2.5.29.17",
     "2.5.29.19",
-    "2.5.29.30",
     "2.5.29.36",
     "2.5.29.37",
     "2.16.840.1.113730.1.1",
@@ -74,28 +75,11 @@ pub(super) struct CertificateExtensions {
     pub forbids_client: Option<&'static str>,
     pub forbids_server: Option<&'static str>,
     pub alternative_names: Vec<AlternativeName>,
-    /// Present if there are name constraints of any type.
-    pub name_constraints: Option<DnsConstraints>,
+    has_critical_names: bool,
+    pub name_constraints: Option<NameConstraints>,
+    pub policies: CertificatePolicies,
     /// The number of an extension that must be obeyed and is not supported.
     pub unsupported: Option<String>,
-}
-
-/// The name constraints of type DNS, in lower case.
-#[derive(Debug)]
-pub(super) struct DnsConstraints {
-    /// Empty if all are permitted.
-    pub permitted: Vec<String>,
-    pub excluded: Vec<String>,
-}
-
-/// A subject alternative name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum AlternativeName {
-    /// In lower case.
-    Dns(String),
-    Ip(IpAddr),
-    /// A name of another type, with that type.
-    Other(String),
 }
 
 /// The result of checking a certificate's signature against a key.
@@ -110,20 +94,24 @@ pub(super) enum SignatureCheck {
 impl Certificate {
     /// Returns `None` if the certificate is malformed.
     pub fn parse(der: &[u8]) -> Option<Certificate> {
-        let [signed, signature_algorithm, _] = DerElement::sequence(der)?[..] else {
+        let [signed, signature_algorithm, signature] = DerElement::sequence(der)?[..] else {
             return None;
         };
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
         let content = &parsed.tbs_certificate;
         let is_version_3 = content.version.0 == 2;
-        if content.as_ref() != signed.encoded
-            || content.signature.algorithm != parsed.signature_algorithm.algorithm
+        let mut fields = signed.children(SEQUENCE)?.into_iter();
+        let signed_algorithm = fields.find(|field| field.tag == SEQUENCE)?;
+        // x509-parser ignores the class of a tag, and the signature does not cover these two.
+        if [signature_algorithm.tag, signature.tag] != [SEQUENCE, BIT_STRING]
+            || content.as_ref() != signed.encoded
+            || without_null(signed_algorithm.content) != without_null(signature_algorithm.content)
             || (!is_version_3 && !content.extensions().is_empty())
             || parsed.signature_value.unused_bits != 0
         {
             return None;
         }
-        Some(Certificate {
+        let certificate = Certificate {
             der: der.to_vec().into(),
             is_version_3,
             subject: X500Name::parse(content.subject.as_raw())?,
@@ -135,7 +123,9 @@ impl Certificate {
             signed: signed.encoded.to_vec(),
             signature_algorithm: signature_algorithm.content.to_vec(),
             signature: parsed.signature_value.data.to_vec(),
-        })
+        };
+        let has_name = !certificate.subject.is_empty() || certificate.extensions.has_critical_names;
+        (has_name && !certificate.issuer.is_empty()).then_some(certificate)
     }
 
     /// The subject, for messages.
@@ -249,6 +239,11 @@ impl CertificateExtensions {
     fn add(&mut self, extension: &X509Extension<'_>) -> Option<()> {
         let number = identifier_text(extension.oid.as_bytes())?;
         match extension.parsed_extension() {
+            // x509-parser leaves out the constraints that it cannot parse.
+            _ if number == NAME_CONSTRAINTS => match NameConstraints::parse(extension.value) {
+                Some(constraints) => self.name_constraints = Some(constraints),
+                None => self.unsupported = Some(number),
+            },
             ParsedExtension::BasicConstraints(constraints) => {
                 self.is_authority = constraints.ca;
                 self.authorities_below_max = constraints.path_len_constraint;
@@ -262,28 +257,42 @@ impl CertificateExtensions {
                 let allowed = [usage.client_auth, usage.server_auth];
                 self.restrict("extended key usage", allowed.map(|it| it || usage.any));
             }
+            ParsedExtension::NSCertType(_) if extension.critical => self.unsupported = Some(number),
             ParsedExtension::NSCertType(kind) => {
                 let allowed = [kind.ssl_client(), kind.ssl_server()];
                 self.restrict("Netscape certificate type", allowed);
             }
-            ParsedExtension::SubjectAlternativeName(names) => {
-                let names = names.general_names.iter();
-                self.alternative_names = names.map(AlternativeName::of).collect();
+            ParsedExtension::SubjectAlternativeName(_) => {
+                let names = DerElement::sequence(extension.value)?.into_iter();
+                self.alternative_names =
+                    names.map(AlternativeName::parse).collect::<Option<_>>()?;
+                self.has_critical_names = extension.critical && !self.alternative_names.is_empty();
             }
-            ParsedExtension::NameConstraints(constraints) => {
-                self.name_constraints = Some(DnsConstraints {
-                    permitted: domains(&constraints.permitted_subtrees),
-                    excluded: domains(&constraints.excluded_subtrees),
-                });
+            ParsedExtension::CertificatePolicies(policies) => {
+                for policy in policies {
+                    let id = policy.policy_id.as_bytes();
+                    let has_qualifier = id != ANY_POLICY && policy.policy_qualifiers.is_some();
+                    self.policies.has_critical_qualifier |= extension.critical && has_qualifier;
+                    self.policies.listed.push(id.to_vec());
+                }
             }
-            ParsedExtension::PolicyConstraints(it) if it.require_explicit_policy.is_some() => {
-                self.unsupported = Some(number);
+            ParsedExtension::PolicyMappings(all) => {
+                for mapping in &all.mappings {
+                    let pair = [
+                        &mapping.issuer_domain_policy,
+                        &mapping.subject_domain_policy,
+                    ];
+                    let pair = pair.map(|policy| policy.as_bytes().to_vec());
+                    self.policies.mappings.push(pair);
+                }
             }
-            // These have no effect as long as no policy is required.
-            ParsedExtension::CertificatePolicies(_)
-            | ParsedExtension::PolicyConstraints(_)
-            | ParsedExtension::PolicyMappings(_)
-            | ParsedExtension::InhibitAnyPolicy(_) => {}
+            ParsedExtension::PolicyConstraints(constraints) => {
+                self.policies.required_after = constraints.require_explicit_policy;
+                self.policies.mappings_end_after = constraints.inhibit_policy_mapping;
+            }
+            ParsedExtension::InhibitAnyPolicy(inhibit) => {
+                self.policies.any_ends_after = Some(inhibit.skip_certs);
+            }
             _ if RESTRICTIONS.contains(&number.as_str()) => return None,
             _ if extension.critical => self.unsupported = Some(printable(&number)),
             _ => {}
@@ -301,54 +310,9 @@ impl CertificateExtensions {
     }
 }
 
-impl AlternativeName {
-    fn of(name: &GeneralName<'_>) -> AlternativeName {
-        let other = |kind: &str, bytes: &[u8]| {
-            AlternativeName::Other(format!("{kind}:{}", HEXLOWER.encode(bytes)))
-        };
-        match name {
-            GeneralName::DNSName(name) => AlternativeName::Dns(name.to_ascii_lowercase()),
-            GeneralName::IPAddress(bytes) => {
-                let version_4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
-                let address = version_4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
-                address.map_or_else(|_| other("IP", bytes), AlternativeName::Ip)
-            }
-            GeneralName::RFC822Name(name) => AlternativeName::Other(format!("email:{name}")),
-            GeneralName::URI(name) => AlternativeName::Other(format!("URI:{name}")),
-            GeneralName::DirectoryName(name) => other("directory", name.as_raw()),
-            GeneralName::OtherName(kind, bytes) => {
-                let kind = identifier_text(kind.as_bytes());
-                other(kind.as_deref().unwrap_or("invalid"), bytes)
-            }
-            GeneralName::RegisteredID(id) => other("id", id.as_bytes()),
-            GeneralName::X400Address(it) | GeneralName::EDIPartyName(it) => other("other", it.data),
-            GeneralName::Invalid(_, bytes) => other("invalid", bytes),
-        }
-    }
-
-    /// The names, for messages.
-    pub fn list<'n>(names: impl IntoIterator<Item = &'n AlternativeName>) -> String {
-        let names: Vec<String> = names.into_iter().map(ToString::to_string).collect();
-        printable(&names.join(", "))
-    }
-}
-
-impl fmt::Display for AlternativeName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            AlternativeName::Dns(name) => write!(f, "DNS:{name}"),
-            AlternativeName::Ip(address) => write!(f, "IP:{address}"),
-            AlternativeName::Other(name) => f.write_str(name),
-        }
-    }
-}
-
-fn domains(subtrees: &Option<Vec<GeneralSubtree<'_>>>) -> Vec<String> {
-    let domain = |subtree: &GeneralSubtree<'_>| match subtree.base {
-        GeneralName::DNSName(domain) => Some(domain.to_ascii_lowercase()),
-        _ => None,
-    };
-    subtrees.iter().flatten().filter_map(domain).collect()
+/// An algorithm's identifier and parameters, for which NULL is the same as none.
+fn without_null(algorithm: &[u8]) -> &[u8] {
+    algorithm.strip_suffix(b"\x05\x00").unwrap_or(algorithm)
 }
 
 /// A time as `2021-01-01 00:00:00 UTC`, which is the zone of certificates.

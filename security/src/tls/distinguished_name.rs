@@ -19,21 +19,25 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
+const EMAIL_ADDRESS: &str = "1.2.840.113549.1.9.1";
+
 /// A distinguished name.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct X500Name {
     pub der: Vec<u8>,
     /// The most specific part first: `CN=alice,O=Example\, Inc.,C=US`.
     pub text: String,
-    /// The most specific `CN`.
+    /// The most specific `CN`, if it is a string.
     pub common_name: Option<String>,
-    /// The same for names that differ only in case, spaces and the types of their strings.
-    canonical: String,
+    pub emails: Vec<String>,
+    /// The parts, the same for names that differ only in case, spaces and the types of their strings.
+    canonical: Vec<String>,
 }
 
 impl X500Name {
     pub fn parse(der: &[u8]) -> Option<X500Name> {
         let (mut texts, mut canonicals, mut common_name) = (Vec::new(), Vec::new(), None);
+        let mut emails = Vec::new();
         for part in DerElement::sequence(der)?.into_iter().rev() {
             let (mut text, mut canonical) = (Vec::new(), Vec::new());
             for attribute in part.children(SET)? {
@@ -56,8 +60,10 @@ impl X500Name {
                     Some(string) => format!("{name}={}", escaped(&folded(string))),
                     None => hexadecimal(),
                 });
-                if name == "CN" {
-                    common_name = common_name.or(string);
+                match name {
+                    "CN" => common_name = common_name.or(Some(string)),
+                    EMAIL_ADDRESS => emails.extend(string),
+                    _ => {}
                 }
             }
             canonical.sort();
@@ -67,14 +73,24 @@ impl X500Name {
         Some(X500Name {
             der: der.to_vec(),
             text: texts.join(","),
-            common_name,
-            canonical: canonicals.join(","),
+            common_name: common_name.flatten(),
+            emails,
+            canonical: canonicals,
         })
     }
 
     /// Whether both name the same holder.
     pub fn is_same(&self, other: &X500Name) -> bool {
         self.canonical == other.canonical
+    }
+
+    /// Whether this is `base` with any number of more specific parts.
+    pub fn is_within(&self, base: &X500Name) -> bool {
+        self.canonical.ends_with(&base.canonical)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.canonical.is_empty()
     }
 }
 
@@ -123,6 +139,7 @@ fn escaped(string: &str) -> String {
 }
 
 fn folded(string: &str) -> String {
+    let string = string.trim_matches(|char| char <= ' ');
     let words: Vec<&str> = string.split(' ').filter(|word| !word.is_empty()).collect();
-    words.join(" ").to_lowercase()
+    words.join(" ").to_uppercase().to_lowercase()
 }

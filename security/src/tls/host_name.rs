@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use super::certificate::{AlternativeName, Certificate, DnsConstraints};
+use super::alternative_name::AlternativeName;
+use super::certificate::Certificate;
 use super::printable;
 
 /// The error continues a sentence about the certificate.
@@ -11,7 +12,7 @@ pub(super) fn check(certificate: &Certificate, host: &str) -> Result<(), String>
     let has_host = match host.parse::<IpAddr>() {
         Ok(address) => names.iter().any(|name| match name {
             AlternativeName::Ip(other) => other.to_canonical() == address.to_canonical(),
-            AlternativeName::Dns(_) | AlternativeName::Other(_) => false,
+            _ => false,
         }),
         Err(_) => {
             let mut patterns = dns_names(certificate).chain(common_name(certificate));
@@ -34,45 +35,29 @@ pub(super) fn check(certificate: &Certificate, host: &str) -> Result<(), String>
     ))
 }
 
-/// Whether the CN obeys an issuer's name constraints, if it stands for a host name.
-pub(super) fn is_common_name_allowed(
-    certificate: &Certificate,
-    constraints: &DnsConstraints,
-) -> bool {
-    let Some(name) = common_name(certificate).map(str::to_ascii_lowercase) else {
-        return true;
-    };
-    let is_in = |domain: &String| {
-        let below = name.strip_suffix(domain.as_str());
-        let has_dot = domain.is_empty() || domain.starts_with('.');
-        below.is_some_and(|below| has_dot || below.is_empty() || below.ends_with('.'))
-    };
-    let may_be_in = |domain: &String| is_in(domain) || matches(&name, domain);
-    let DnsConstraints {
-        permitted,
-        excluded,
-    } = constraints;
-    (permitted.is_empty() || permitted.iter().any(is_in)) && !excluded.iter().any(may_be_in)
+/// Whether a CN has the form of a host name, with or without wildcards.
+pub(super) fn is_pattern(name: &str) -> bool {
+    let is_of_a_host = |char: char| char.is_ascii_alphanumeric() || "-_.*".contains(char);
+    name.chars().all(is_of_a_host)
 }
 
 fn dns_names(certificate: &Certificate) -> impl Iterator<Item = &str> {
     let names = certificate.extensions.alternative_names.iter();
     names.filter_map(|name| match name {
         AlternativeName::Dns(name) => Some(name.as_str()),
-        AlternativeName::Ip(_) | AlternativeName::Other(_) => None,
+        _ => None,
     })
 }
 
 /// The CN if it has the form of a host name, and the certificate has no alternative name of type DNS.
 fn common_name(certificate: &Certificate) -> Option<&str> {
     let name = certificate.subject.common_name.as_deref()?;
-    let is_of_a_host = |char: char| char.is_ascii_alphanumeric() || "-_.*".contains(char);
-    (dns_names(certificate).next().is_none() && name.chars().all(is_of_a_host)).then_some(name)
+    (dns_names(certificate).next().is_none() && is_pattern(name)).then_some(name)
 }
 
 /// Whether a name of a certificate is for the host. Its first label may have `*` for any characters of one
-/// label: `*.example.com`, `broker-*.example.com`.
-fn matches(pattern: &str, host: &str) -> bool {
+/// label: `*.example.com`, `broker-*.example.com`. An internationalized label is matched only as a whole.
+pub(super) fn matches(pattern: &str, host: &str) -> bool {
     let pattern = pattern.to_ascii_lowercase();
     let host = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
     let (Some((first_pattern, domain)), Some((first, host_domain))) =
@@ -90,7 +75,8 @@ fn matches(pattern: &str, host: &str) -> bool {
         let mut pieces = middle.split('*');
         pieces.try_fold(between, |rest, piece| Some(rest.split_once(piece)?.1))
     });
-    domain == host_domain && after_pieces.is_some()
+    let is_split = first.starts_with("xn--") && first_pattern != "*";
+    domain == host_domain && !is_split && after_pieces.is_some()
 }
 
 #[cfg(test)]

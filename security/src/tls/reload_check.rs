@@ -3,7 +3,8 @@
 use rustls::pki_types::UnixTime;
 use rustls::{Connection, Error, ServerConnection};
 
-use super::certificate::{AlternativeName, Certificate};
+use super::alternative_name::AlternativeName;
+use super::certificate::Certificate;
 use super::certified_keys::CertifiedKeys;
 use super::settings::{ALLOW_DN_CHANGES, ALLOW_SAN_CHANGES};
 use super::{ClientTls, PeerRole, ServerTls, TlsConfigError, TlsSettings, explain, reject};

@@ -3,6 +3,7 @@
 mod handshakes;
 mod mutations;
 mod names;
+mod paths;
 mod reloads;
 mod settings;
 

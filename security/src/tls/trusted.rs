@@ -4,16 +4,15 @@
 //! common in Kafka's installations: those of version 1 (`openssl x509 -req`), an authority's certificate that
 //! a peer uses as its own (`openssl req -x509`), and one that is itself in the trust store. It also takes
 //! everything in a trust store for an authority, so that a trusted client could issue a certificate with
-//! another client's name. The path to the trust store is therefore searched here (RFC 5280, section 6), and
-//! webpki checks it again only if it has name constraints.
+//! another client's name. The path to the trust store is therefore searched here (RFC 5280, section 6).
 
 use std::sync::Arc;
 
 use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::certificate::{ALGORITHMS, Certificate, SignatureCheck};
-use super::{PeerRole, host_name, printable};
+use super::certificate::{Certificate, SignatureCheck};
+use super::{PeerRole, certificate_policies, host_name, name_constraints, printable};
 
 /// How many certificates a peer may send, as in Java.
 const CHAIN_CERTIFICATES_MAX: usize = 10;
@@ -40,10 +39,12 @@ struct PathSearch<'s> {
     trusted: &'s TrustedCertificates,
     /// The other certificates that the peer has sent, in any order.
     sent: &'s [Certificate],
+    peer: PeerRole,
     now: UnixTime,
     /// The peer's certificate, followed by its issuers so far.
     path: Vec<&'s Certificate>,
     signatures_left: usize,
+    name_comparisons_left: usize,
     /// Why the first candidate for an issuer was not accepted.
     obstacle: Option<String>,
 }
@@ -127,14 +128,16 @@ impl TrustedCertificates {
         let mut search = PathSearch {
             trusted: self,
             sent,
+            peer,
             now,
             path: vec![own],
             signatures_left: SIGNATURES_MAX,
+            name_comparisons_left: name_constraints::COMPARISONS_MAX,
             obstacle: None,
         };
-        let Some(anchor) = search.run() else {
+        if !search.run() {
             return Err(search.obstacle.unwrap_or_else(|| unknown_issuer(own)));
-        };
+        }
         check_extensions(own)?;
         if let Some(extension) = own.forbids(peer) {
             let role = match peer {
@@ -145,46 +148,38 @@ impl TrustedCertificates {
                 "cannot be used by a {role}: its {extension} does not allow that"
             ));
         }
-        let issuers = &search.path[1..];
-        let constraints = issuers
-            .iter()
-            .flat_map(|it| &it.extensions.name_constraints);
-        let constraints: Vec<_> = constraints.collect();
-        if !constraints.is_empty() {
-            check_name_constraints(&search.path, anchor, peer, now)?;
-        }
-        // webpki checks only the alternative names.
-        match constraints
-            .iter()
-            .all(|it| host_name::is_common_name_allowed(own, it))
-        {
-            true => Ok(()),
-            false => Err("has a CN that the name constraints of its issuers forbid".to_owned()),
-        }
+        Ok(())
     }
 }
 
 impl<'s> PathSearch<'s> {
-    /// Extends the path until a trusted certificate has issued its last one, and returns that.
-    fn run(&mut self) -> Option<&'s Certificate> {
+    /// Extends the path until a trusted certificate has issued its last one. Returns whether one has.
+    fn run(&mut self) -> bool {
         let last = *self.path.last().expect("it has the peer's certificate");
         let has_name = |candidate: &&Certificate| candidate.subject.is_same(&last.issuer);
         for anchor in self.trusted.certificates.iter().filter(has_name) {
             if self.accepts(anchor, check_anchor(anchor)) {
-                return Some(anchor);
+                let Err(cause) = self.check_constraints() else {
+                    return true;
+                };
+                // This says more than why another issuer was not accepted.
+                self.obstacle = Some(cause);
+                break;
             }
         }
-        // A root that is not trusted leads nowhere, and would only hide the reason.
-        let is_root = |candidate: &Certificate| {
-            candidate.is_self_issued() && !self.trusted.certificates.iter().any(|it| has_name(&it))
-        };
         let mut candidates: Vec<&'s Certificate> = self.sent.iter().filter(has_name).collect();
-        candidates.retain(|it| !is_root(it) && self.path.iter().all(|used| used.der != it.der));
+        candidates.retain(|it| self.path.iter().all(|used| used.der != it.der));
+        // Roots that are not trusted lead nowhere, and would only hide the reason.
+        if candidates.iter().all(|it| it.is_self_issued())
+            && !self.trusted.certificates.iter().any(|it| has_name(&it))
+        {
+            candidates.clear();
+        }
         for issuer in candidates {
             if self.accepts(issuer, self.check_intermediate(issuer)) {
                 self.path.push(issuer);
-                if let Some(anchor) = self.run() {
-                    return Some(anchor);
+                if self.run() {
+                    return true;
                 }
                 self.path.pop();
             }
@@ -193,7 +188,21 @@ impl<'s> PathSearch<'s> {
             let (name, cause) = (last.name(), unknown_issuer(last));
             self.obstacle = Some(format!("depends on that of {name}, which {cause}"));
         }
-        None
+        false
+    }
+
+    /// Checks what the authorities of a complete path demand of the certificates below them.
+    fn check_constraints(&mut self) -> Result<(), String> {
+        let path = &self.path;
+        let about = |at: usize, cause: &str| match at {
+            0 => cause.to_owned(),
+            _ => format!("depends on that of {}, which {cause}", path[at].name()),
+        };
+        for at in 0..path.len() {
+            name_constraints::check(path, at, self.peer, &mut self.name_comparisons_left)
+                .map_err(|cause| about(at, &cause))?;
+        }
+        certificate_policies::check(path).map_err(|(at, cause)| about(at, cause))
     }
 
     /// Whether `issuer` may issue certificates, which `allowed` says, and has signed the last of the path.
@@ -272,30 +281,6 @@ fn unknown_issuer(certificate: &Certificate) -> String {
             printable(&certificate.issuer.text)
         ),
     }
-}
-
-fn check_name_constraints(
-    path: &[&Certificate],
-    anchor: &Certificate,
-    peer: PeerRole,
-    now: UnixTime,
-) -> Result<(), String> {
-    let verify = || -> Result<(), webpki::Error> {
-        let own = webpki::EndEntityCert::try_from(&path[0].der)?;
-        let issuers: Vec<_> = path[1..].iter().map(|it| it.der.clone()).collect();
-        let mut anchors = [webpki::anchor_from_trusted_cert(&anchor.der)?];
-        anchors[0].name_constraints = None;
-        let usage = match peer {
-            PeerRole::Client => webpki::KeyUsage::client_auth(),
-            PeerRole::Server => webpki::KeyUsage::server_auth(),
-        };
-        own.verify_for_usage(ALGORITHMS.all, &anchors, &issuers, now, usage, None, None)?;
-        Ok(())
-    };
-    verify().map_err(|error| {
-        let error = printable(&error.to_string());
-        format!("does not pass the name constraints of its issuers: {error}")
-    })
 }
 
 impl From<CertificateRejection> for rustls::Error {

@@ -90,3 +90,17 @@ fn later_rules_are_not_tried_if_one_could_match_in_java() {
         "Miller"
     );
 }
+
+#[test]
+fn only_the_most_specific_common_name_counts() {
+    // CN=a, then a CN that is a number.
+    let subject = name("3018310a300806035504030c0161310a30080603550403020105");
+    assert_eq!(subject.common_name, None);
+}
+
+#[test]
+fn case_and_surrounding_control_characters_do_not_distinguish_names() {
+    // CN=SS, and CN=ß with a tab.
+    let upper = name("300d310b300906035504030c025353");
+    assert!(upper.is_same(&name("300e310c300a06035504030c03c39f09")));
+}
