@@ -17,7 +17,7 @@ pub(crate) const SOCKET_TIMEOUT: Duration = Duration::from_secs(30);
 /// A listener of a broker. One that is created from an address has no TLS and no SASL.
 #[derive(Clone, Debug)]
 pub struct BrokerConnector {
-    /// The resolved address.
+    /// The address that `host` was resolved to.
     pub address: SocketAddr,
     /// The name that the broker's certificate must have.
     host: Arc<str>,
@@ -44,7 +44,7 @@ impl BrokerConnector {
         Self::resolve(&format!("{host}:{port}"), &self.connector)
     }
 
-    /// Connects, shakes hands and logs in. The socket is blocking.
+    /// Connects, and completes the TLS handshake and the login. The socket is blocking.
     pub(crate) fn connect(&self) -> io::Result<ClientStream> {
         let socket = self.socket()?;
         self.connector

@@ -37,7 +37,7 @@ pub struct TokenLifetimes {
     pub renewal_ms: i64,
 }
 
-/// A requested token.
+/// The content of a CreateDelegationToken request, with the id for its token.
 pub struct NewDelegationToken {
     /// A random id.
     pub id: String,
@@ -56,12 +56,12 @@ pub struct NewDelegationToken {
 pub enum TokenExpiryChange {
     /// RenewDelegationToken. A negative period is the default.
     Renew {
-        /// The requested period.
+        /// The time from now until the expiry.
         period_ms: i64,
     },
     /// ExpireDelegationToken. A negative period removes the token.
     Expire {
-        /// The requested period.
+        /// The time from now until the expiry.
         period_ms: i64,
     },
 }

@@ -203,7 +203,7 @@ impl MetadataImage {
         self.delegation_tokens.values().map(|token| &**token)
     }
 
-    /// All ACLs.
+    /// The ACLs, indexed for authorization.
     pub fn acls(&self) -> &AclIndex {
         &self.acls
     }

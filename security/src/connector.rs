@@ -1,4 +1,4 @@
-//! Secures a client's connections as Kafka's client properties say: TLS, SASL, both or neither.
+//! Secures a client's connections according to Kafka's client properties: TLS, SASL, both or neither.
 //!
 //! For programs whose threads may block: the tools and the benchmark. The caller connects the socket, and
 //! chooses its timeouts.
@@ -84,7 +84,7 @@ impl ClientConnector {
         })
     }
 
-    /// What the user should know about the settings, such as a certificate that has expired.
+    /// Warnings about the settings, such as a certificate that has expired.
     pub fn warnings(&self) -> &[String] {
         self.tls.as_ref().map_or(&[], ClientTls::warnings)
     }
@@ -94,7 +94,7 @@ impl ClientConnector {
         self.sasl.is_some()
     }
 
-    /// Shakes hands and logs in on a blocking socket. The broker's certificate must have the name or address `host`.
+    /// Completes handshake and login on a blocking socket. The broker's certificate must be for `host`.
     ///
     /// [`AuthenticationError::of`] finds the errors after which another attempt is useless.
     pub fn establish(

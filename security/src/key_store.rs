@@ -89,7 +89,7 @@ impl KeyStore {
     }
 
     /// Reads a trust store. Of an entry with a private key Java trusts the certificate, but not its issuers:
-    /// they would let in all their other clients.
+    /// all their other clients would be accepted too.
     pub fn read_trusted(
         bytes: &[u8],
         format: KeyStoreFormat,

@@ -1,7 +1,7 @@
 //! The SASL mechanism OAUTHBEARER (RFC 7628, KIP-255), with signed tokens as in KIP-768.
 //!
 //! A server is an [`OAuthServer`] for each login, over the [`OAuthTokenValidator`] of its listener. A
-//! client takes its message from a [`OAuthTokenSource`]. Both kinds of settings select Kafka's built-in
+//! client takes its message from an [`OAuthTokenSource`]. Both kinds of settings select Kafka's built-in
 //! callback handlers by their class names.
 //!
 //! Only the `load` functions block. Afterwards threads of their own fetch keys and tokens, and a

@@ -34,7 +34,7 @@ pub use store_settings::StoreSettings;
 pub use stores::FileDigest;
 pub use trusted::{CertificateRejection, TrustedCertificates};
 
-/// The other end of a connection.
+/// Whether the other end of a connection is its client or its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerRole {
     /// It has opened the connection.

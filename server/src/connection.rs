@@ -129,7 +129,7 @@ impl ClientConnection {
     /// Serves the connection until it is closed or continues on another shard. That one gets what is
     /// returned.
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
-        // One that was closed on its arrival does not serve the request that it has brought.
+        // One that was closed on its arrival does not serve the request that moved with it.
         if self.reason.borrow().is_none() {
             let writer = self.write_responses(&shard);
             let reader = self.read_requests(&shard);

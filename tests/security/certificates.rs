@@ -73,7 +73,7 @@ fn the_subject_of_a_java_client_is_mapped_to_its_principal() {
     assert!(denied.contains("Authorization failed"), "{denied}");
 }
 
-/// In TLS 1.2 the client learns during the handshake whether it is accepted.
+/// In TLS 1.2 a rejected client fails during the handshake.
 #[test]
 fn openssl_connects_with_version_1_and_with_a_trusted_certificate() {
     let (_node, port, _trust_store) = start();

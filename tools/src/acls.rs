@@ -130,7 +130,7 @@ fn is_confirmed(question: &str, out: &mut dyn Write) -> ToolResult<bool> {
     match io::stdin().lines().next() {
         Some(Ok(answer)) => Ok(answer.eq_ignore_ascii_case("y")),
         Some(Err(_)) | None => Err(ToolError::message(
-            "Standard input has no answer. Use --force to remove ACLs without a question.",
+            "Standard input has no confirmation. Use --force to remove ACLs without one.",
         )),
     }
 }
@@ -187,7 +187,7 @@ fn describe(
         let entries: Option<AclEntries> = resource.acls.iter().map(entry_of).collect();
         let (pattern, entries) = pattern_of(resource).zip(entries).ok_or_else(|| {
             ToolError::message(format!(
-                "An ACL of {:?} has a type or an operation that this tool does not know.",
+                "An ACL of {:?} has a type or an operation that this tool does not support.",
                 resource.resource_name
             ))
         })?;

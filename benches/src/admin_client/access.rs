@@ -46,7 +46,7 @@ pub enum TopicAclPermission {
 }
 
 impl BenchAdminClient {
-    /// Creates a user with a SCRAM credential. Its salt is its name: it is for brokers that live for one measurement.
+    /// Creates a user with a SCRAM credential. Its salt is its name: it is for brokers that run for one measurement.
     pub fn create_user(
         &mut self,
         name: &str,
@@ -74,7 +74,7 @@ impl BenchAdminClient {
         Ok(())
     }
 
-    /// Creates ACLs.
+    /// Creates the ACLs, in several requests if there are many.
     pub fn create_acls(&mut self, acls: &[TopicAcl]) -> Result<()> {
         let api = self.negotiate(ApiKey::CreateAcls, 1..=3)?;
         for acls in acls.chunks(ACLS_PER_REQUEST) {

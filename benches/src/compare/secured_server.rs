@@ -153,7 +153,7 @@ fn client_settings(protocol: &str, user: &str, certificate: &Path) -> String {
     )
 }
 
-/// Kafka's broker learns of a user after its controller has responded.
+/// Kafka's broker applies a new user after its controller has responded.
 fn wait_for_login(broker: &BrokerConnector) -> Result<()> {
     let begun = Nanos::now();
     loop {

@@ -1,4 +1,4 @@
-//! One ACL: a pattern of resources, and an entry that says who may do what with them.
+//! One ACL: a pattern of resources, and an entry with a principal, a host and an operation.
 
 use core::net::IpAddr;
 use std::fmt;
@@ -11,7 +11,7 @@ use crate::record::AccessControlEntryRecord;
 /// The resources to which an ACL applies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ResourcePattern {
-    /// The type of the resources.
+    /// Resources of other types are never selected, whatever their name.
     pub resource_type: ResourceType,
     /// Their name, a prefix of it, or [`super::WILDCARD`].
     pub name: String,
@@ -22,22 +22,22 @@ pub struct ResourcePattern {
 /// Who is allowed or denied which operation. Entries are ordered as StandardAuthorizer orders them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccessControlEntry {
-    /// The operation.
+    /// `All` stands for every operation.
     pub operation: AclOperation,
     /// Type and name, such as `User:alice`, or [`super::WILDCARD_PRINCIPAL`].
     pub principal: String,
     /// An address as [`host_text`] writes it, or [`super::WILDCARD`]. Other text matches no client.
     pub host: String,
-    /// Whether the operation is allowed or denied.
+    /// A matching `Deny` takes precedence over every `Allow`.
     pub permission_type: AclPermissionType,
 }
 
-/// An ACL.
+/// One ACL, as Kafka's class of this name: an entry for the resources of a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AclBinding {
-    /// The resources.
+    /// The resources that `entry` applies to.
     pub pattern: ResourcePattern,
-    /// The rule for them.
+    /// The principal, host and operation that are allowed or denied.
     pub entry: AccessControlEntry,
 }
 
@@ -75,7 +75,7 @@ impl AclBinding {
 }
 
 impl AccessControlEntry {
-    /// Whether the entry says something about an operation. What is allowed implies the right to
+    /// Whether the entry applies to an operation. What is allowed implies the right to
     /// describe it; what is denied implies nothing.
     pub(super) fn covers(&self, requested: AclOperation) -> bool {
         use AclOperation::*;

@@ -34,7 +34,7 @@ pub enum ResultWithoutAcls {
     Deny,
 }
 
-/// The client that wants to perform an operation.
+/// The client whose operation is authorized.
 #[derive(Clone, Copy, Debug)]
 pub struct AclSubject<'a> {
     /// Type and name, such as `User:alice`.
@@ -43,7 +43,7 @@ pub struct AclSubject<'a> {
     pub address: IpAddr,
 }
 
-/// What the ACLs say about an operation.
+/// The result of evaluating the ACLs for an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AclDecision<'a> {
     /// This ACL allows or denies it. Of several it is the one that StandardAuthorizer logs.
@@ -55,7 +55,7 @@ pub enum AclDecision<'a> {
 }
 
 impl AclDecision<'_> {
-    /// Whether the operation is allowed.
+    /// `default` applies to a resource without ACLs.
     pub fn is_allowed(self, default: ResultWithoutAcls) -> bool {
         match self {
             Self::Matched(acl) => acl.entry.permission_type == AclPermissionType::Allow,

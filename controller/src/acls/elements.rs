@@ -51,9 +51,9 @@ macro_rules! acl_element {
 acl_element! {
     /// The type of a resource that ACLs protect.
     ResourceType {
-        /// A topic.
+        /// A topic, by name.
         Topic = 2 "TOPIC",
-        /// A consumer group.
+        /// A consumer group, by id.
         Group = 3 "GROUP",
         /// The cluster, whose name is [`super::CLUSTER_NAME`].
         Cluster = 4 "CLUSTER",

@@ -25,11 +25,11 @@ pub(super) const MATCH: i8 = 2;
 pub struct AclFilter {
     /// The patterns of the ACLs.
     pub pattern: ResourcePatternFilter,
-    /// Their principal.
+    /// With its type, such as `User:alice`.
     pub principal: Option<String>,
-    /// Their host.
+    /// As the ACL has it: an address in another spelling is not selected.
     pub host: Option<String>,
-    /// Their operation. `All` selects only `All`.
+    /// `All` selects only `All`.
     pub operation: Option<AclOperation>,
     /// Whether they allow or deny.
     pub permission_type: Option<AclPermissionType>,
@@ -38,11 +38,11 @@ pub struct AclFilter {
 /// Selects patterns. `None` selects every value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ResourcePatternFilter {
-    /// The type of the resources.
+    /// Resources of other types are never selected, whatever their name.
     pub resource_type: Option<ResourceType>,
     /// The name of the pattern, or with [`PatternTypeFilter::Match`] that of a resource.
     pub name: Option<String>,
-    /// The type of the pattern.
+    /// Also determines how `name` is compared.
     pub pattern_type: PatternTypeFilter,
 }
 

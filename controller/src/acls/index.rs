@@ -28,7 +28,7 @@ struct AclTables {
     by_resource: [RadixTree<AclsOfName>; ResourceType::VALUES.len()],
     /// By principal, the ACLs that allow writing to topics.
     topic_writers: RadixTree<SharedMap<Uuid, IndexedAcl>>,
-    /// Records with codes that only a later Kafka knows. They decide nothing, and stay in snapshots.
+    /// Records with codes that only a later Kafka defines. They have no effect, and stay in snapshots.
     unknown: SharedMap<Uuid, AccessControlEntryRecord<'static>>,
 }
 
@@ -108,7 +108,7 @@ impl AclIndex {
         }
     }
 
-    /// Whether there is no ACL.
+    /// Records with unknown codes do not count.
     pub fn is_empty(&self) -> bool {
         self.0.by_id.is_empty()
     }

@@ -122,7 +122,7 @@ fn concerns(entry: &AccessControlEntry, client: AclSubject<'_>, operation: AclOp
         && ([All, operation].contains(&entry.operation) || implying.contains(&entry.operation))
 }
 
-/// Looks at every ACL, in the order in which StandardAuthorizer meets them.
+/// Looks at every ACL, in the order in which StandardAuthorizer evaluates them.
 fn naive_decision<'a>(
     acls: &'a [AclBinding],
     client: AclSubject<'_>,

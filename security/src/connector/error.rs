@@ -21,7 +21,7 @@ pub enum ConnectorSettingsError {
 
 /// Client and broker do not accept each other. Kafka's clients do not try again after these errors.
 ///
-/// It is returned inside an [`io::Error`], because any call may meet it: with TLS 1.3 a broker refuses a client's
+/// It is returned inside an [`io::Error`], because any call may cause it: with TLS 1.3 a broker refuses a client's
 /// certificate after the client has finished the handshake.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum AuthenticationError {

@@ -151,7 +151,7 @@ impl TlsSocket {
         let Err(error) = self.session.process_new_packets() else {
             return Ok(count);
         };
-        // The alert tells the broker why. Failing to send it is the less important error.
+        // The alert reports the cause to the broker. Failing to send it is the less important error.
         let _ = self.session.write_tls(self.socket.get_mut());
         let reason = explain(&error, PeerRole::Server);
         Err(match self.has_received {

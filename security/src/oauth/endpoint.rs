@@ -58,7 +58,7 @@ impl ProviderEndpoint {
             return Ok(ProviderEndpoint::File(path.into()));
         }
         let url = HttpUrl::parse(&text).map_err(|cause| format!("{key}: {cause}"))?;
-        // Java checks the host name of https whatever that option says.
+        // Java checks the host name of https regardless of that option.
         let option = |name: &str| match name {
             "ssl.endpoint.identification.algorithm" => None,
             name => options.get(name).cloned(),

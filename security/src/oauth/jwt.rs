@@ -8,7 +8,7 @@ const TOKEN_BYTES_MAX: usize = 64 * 1024;
 
 pub type JsonObject = Map<String, Value>;
 
-/// A parsed token.
+/// Header, claims and signature of a token, decoded but not verified.
 pub struct Jwt<'a> {
     pub header: JsonObject,
     claims: JsonObject,

@@ -19,7 +19,7 @@ const BACKOFF_KEYS: [&str; 2] = [
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
     "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
 ];
-/// The least time between two fetches that tokens cause: anybody can send one with an unknown key.
+/// The least time between two fetches that tokens cause: any client can send one with an unknown key.
 const EARLY_FETCH_INTERVAL: Duration = Duration::from_secs(10);
 /// The longest time until a failed fetch is repeated.
 const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(60);

@@ -124,7 +124,7 @@ fn of_provider(
     };
     let scope = options.text("scope");
     let scope = scope.map_or(String::new(), |it| format!("&scope={}", form_encoded(&it)));
-    // Java's 0 is no limit, which would let a silent server end all renewals.
+    // Java's 0 is no limit, with which a server that never responds would stop all renewals.
     let timeout = |key: &str| match settings.number(key, 0)? {
         0 => Ok::<_, String>(Duration::from_millis(http::TIMEOUT_MS)),
         ms => Ok(Duration::from_millis(ms)),

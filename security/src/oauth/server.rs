@@ -88,13 +88,13 @@ impl OAuthServer {
         }
     }
 
-    /// Why the token was rejected, for the log if the client leaves after the challenge.
+    /// Why the token was rejected, for the log if the client disconnects after the challenge.
     pub fn rejection_reason(&self) -> Option<&str> {
         self.rejection.as_ref().map(|it| &*it.reason)
     }
 }
 
-/// The text is Kafka's to the letter: clients show it.
+/// The text is exactly Kafka's: clients show it.
 fn error_json(rejection: &TokenRejection) -> String {
     match &rejection.required_scopes {
         None => r#"{"status":"invalid_token"}"#.to_owned(),

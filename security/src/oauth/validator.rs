@@ -46,7 +46,7 @@ pub struct ValidToken {
 
 /// Why a token is not valid.
 pub struct TokenRejection {
-    /// For the log. The client is not told.
+    /// For the log. It is not sent to the client.
     pub reason: String,
     /// The scopes that a token needs, if one is missing.
     pub required_scopes: Option<Vec<String>>,
@@ -75,7 +75,7 @@ impl OAuthValidatorSettings {
                 keys: Some(KeyEndpointSettings::parse(settings, options)?),
                 rules: ClaimRules::of_signed(settings)?,
             }),
-            // Kafka ignores the keys then, and lets everybody in.
+            // Kafka ignores the keys then, and accepts every client.
             CallbackHandlerKind::Default if settings.text(key_refresh::URL_KEY).is_some() => {
                 Err(format!(
                     "{} is set, but signatures are only verified with \
@@ -109,7 +109,7 @@ impl OAuthTokenValidator {
         if keys.is_none() {
             let role = CallbackHandlerRole::Validator;
             tracing::warn!(
-                "OAUTHBEARER accepts unsigned tokens: ANYBODY CAN LOG IN AS ANY USER. Outside of tests set \
+                "OAUTHBEARER accepts unsigned tokens: ANY CLIENT CAN LOG IN AS ANY USER. Outside of tests set \
                  listener.name.<listener>.oauthbearer.{}={} and {}",
                 role.key(),
                 role.signed_class(),
@@ -197,7 +197,7 @@ impl ClaimRules {
                 issuer.unwrap_or("none")
             ));
         }
-        // A token for a named audience is for nobody else, also if none is expected (RFC 7519).
+        // A token for a named audience is valid for no other, also if none is expected (RFC 7519).
         let audiences = token.texts("aud")?;
         let is_expected = |audience: &&str| self.audiences.iter().any(|it| it == audience);
         let is_for_this = match &audiences {

@@ -51,7 +51,7 @@ impl SaslClient {
         })
     }
 
-    /// The mechanism.
+    /// The mechanism that SaslHandshake requests.
     pub fn mechanism(&self) -> SaslMechanism {
         self.mechanism
     }

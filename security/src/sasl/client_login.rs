@@ -20,7 +20,7 @@ pub const LOGIN_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Java's clients reserve the same ids for logins. One takes at most four.
 const FIRST_CORRELATION_ID: i32 = i32::MAX - 7;
-/// The version after which messages travel in SaslAuthenticate (Kafka 1.0).
+/// The version after which messages are sent in SaslAuthenticate (Kafka 1.0).
 const HANDSHAKE_VERSION: i16 = 1;
 /// The longest session that is taken as it is: a year. Callers add it to a clock's time.
 const SESSION_MS_MAX: u64 = 365 * 24 * 60 * 60 * 1000;

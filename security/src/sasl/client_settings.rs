@@ -64,7 +64,7 @@ impl SaslClientSettings {
         Self::of(&config.of(mechanism))
     }
 
-    /// The mechanism.
+    /// The mechanism that SaslHandshake requests.
     pub fn mechanism(&self) -> SaslMechanism {
         match &self.0 {
             CredentialSettings::Plain(_) => SaslMechanism::Plain,

@@ -3,7 +3,7 @@
 
 use protocol::error::ErrorCode;
 
-/// A setting that cannot be honoured. The text names the key or the file, and the cause.
+/// A setting that is invalid or not supported. The text names the key or the file, and the cause.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct SaslSettingsError(pub String);
@@ -44,7 +44,7 @@ impl AuthenticationFailure {
         Self { user, ..self }
     }
 
-    /// A client may act only as the user whose password it knows (CVE-2017-12610).
+    /// A client may act only as the user whose password it has (CVE-2017-12610).
     pub(super) fn other_authorization_id(user: &str) -> Self {
         Self::because("the authorization id is not the user")
             .with_message(
@@ -80,7 +80,7 @@ pub enum LoginError {
     /// The listener is PLAINTEXT or SSL.
     #[error("the broker's listener has no SASL: check the port and the security protocol")]
     NotASaslListener,
-    /// The server violated the protocol, or could not prove that it knows the credential.
+    /// The server violated the protocol, or could not prove that it has the credential.
     #[error("the broker's response to the SASL login is invalid: {0}")]
     InvalidResponse(String),
 }
@@ -108,7 +108,7 @@ impl LoginError {
 
 const PRINTED_CHARACTERS_MAX: usize = 500;
 
-/// A server's text, made fit for a terminal or a log.
+/// A server's text for a terminal or a log: shortened, and without control characters.
 pub(super) fn printable(text: &str) -> String {
     let shown = text.chars().take(PRINTED_CHARACTERS_MAX);
     let shown = shown.map(|letter| if letter.is_control() { ' ' } else { letter });

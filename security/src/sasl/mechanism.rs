@@ -12,7 +12,7 @@ pub(super) const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.Sc
 /// Kafka's default wherever a mechanism is named.
 pub(super) const KERBEROS: &str = "GSSAPI";
 
-/// A supported mechanism.
+/// The mechanisms that chiplog implements: all of Kafka's except GSSAPI.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SaslMechanism {
     /// A password in clear text (RFC 4616).
@@ -24,7 +24,7 @@ pub enum SaslMechanism {
 }
 
 impl SaslMechanism {
-    /// All mechanisms.
+    /// In no order of preference.
     pub const ALL: [Self; 4] = [
         Self::Plain,
         Self::Scram(ScramMechanism::Sha256),

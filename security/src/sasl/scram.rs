@@ -46,7 +46,7 @@ pub struct ScramCredential {
     pub principal: KafkaPrincipal,
     /// When the token expires, by the wall clock.
     pub expires_at_ms: Option<i64>,
-    /// The salt of the password.
+    /// Sent to the client in the server's first message.
     pub salt: Vec<u8>,
     /// How often the password is hashed.
     pub iterations: u32,

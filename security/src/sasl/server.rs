@@ -41,7 +41,7 @@ pub(super) enum ServerExchange {
 
 /// The result of a message that is not rejected.
 pub(super) enum ExchangeStep {
-    /// The message says why the credential is rejected, and the exchange fails after the client's reply.
+    /// The message has the cause of the rejection, and the exchange fails after the client's next one.
     Rejection(Vec<u8>, ServerExchange, AuthenticationFailure),
     NeedsCredential(PendingScramLookup),
     Complete(Vec<u8>, AuthenticatedClient),

@@ -57,7 +57,7 @@ pub enum SaslSessionStep {
     Serve,
     /// Sends the response.
     Respond(Vec<u8>),
-    /// Sends the response, which rejects a bearer token. The client may reply once, or leave.
+    /// Sends the response, which rejects a bearer token. The client may send one more message, or disconnect.
     Reject(Vec<u8>, AuthenticationFailure),
     /// Looks the credential up, and calls [`SaslServerSession::on_credential`].
     LookUp(CredentialQuery),
@@ -89,7 +89,7 @@ enum SaslServerState {
     Failed,
 }
 
-/// How the messages of a mechanism travel.
+/// How the messages of a mechanism are framed.
 #[derive(Clone, Copy)]
 enum SaslFraming {
     Bare,
@@ -174,7 +174,7 @@ impl SaslServerSession {
     pub fn on_credential(&mut self, credential: Option<ScramCredential>) -> Vec<u8> {
         let state = std::mem::replace(&mut self.state, SaslServerState::Failed);
         let SaslServerState::LookingUp(request, reply_to) = state else {
-            panic!("no credential was asked for");
+            panic!("no credential was requested");
         };
         let challenge = request.challenge(credential);
         let message = challenge.message();
@@ -436,7 +436,7 @@ fn unsupported_api_versions() -> ApiVersionsResponse<'static> {
     }
 }
 
-/// The response to a request of the login that is out of turn. Those of other APIs would need the
+/// The response to a request of the login that is out of order. Those of other APIs would need the
 /// request's body.
 fn illegal_state(id: RequestCorrelation) -> Option<Vec<u8>> {
     let error_code = ErrorCode::IllegalSaslState.code();

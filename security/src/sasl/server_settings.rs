@@ -23,7 +23,7 @@ const IDLE_MS_MAX_DEFAULT: i64 = 600_000;
 /// What a listener requires of its clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SaslServerSettings {
-    /// The listener's name.
+    /// The listener's name, for messages.
     pub listener: String,
     /// `sasl.server.max.receive.size`: the largest frame of a login.
     pub frame_bytes_max: usize,
@@ -99,7 +99,7 @@ impl EnabledMechanism {
                 let users = PlainUsers::of(&entry.modules);
                 if users.is_empty() {
                     warnings.push(format!(
-                        "{} has no option user_NAME=\"PASSWORD\": nobody can log in with PLAIN",
+                        "{} has no option user_NAME=\"PASSWORD\": no user can log in with PLAIN",
                         entry.origin
                     ));
                 }

@@ -24,7 +24,7 @@ static KEYS: LazyLock<[ScramKeys; 2]> = LazyLock::new(|| {
     ScramMechanism::ALL.map(|it| it.keys(&it.salted_password(b"secret", SALT, 4096)))
 });
 
-/// A node whose clock begins at 0 and moves only when a test says so.
+/// A node whose clock begins at 0 and is advanced only by the test.
 struct TestNode {
     start: Instant,
     elapsed_ms: Cell<i64>,

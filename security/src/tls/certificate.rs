@@ -64,7 +64,7 @@ pub(super) struct PublicKey {
     pub unsupported: Option<String>,
 }
 
-/// What the extensions say. The default is a certificate without any.
+/// The values of the extensions. The default is a certificate without any.
 #[derive(Debug, Default)]
 pub(super) struct CertificateExtensions {
     pub is_authority: bool,
@@ -78,7 +78,7 @@ pub(super) struct CertificateExtensions {
     has_critical_names: bool,
     pub name_constraints: Option<NameConstraints>,
     pub policies: CertificatePolicies,
-    /// The number of an extension that must be obeyed and is not supported.
+    /// The number of a critical extension that is not supported.
     pub unsupported: Option<String>,
 }
 

@@ -92,7 +92,7 @@ impl ClientTls {
         connection.map_err(|error| TlsConfigError(format!("a handshake cannot begin: {error}")))
     }
 
-    /// What the operator should know about the settings and the stores, one line of the log each.
+    /// Warnings about the settings and the stores, one line of the log each.
     pub fn warnings(&self) -> &[String] {
         &self.stores.warnings
     }

@@ -21,7 +21,7 @@ const KEYWORDS: [(&str, &str); 9] = [
 
 const EMAIL_ADDRESS: &str = "1.2.840.113549.1.9.1";
 
-/// A distinguished name.
+/// A subject or an issuer, in the forms for printing and for comparing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct X500Name {
     pub der: Vec<u8>,

@@ -1,4 +1,4 @@
-//! Says in plain words why a TLS connection has failed, and which setting to check.
+//! Explains why a TLS connection has failed, and which setting to check.
 //!
 //! Each text is a sentence about "it", the peer.
 

@@ -74,7 +74,7 @@ impl ServerTls {
         &self.stores.settings
     }
 
-    /// What the operator should know about the settings and the stores, one line of the log each.
+    /// Warnings about the settings and the stores, one line of the log each.
     pub fn warnings(&self) -> &[String] {
         &self.stores.warnings
     }

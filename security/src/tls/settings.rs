@@ -68,7 +68,7 @@ const JAVA_CODE: [(&str, &[&str]); 6] = [
     ),
 ];
 
-/// Whether a server asks clients for a certificate: `ssl.client.auth`.
+/// Whether a server requests a certificate from clients: `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
     /// It does not.
@@ -86,7 +86,7 @@ pub struct TlsSettings {
     pub key_store: Option<StoreSettings>,
     /// The certificates that peers are checked against.
     pub trust_store: Option<StoreSettings>,
-    /// Whether a server asks for a certificate.
+    /// `ssl.client.auth`; only servers use it.
     pub client_auth: ClientAuth,
     /// Whether a client requires the host name that it has connected to in the server's certificate.
     pub checks_host_names: bool,

@@ -205,7 +205,7 @@ impl<'s> PathSearch<'s> {
         certificate_policies::check(path).map_err(|(at, cause)| about(at, cause))
     }
 
-    /// Whether `issuer` may issue certificates, which `allowed` says, and has signed the last of the path.
+    /// Whether `issuer` may issue certificates, according to `allowed`, and has signed the last of the path.
     fn accepts(&mut self, issuer: &Certificate, allowed: Result<(), String>) -> bool {
         let checked = allowed.and_then(|()| self.check_signature(issuer));
         if let Err(cause) = &checked {

@@ -122,7 +122,7 @@ pub(super) fn warnings(values: &ValidatedConfigValues) -> Vec<String> {
     let misspelt = settings.super_users.iter().filter(|it| is_misspelt(it));
     warnings.extend(misspelt.map(|principal| {
         format!(
-            "{SUPER_USERS} has '{principal}', which probably matches nobody: a principal begins with \
+            "{SUPER_USERS} has '{principal}', which probably matches no client: a principal begins with \
              'User:' in exactly this spelling, and has no blank around the colon."
         )
     }));

@@ -156,7 +156,7 @@ pub(super) fn warnings(
         let is_sasl_ssl = listener.protocol == SecurityProtocol::SaslSsl;
         if wants_certificates && is_sasl_ssl && !values.is_given(&own) {
             warnings.push(format!(
-                "{CLIENT_AUTH} applies only to SSL listeners: the SASL_SSL listener {} asks for no \
+                "{CLIENT_AUTH} applies only to SSL listeners: the SASL_SSL listener {} requests no \
                  client certificates unless {own} is set.",
                 listener.name
             ));
@@ -199,7 +199,7 @@ mod tests {
         let general = ("ssl.client.auth", "required");
         let of_b = config(&[general, ("listener.name.b.ssl.client.auth", "requested")]).unwrap();
         assert_eq!(client_auth(&of_b), [Required, Requested, None]);
-        assert!(of_b.warnings.concat().contains("listener C asks for no"));
+        assert!(of_b.warnings.concat().contains("listener C requests no"));
         let of_c = config(&[general, ("listener.name.c.ssl.client.auth", "requested")]).unwrap();
         assert_eq!(client_auth(&of_c), [Required, Required, Requested]);
         assert_eq!(of_c.warnings, [""; 0]);

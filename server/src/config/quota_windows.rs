@@ -9,7 +9,7 @@ use super::ValidatedConfigValues;
 pub struct QuotaWindows {
     /// `quota.window.size.seconds`: the longest delay for request time and for connections.
     pub size: Duration,
-    /// The time whose quota a client at rest may use at once: all windows but one, and at least one.
+    /// The time whose quota an idle client may use at once: all windows but one, and at least one.
     pub burst: Duration,
     /// The same for mutations: all of the controller's windows.
     pub mutation_burst: Duration,

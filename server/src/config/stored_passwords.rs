@@ -225,7 +225,7 @@ impl ServerConfig {
     }
 
     /// Rejects a start if a secured listener has a password that cannot be decoded. Kafka uses the file's
-    /// value then, which may let in users that were removed.
+    /// value then, which may accept users that were removed.
     pub(crate) fn check_stored_passwords(&self, image: &MetadataImage) -> Result<(), ConfigError> {
         for (name, reason) in self.undecodable_passwords(image) {
             let listeners = self.with_dynamic(image).listeners;

@@ -1,5 +1,5 @@
 //! Limits the connections of one shard whose TLS handshake or first SASL login is not complete: their time,
-//! their number and their bytes. Anybody can open them.
+//! their number and their bytes. Opening them needs no credentials.
 //!
 //! A connection never waits for a place here, or silent peers would delay all others. Instead, the peer that
 //! uses most of a limit loses a connection.
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use crate::connection::ClientConnection;
 use crate::transport::handshake_queue::HandshakeQueue;
 
-/// The time for handshake and login together, unless `connections.max.idle.ms` is less. Clients give up
+/// The time for handshake and login together, unless `connections.max.idle.ms` is less. Clients time out
 /// after at most this time themselves.
 const LOGIN_WITHIN: Duration = Duration::from_secs(30);
 /// The number of connections.

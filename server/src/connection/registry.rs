@@ -30,7 +30,7 @@ struct RegisteredConnection {
 pub struct ConnectionRegistry {
     all: RefCell<HashMap<u64, RegisteredConnection>>,
     next: Cell<u64>,
-    /// How often each listener was closed, by its number. Every shard is told of each time.
+    /// How often each listener was closed, by its number. Every shard is notified each time.
     closings: RefCell<HashMap<usize, u64>>,
     pub(super) logins: PendingLogins,
 }
@@ -68,7 +68,7 @@ impl ConnectionRegistry {
         }
     }
 
-    /// Takes a connection from a shard that knew of `closings` of its listener. It is closed if there was
+    /// Takes a connection from a shard that had counted `closings` of its listener. It is closed if there was
     /// another one while it was in neither registry, even if the listener is open again.
     fn arrive(&self, moved: MovedConnection, closings: u64) -> Rc<ClientConnection> {
         let connection = moved.arrive();

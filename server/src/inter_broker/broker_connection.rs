@@ -302,7 +302,7 @@ async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result
 }
 
 impl BrokerConnectionState {
-    /// Shakes hands, starts the task of the connection, and logs in.
+    /// Completes the TLS handshake, starts the task of the connection, and logs in.
     async fn start(
         self: &Rc<Self>,
         security: &ListenerSecurity,

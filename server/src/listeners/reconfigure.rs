@@ -34,7 +34,7 @@ struct OpenListener {
 
 /// Accepts connections on the bound listeners, and applies later changes.
 pub fn start(shard: &Rc<Shard>, bound: Vec<BoundListener>) {
-    // A standalone node binds the listeners of its file before it knows which were removed at run time.
+    // A standalone node binds the listeners of its file before it has read which were removed at run time.
     let is_loaded = |it: &BoundListener| {
         let security = &shard.node.listener_security;
         security.of(&it.listener.name).is_some()

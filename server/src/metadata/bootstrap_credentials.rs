@@ -1,4 +1,4 @@
-//! The SCRAM credentials of `chiplog serve --add-scram`, without which nobody could log in to create
+//! The SCRAM credentials of `chiplog serve --add-scram`, without which no user could log in to create
 //! others. The option has the form of `kafka-storage format --add-scram` (KIP-900).
 //!
 //! Invariant: they are stored only while the cluster has no SCRAM credential, so an option that stays

@@ -60,7 +60,7 @@ impl ListenerSecurity {
         Ok(next)
     }
 
-    /// Like [`Self::with_stores`], for a reload that nobody has requested: a key store whose settings are
+    /// Like [`Self::with_stores`], for a reload without a request: a key store whose settings are
     /// unchanged must remain valid. Blocks.
     pub fn with_changed_files(
         &self,
@@ -76,7 +76,7 @@ impl ListenerSecurity {
         Ok(next)
     }
 
-    /// What the operator should know about the stores.
+    /// Warnings about the stores.
     pub fn store_warnings(&self) -> &[String] {
         self.tls.as_ref().map_or(&[], ServerTls::warnings)
     }

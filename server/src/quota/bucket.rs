@@ -2,7 +2,7 @@
 //!
 //! What a client uses is a debt, as the time that its rate needs for it. Passing time repays the debt, so the whole
 //! state is one number: the time at which it is repaid. A debt of up to the burst is free; the excess is the time
-//! to wait. At 1 MB/s and a burst of 10 s, a client at rest that sends 12 MB waits 2 s, and 1 s for each further MB.
+//! to wait. At 1 MB/s and a burst of 10 s, an idle client that sends 12 MB waits 2 s, and 1 s for each further MB.
 //!
 //! Kafka computes the same first delay from samples of one second. Each sample that expires there allows a new
 //! burst, while the rate here stays even.
@@ -12,18 +12,18 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// The limit of a quota.
+/// The rate of a quota, and how far a client may get ahead of it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct QuotaLimit {
     /// Units a second. At 0 any use exceeds the quota.
     pub per_second: f64,
     /// The debt that causes no delay.
     pub burst: Duration,
-    /// A debt that exceeds the burst by more is forgotten, once it has caused its delay.
+    /// A debt that exceeds the burst by more is discarded, once it has caused its delay.
     pub excess_max: Duration,
 }
 
-/// The debt of those who share a quota.
+/// The debt of the clients that share a quota.
 pub struct QuotaBucket {
     origin: Instant,
     /// The time at which the debt is repaid, since `origin`.

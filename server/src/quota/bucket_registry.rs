@@ -1,4 +1,4 @@
-//! Finds the bucket of those who share a quota. All shards use one registry; its lock is taken when a connection
+//! Finds the bucket of the clients that share a quota. All shards use one registry; its lock is taken when a connection
 //! looks up its quotas, not when it counts a request.
 //!
 //! Clients choose their ids, so the number of buckets is limited. A bucket that no connection uses and that has no
@@ -14,7 +14,7 @@ use crate::logging::rate_limit::LogLineLimiter;
 
 /// The number of buckets, of about 80 bytes each.
 const BUCKETS_MAX: usize = 100_000;
-/// The number of buckets for those who find no room.
+/// The number of buckets for clients beyond the limit.
 const OVERFLOW_BUCKETS: u64 = 1024;
 /// The shortest time between two searches for unused buckets, which only a new bucket causes.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ pub struct QuotaBucketRegistry {
 
 #[derive(Default)]
 struct RegisteredBuckets {
-    /// By the hash of those who share it, since an id may have 32 KiB.
+    /// By the hash of its owner, since an id may have 32 KiB.
     own: HashMap<u64, Arc<QuotaBucket>>,
     overflow: HashMap<u64, Arc<QuotaBucket>>,
     swept_at: Option<Instant>,

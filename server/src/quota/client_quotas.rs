@@ -10,7 +10,7 @@ use super::bucket_registry::QuotaBucketRegistry;
 use super::request_time::RequestTimeQuota;
 use crate::config::QuotaWindows;
 
-/// How long bytes beyond the quota delay other connections of the client. Clients that give up on a held
+/// How long bytes beyond the quota delay other connections of the client. Clients that close a throttled
 /// connection and send the same again would otherwise add to the debt without end.
 const BYTES_EXCESS_MAX: Duration = Duration::from_secs(60);
 
@@ -79,7 +79,7 @@ fn limit_of(kind: ClientQuotaKind, value: f64, windows: QuotaWindows) -> QuotaLi
             burst: windows.burst,
             excess_max: BYTES_EXCESS_MAX,
         },
-        // As in Kafka, a single slow request is forgotten after all windows.
+        // As in Kafka, a single slow request no longer counts after all windows.
         ClientQuotaKind::RequestPercentage => QuotaLimit {
             per_second: value / 100.0,
             burst: windows.burst,

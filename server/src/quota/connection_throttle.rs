@@ -45,7 +45,7 @@ struct ThrottleDeadline {
     limit: Option<QuotaLimit>,
 }
 
-/// A request that begins.
+/// What quotas need of a request before its handler runs.
 pub struct QuotaRequestInfo<'a> {
     /// The name of the principal.
     pub user: &'a str,

@@ -60,7 +60,7 @@ impl RequestTimeQuota {
         self.quota.record(self.take().as_secs_f64(), now)
     }
 
-    /// Forgets the time so far, after a request that is exempt.
+    /// Discards the time so far, after a request that is exempt.
     pub fn discard(&self) {
         self.take();
     }

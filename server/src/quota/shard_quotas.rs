@@ -1,4 +1,4 @@
-//! What one shard knows about quotas: those of its image, and whose time is being measured.
+//! The quota state of one shard: the quotas of its image, and whose time is being measured.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;

@@ -92,7 +92,7 @@ pub async fn check(shard: &Shard, next: Arc<ServerConfig>, name: &str) -> Result
     checked.await
 }
 
-/// Blocks.
+/// Compares the settings and the contents of the files. Blocks.
 fn has_changed(open: &ListenerSecurity, settings: &ListenerSecuritySettings) -> bool {
     open.settings != *settings || open.tls.as_ref().is_some_and(|tls| tls.files_changed())
 }

@@ -47,7 +47,7 @@ pub enum TlsFailure {
 }
 
 impl TlsFailure {
-    /// The cause in plain words, as a sentence about the peer.
+    /// The cause, as a sentence about the peer.
     pub fn explain(&self, peer: PeerRole) -> String {
         match self {
             Self::Protocol(error) => explain(error, peer),
@@ -60,7 +60,7 @@ impl TlsFailure {
                 PeerRole::Server => "it sent bytes that are not TLS".to_owned(),
             },
             Self::HandshakeTooLarge(max) => format!("its handshake has more than {max} bytes"),
-            Self::Renegotiation => "it asked for a renegotiation, which is not supported".into(),
+            Self::Renegotiation => "it requested a renegotiation, which is not supported".into(),
             Self::KeysExhausted => "the connection has used its keys for as many records as are \
                                     safe, and TLS 1.2 cannot change them"
                 .to_owned(),
@@ -222,7 +222,7 @@ impl TlsSession {
         self.common().peer_certificates()
     }
 
-    /// The other side.
+    /// Whether the peer is the client or the server.
     pub fn peer(&self) -> PeerRole {
         match self.connection {
             RustlsConnection::Server(_) => PeerRole::Client,

@@ -73,7 +73,7 @@ public final class DelegationTokens {
             Check.equal(List.of(), describe(carol, null), "what others see");
             Check.equal(List.of(token), describe(admin, List.of(named("bob"))), "the tokens of a renewer");
             Check.equal(List.of(), describe(admin, List.of(named("carol"))), "the tokens of another user");
-            Check.equal(List.of(), describe(admin, List.of()), "the tokens of nobody");
+            Check.equal(List.of(), describe(admin, List.of()), "the tokens of an empty list of owners");
             allow(admin, "carol", AclOperation.DESCRIBE, ResourceType.DELEGATION_TOKEN, info.tokenId());
             Check.reaches(List.of(token), () -> describe(carol, null), "with Describe on the token");
 

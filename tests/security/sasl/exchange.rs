@@ -134,7 +134,7 @@ fn failures_are_delayed_and_explained() {
     handshake(&mut connection, 0, "PLAIN");
     connection.send_frame(b"\0alice\0mistyped").unwrap();
     assert!(connection.is_closed_by_node());
-    // A client may leave during the delay.
+    // A client may disconnect during the delay.
     let wrong = Body::new().bytes(b"\0bob\0mistyped");
     listener
         .begin("PLAIN")

@@ -20,7 +20,7 @@ fn scram_users_are_added_changed_and_removed_while_the_node_runs() {
         let message = format!("invalid credentials with SASL mechanism {mechanism}");
         assert_rejected(&output, &message);
     };
-    // Kafka's brokers learn of a change after the response.
+    // Kafka's brokers apply a change after the response.
     let wait_until_exit_is = |exit: i32, mechanism: &str, password: &str| {
         reach("the credential has changed", SOON, || {
             (listener.list_topics(mechanism, user, password).exit == exit).then_some(())

@@ -1,4 +1,4 @@
-//! What a node needs before it runs: its JAAS file, a first credential, and settings that it can honour.
+//! What a node needs before it runs: its JAAS file, a first credential, and settings that it supports.
 
 use chiplog_tests::zookeeper::ZooKeeper;
 use tempfile::TempDir;

@@ -49,7 +49,7 @@ fn start_provider(identity: &str) -> String {
     std::thread::spawn(move || {
         for socket in listener.incoming() {
             let session = rustls::ServerConnection::new(config.clone()).unwrap();
-            // Clients that reject the certificate leave.
+            // Clients that reject the certificate disconnect.
             let _ = respond(BufReader::new(rustls::StreamOwned::new(
                 session,
                 socket.unwrap(),

@@ -30,7 +30,7 @@ pub struct ResponseTimeouts {
 }
 
 impl ResponseTimeouts {
-    /// Whether to go on after `waited` without data. Sockets ask every [`CHECK_INTERVAL`].
+    /// Whether to continue after `waited` without data. It is called every [`CHECK_INTERVAL`].
     fn keeps_waiting(self, waited: Duration) -> bool {
         waited < self.timeout && !interrupt::is_due(self.grace)
     }

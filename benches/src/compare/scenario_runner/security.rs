@@ -16,7 +16,7 @@ use crate::workloads::{self, NamedMetrics, cost};
 
 const QUOTA_BYTES_PER_S: f64 = 10e6;
 const QUOTA_CLIENTS: usize = 3;
-/// A user at rest may send ten seconds of its quota at once. That is over before the measurement begins.
+/// An idle user may send ten seconds of its quota at once. That is over before the measurement begins.
 const QUOTA_SETTLE_SECONDS: f64 = 15.0;
 /// Small enough that the requests in flight at the end do not change the rate.
 const QUOTA_REQUEST_BYTES: usize = 131_072;

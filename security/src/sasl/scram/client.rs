@@ -110,7 +110,7 @@ impl ScramClient {
         }
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&first.iterations) {
             return Err(LoginError::invalid(format!(
-                "it asks for {} iterations, not for {ITERATIONS_MIN} to {ITERATIONS_MAX}",
+                "it requires {} iterations, not {ITERATIONS_MIN} to {ITERATIONS_MAX}",
                 first.iterations
             )));
         }

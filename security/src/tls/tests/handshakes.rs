@@ -1,4 +1,4 @@
-//! Which certificates, versions and cipher suites are accepted, and what is said about the others.
+//! Which certificates, versions and cipher suites are accepted, and the errors for the others.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! Finds stored TLS and SASL settings that a listener would be opened without. Kafka ignores them, and uses
-//! the file's value or the default, which may let in more clients.
+//! the file's value or the default, which may accept more clients.
 
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;

@@ -234,7 +234,7 @@ fn matching_acl(binding: &AclBinding, result: Result<(), ApiError>) -> DeleteAcl
     }
 }
 
-/// Stores a change, and returns once all shards of this node obey it.
+/// Stores a change, and returns once all shards of this node apply it.
 async fn commit(
     shard: &Rc<Shard>,
     kind: AuthorizerKind,

@@ -1,4 +1,4 @@
-//! Decides which topics of a DeleteTopics request the client may delete, and what it learns of the others.
+//! Decides which topics of a DeleteTopics request the client may delete, and the errors of the others.
 //!
 //! Kafka's two modes differ. With KRaft, Delete on the cluster covers all topics, and a deletion by name
 //! needs Describe too. With ZooKeeper, a deletion by id needs it.
@@ -15,7 +15,7 @@ const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 /// The rights of one request.
 pub struct DeletionAuthorizer(RequestAuthorizer);
 
-/// The error for a topic, and its name if the client may know it.
+/// The error for a topic, and its name if the client may describe it.
 type DeletionRejection = (ErrorCode, Option<String>);
 
 impl DeletionAuthorizer {
@@ -69,7 +69,7 @@ impl DeletionAuthorizer {
         Err((error, Some(name.to_owned())))
     }
 
-    /// An id that is unknown here is rejected: the controller may know it, and would delete unchecked.
+    /// An id that is unknown here is rejected: the controller may have it, and would delete unchecked.
     fn check_id(
         &self,
         shard: &Shard,

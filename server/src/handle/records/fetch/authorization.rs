@@ -82,7 +82,7 @@ pub(super) fn bind_new_session(
 }
 
 /// Responds to a follower without ClusterAction, without touching any session. One that continues a session
-/// is told that it does not exist, and then names all its partitions.
+/// gets FETCH_SESSION_ID_NOT_FOUND, and then names all its partitions.
 pub(super) async fn deny_follower(
     request: &ApiRequest,
     body: &FetchRequest<'_>,
