@@ -53,17 +53,8 @@ impl SecuredNode {
     }
 
     fn standalone(target: Target, setup: Setup) -> SecuredNode {
-        let mut setup = setup.set("authorizer.class.name", STANDARD_AUTHORIZER);
-        let mut controller = String::new();
-        if target == Target::Kafka {
-            let address = format!("127.0.0.1:{}", free_port());
-            setup = setup.set("controller.quorum.voters", &format!("1@{address}"));
-            controller = format!(",CONTROLLER://{address}");
-            let protocols =
-                "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
-            setup = setup.set("listener.security.protocol.map", protocols);
-        }
-        SecuredNode::with_listeners(setup.of(target), &controller, None)
+        let setup = setup.set("authorizer.class.name", STANDARD_AUTHORIZER);
+        SecuredNode::with_listeners(setup.of(target), None)
     }
 
     fn with_zookeeper(target: Target) -> SecuredNode {
@@ -77,10 +68,10 @@ impl SecuredNode {
             .set("authorizer.class.name", ACL_AUTHORIZER)
             .set("zookeeper.connect", &zookeeper.connect())
             .set("zookeeper.connection.timeout.ms", "60000");
-        SecuredNode::with_listeners(setup, "", Some(zookeeper))
+        SecuredNode::with_listeners(setup, Some(zookeeper))
     }
 
-    fn with_listeners(setup: Setup, more: &str, zookeeper: Option<ZooKeeper>) -> SecuredNode {
+    fn with_listeners(setup: Setup, zookeeper: Option<ZooKeeper>) -> SecuredNode {
         let sasl_port = free_port();
         let listeners =
             format!("PLAINTEXT://127.0.0.1:{{port}},SASL_PLAINTEXT://127.0.0.1:{sasl_port}");
@@ -90,8 +81,7 @@ impl SecuredNode {
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
         let setup = setup
             .set("broker.id", "1")
-            .set("listeners", &format!("{listeners}{more}"))
-            .set("advertised.listeners", &listeners)
+            .listeners(&listeners)
             .set("sasl.enabled.mechanisms", "PLAIN")
             .set(
                 "listener.name.sasl_plaintext.plain.sasl.jaas.config",

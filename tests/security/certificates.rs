@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use chiplog_tests::certificates::{key_store, path, text, trust_store};
 use chiplog_tests::java::{Tool, ToolOutput, run};
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::paths::free_port;
 use tempfile::NamedTempFile;
 
@@ -20,9 +20,9 @@ fn start() -> (Node, u16, NamedTempFile) {
     std::fs::write(&trusted, text("ca.pem") + &text("stranger.crt")).unwrap();
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let rules = "RULE:^CN=(.*),OU=Sales,O=Example., Inc.,C=US$/$1/U,DEFAULT";
-    let mut setup = Setup::new()
+    let setup = Setup::new()
         .set("node.id", "1")
-        .set("listeners", &listeners)
+        .listeners(&listeners)
         .set("advertised.listeners", &advertised)
         .set("ssl.keystore.type", "PEM")
         .set("ssl.keystore.key", &joined("self-signed.key"))
@@ -33,17 +33,6 @@ fn start() -> (Node, u16, NamedTempFile) {
         .set("ssl.principal.mapping.rules", rules)
         .set("authorizer.class.name", authorizer)
         .set("super.users", "User:ANONYMOUS;User:CAROL;User:CN=alice");
-    if Target::selected() == Target::Kafka {
-        let controller = format!("127.0.0.1:{}", free_port());
-        let map = "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT";
-        setup = setup
-            .set(
-                "listeners",
-                &format!("{listeners},CONTROLLER://{controller}"),
-            )
-            .set("listener.security.protocol.map", map)
-            .set("controller.quorum.voters", &format!("1@{controller}"));
-    }
     (Node::start_with(setup), port, trusted)
 }
 

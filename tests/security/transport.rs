@@ -8,7 +8,7 @@ mod run_time;
 mod tls_client;
 
 use chiplog_tests::certificates::{key_store, trust_store};
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::paths::free_port;
 
 /// A node with a PLAINTEXT listener, and an SSL listener on `port`.
@@ -27,22 +27,8 @@ impl TlsNode {
 }
 
 fn setup(port: u16, settings: &[(&str, &str)]) -> Setup {
-    let advertised = format!("PLAINTEXT://127.0.0.1:{{port}},SSL://127.0.0.1:{port}");
-    let mut setup = Setup::new()
-        .set("listeners", &advertised)
-        .set("advertised.listeners", &advertised)
-        .set("node.id", "1");
-    if Target::selected() == Target::Kafka {
-        let controller = format!("127.0.0.1:{}", free_port());
-        let map = "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT";
-        setup = setup
-            .set(
-                "listeners",
-                &format!("{advertised},CONTROLLER://{controller}"),
-            )
-            .set("listener.security.protocol.map", map)
-            .set("controller.quorum.voters", &format!("1@{controller}"));
-    }
+    let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},SSL://127.0.0.1:{port}");
+    let setup = Setup::new().listeners(&listeners).set("node.id", "1");
     let setup = with_stores(setup, "broker.pem");
     let settings = settings.iter();
     settings.fold(setup, |setup, (key, value)| setup.set(key, value))

@@ -26,28 +26,14 @@ fn scram_users_are_added_changed_and_removed_while_the_node_runs() {
             (listener.list_topics(mechanism, user, password).exit == exit).then_some(())
         });
     };
+    let add = |credential| alter_user(&node, user, "--add-config", credential);
     rejected("SCRAM-SHA-256", user, "first");
-    alter_user(
-        &node,
-        user,
-        "--add-config",
-        "SCRAM-SHA-256=[password=first]",
-    );
+    add("SCRAM-SHA-256=[password=first]");
     wait_until_exit_is(0, "SCRAM-SHA-256", "first");
     rejected("SCRAM-SHA-512", user, "first");
-    alter_user(
-        &node,
-        user,
-        "--add-config",
-        "SCRAM-SHA-512=[iterations=4097,password=second]",
-    );
+    add("SCRAM-SHA-512=[iterations=4097,password=second]");
     wait_until_exit_is(0, "SCRAM-SHA-512", "second");
-    alter_user(
-        &node,
-        user,
-        "--add-config",
-        "SCRAM-SHA-256=[password=third]",
-    );
+    add("SCRAM-SHA-256=[password=third]");
     wait_until_exit_is(0, "SCRAM-SHA-256", "third");
     rejected("SCRAM-SHA-256", user, "first");
     alter_user(&node, user, "--delete-config", "SCRAM-SHA-512");

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use super::Target;
+use crate::paths::free_port;
 use crate::sandbox::Sandbox;
 use crate::wall_clock::WallClock;
 
@@ -39,6 +40,23 @@ impl Setup {
     pub fn of(mut self, target: Target) -> Setup {
         self.target = Some(target);
         self
+    }
+
+    /// Sets `listeners` and `advertised.listeners`. Kafka with KRaft also gets the listener CONTROLLER, which a later
+    /// `listener.security.protocol.map` must have. [`Setup::of`] must come first.
+    pub fn listeners(self, listeners: &str) -> Setup {
+        let setup = self.set("advertised.listeners", listeners);
+        if setup.target.unwrap_or_else(Target::selected) != Target::Kafka {
+            return setup.set("listeners", listeners);
+        }
+        let controller = format!("127.0.0.1:{}", free_port());
+        let all = format!("{listeners},CONTROLLER://{controller}");
+        let protocols = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,\
+                         SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT";
+        setup
+            .set("listeners", &all)
+            .set("listener.security.protocol.map", protocols)
+            .set("controller.quorum.voters", &format!("1@{controller}"))
     }
 
     /// Starts chiplog with this `server.properties`, which has the log directories.
