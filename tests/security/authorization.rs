@@ -41,23 +41,23 @@ const LITERAL: i8 = 3;
 const NUMBERED_USERS: usize = 200;
 
 /// A node with an authorizer.
-struct SecuredNode {
+struct AuthorizingNode {
     node: Node,
     sasl_port: u16,
     _zookeeper: Option<ZooKeeper>,
 }
 
-impl SecuredNode {
-    fn start() -> SecuredNode {
-        SecuredNode::standalone(Target::selected(), Setup::new())
+impl AuthorizingNode {
+    fn start() -> AuthorizingNode {
+        AuthorizingNode::standalone(Target::selected(), Setup::new())
     }
 
-    fn standalone(target: Target, setup: Setup) -> SecuredNode {
+    fn standalone(target: Target, setup: Setup) -> AuthorizingNode {
         let setup = setup.set("authorizer.class.name", STANDARD_AUTHORIZER);
-        SecuredNode::with_listeners(setup.of(target), None)
+        AuthorizingNode::with_listeners(setup.of(target), None)
     }
 
-    fn with_zookeeper(target: Target) -> SecuredNode {
+    fn with_zookeeper(target: Target) -> AuthorizingNode {
         let zookeeper = ZooKeeper::shared();
         let port = zookeeper.port();
         let setup = Setup::new()
@@ -68,10 +68,10 @@ impl SecuredNode {
             .set("authorizer.class.name", ACL_AUTHORIZER)
             .set("zookeeper.connect", &zookeeper.connect())
             .set("zookeeper.connection.timeout.ms", "60000");
-        SecuredNode::with_listeners(setup, Some(zookeeper))
+        AuthorizingNode::with_listeners(setup, Some(zookeeper))
     }
 
-    fn with_listeners(setup: Setup, zookeeper: Option<ZooKeeper>) -> SecuredNode {
+    fn with_listeners(setup: Setup, zookeeper: Option<ZooKeeper>) -> AuthorizingNode {
         let sasl_port = free_port();
         let listeners =
             format!("PLAINTEXT://127.0.0.1:{{port}},SASL_PLAINTEXT://127.0.0.1:{sasl_port}");
@@ -94,7 +94,7 @@ impl SecuredNode {
             .set("transaction.state.log.num.partitions", "1")
             .set("transaction.state.log.replication.factor", "1")
             .set("transaction.state.log.min.isr", "1");
-        SecuredNode {
+        AuthorizingNode {
             node: Node::start_with(setup),
             sasl_port,
             _zookeeper: zookeeper,
@@ -119,7 +119,7 @@ impl SecuredNode {
 
 /// An ACL with a literal pattern.
 #[derive(Clone, Copy)]
-struct Acl {
+struct LiteralAcl {
     user: &'static str,
     host: &'static str,
     permission: i8,
@@ -129,9 +129,9 @@ struct Acl {
 
 const THE_CLUSTER: (i8, &str) = (CLUSTER, "kafka-cluster");
 
-impl Acl {
-    fn allowing(user: &'static str, operation: i8, resource: (i8, &'static str)) -> Acl {
-        Acl {
+impl LiteralAcl {
+    fn allowing(user: &'static str, operation: i8, resource: (i8, &'static str)) -> LiteralAcl {
+        LiteralAcl {
             user,
             host: "*",
             permission: ALLOW,
@@ -141,7 +141,7 @@ impl Acl {
     }
 
     /// Creates the ACL, and waits until the node has it.
-    fn create(self, node: &Node) -> Acl {
+    fn create(self, node: &Node) -> LiteralAcl {
         self.change(node, CREATE_ACLS, 1);
         self
     }

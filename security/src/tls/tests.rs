@@ -17,32 +17,32 @@ const CERTIFICATES: &str = include_str!("../../samples/tls/certificates.txt");
 
 /// Settings, of which later ones replace earlier ones.
 #[derive(Clone, Debug, Default)]
-struct Given(Vec<(String, String)>);
+struct TestSettings(Vec<(String, String)>);
 
-impl Given {
+impl TestSettings {
     /// The chain and the trusted certificates with these names, as PEM without line breaks.
-    fn stores(chain: &str, trusted: &str) -> Given {
+    fn stores(chain: &str, trusted: &str) -> TestSettings {
         let own = chain.split(',').next().unwrap();
-        Given::trusting(trusted)
+        TestSettings::trusting(trusted)
             .set("ssl.keystore.type", "PEM")
             .set("ssl.keystore.key", &key_pem(own))
             .set("ssl.keystore.certificate.chain", &pem(chain))
     }
 
-    fn trusting(trusted: &str) -> Given {
-        Given::default()
+    fn trusting(trusted: &str) -> TestSettings {
+        TestSettings::default()
             .set("ssl.truststore.type", "PEM")
             .set("ssl.truststore.certificates", &pem(trusted))
     }
 
     /// A file of `security/samples/key_stores` as the store with this prefix.
-    fn sample_file(self, prefix: &str, name: &str) -> Given {
+    fn sample_file(self, prefix: &str, name: &str) -> TestSettings {
         let path = format!("{}/samples/key_stores/{name}", env!("CARGO_MANIFEST_DIR"));
         self.set(&format!("{prefix}.location"), &path)
             .set(&format!("{prefix}.password"), "changeit")
     }
 
-    fn set(mut self, key: &str, value: &str) -> Given {
+    fn set(mut self, key: &str, value: &str) -> TestSettings {
         self.0.push((key.to_owned(), value.to_owned()));
         self
     }
@@ -98,7 +98,11 @@ fn connect(client: &ClientTls, server: &ServerTls, host: &str) -> Result<Connect
     Ok(server)
 }
 
-fn connect_with(client: &Given, server: &Given, host: &str) -> Result<Connection, String> {
+fn connect_with(
+    client: &TestSettings,
+    server: &TestSettings,
+    host: &str,
+) -> Result<Connection, String> {
     let client = client.client().map_err(|error| error.0)?;
     connect(&client, &server.server().map_err(|error| error.0)?, host)
 }

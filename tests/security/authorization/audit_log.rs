@@ -4,13 +4,13 @@
 use chiplog_tests::node::{Setup, Target};
 use chiplog_tests::raw::{Body, Connection, FIND_COORDINATOR, METADATA, batch, produce_to};
 
-use super::{Acl, DENY, SecuredNode, TOPIC, WRITE};
+use super::{AuthorizingNode, DENY, LiteralAcl, TOPIC, WRITE};
 
 const INCREMENTAL_ALTER_CONFIGS: i16 = 44;
 const BROKER_LOGGER: i8 = 8;
 const LOGGER: &str = "kafka.authorizer.logger";
 
-fn set_level(secured: &SecuredNode, level: &str) {
+fn set_level(secured: &AuthorizingNode, level: &str) {
     let resource = Body::new().i32(1).i8(BROKER_LOGGER).string("1");
     let body = resource.i32(1).string(LOGGER).i8(0).string(level).i8(0);
     let mut admin = secured.node.connect();
@@ -24,10 +24,10 @@ fn produce(client: &mut Connection, topic: &str) {
 }
 
 /// Causes denials by no ACL and by an ACL, and at DEBUG a grant to a super user. Waits for the three lines.
-fn expect_lines(secured: &SecuredNode, operation: &str, rules: [&str; 3]) {
-    let denial = Acl {
+fn expect_lines(secured: &AuthorizingNode, operation: &str, rules: [&str; 3]) {
+    let denial = LiteralAcl {
         permission: DENY,
-        ..Acl::allowing("alice", WRITE, (TOPIC, "b"))
+        ..LiteralAcl::allowing("alice", WRITE, (TOPIC, "b"))
     };
     denial.create(&secured.node);
     let mut alice = secured.log_in("alice");
@@ -58,19 +58,19 @@ fn a_standalone_node_has_the_lines_of_the_standard_authorizer() {
          patternType=LITERAL, principal=User:alice, host=*, operation=WRITE, permissionType=DENY))",
         " based on rule SuperUser",
     ];
-    expect_lines(&SecuredNode::start(), "operation = WRITE", rules);
+    expect_lines(&AuthorizingNode::start(), "operation = WRITE", rules);
 }
 
 #[test]
 fn a_broker_with_zookeeper_has_the_lines_of_the_acl_authorizer() {
-    let secured = SecuredNode::with_zookeeper(Target::selected());
+    let secured = AuthorizingNode::with_zookeeper(Target::selected());
     expect_lines(&secured, "Operation = Write", [""; 3]);
 }
 
 #[test]
 fn a_client_can_neither_flood_nor_forge_lines() {
     const TOPICS: i32 = 20_000;
-    let secured = SecuredNode::standalone(Target::Chiplog, Setup::new());
+    let secured = AuthorizingNode::standalone(Target::Chiplog, Setup::new());
     let node = &secured.node;
     node.create_topic("filtered", 1);
     let (mut alice, mut bob) = (secured.log_in("alice"), secured.log_in("bob"));

@@ -8,8 +8,8 @@ use chiplog_tests::node::{Setup, Target};
 use chiplog_tests::raw::{Body, Connection, FETCH, batch, produce_to};
 
 use super::{
-    ACL_AUTHORIZER, ALL, Acl, CLUSTER_ACTION, DENY, READ, SecuredNode, THE_CLUSTER, TOPIC,
-    TOPIC_AUTHORIZATION_FAILED,
+    ACL_AUTHORIZER, ALL, AuthorizingNode, CLUSTER_ACTION, DENY, LiteralAcl, READ, THE_CLUSTER,
+    TOPIC, TOPIC_AUTHORIZATION_FAILED,
 };
 
 const FETCH_SESSION_ID_NOT_FOUND: i16 = 70;
@@ -26,7 +26,7 @@ struct Session {
 }
 
 impl Session {
-    fn of(secured: &SecuredNode, user: &str) -> Session {
+    fn of(secured: &AuthorizingNode, user: &str) -> Session {
         Session {
             client: secured.log_in(user),
             id: 0,
@@ -73,7 +73,7 @@ fn results(expected: &[(&str, i16)]) -> Result<TopicResults, i16> {
     Ok(expected.iter().map(result).collect())
 }
 
-fn create_with_record(secured: &SecuredNode, topic: &str) {
+fn create_with_record(secured: &AuthorizingNode, topic: &str) {
     secured.node.create_topic(topic, 1);
     let produced = produce_to(&mut secured.node.connect(), topic, &batch(&[b"value"]));
     assert_eq!(produced.unwrap().0, 0);
@@ -81,10 +81,10 @@ fn create_with_record(secured: &SecuredNode, topic: &str) {
 
 #[test]
 fn a_revoked_right_stops_a_topic_of_a_session() {
-    let secured = SecuredNode::start();
+    let secured = AuthorizingNode::start();
     let [_, on_b] = ["a", "b"].map(|topic| {
         create_with_record(&secured, topic);
-        Acl::allowing("alice", READ, (TOPIC, topic)).create(&secured.node)
+        LiteralAcl::allowing("alice", READ, (TOPIC, topic)).create(&secured.node)
     });
     let mut session = Session::of(&secured, "alice");
     let both = results(&[("a", 0), ("b", 0)]);
@@ -102,9 +102,9 @@ fn a_revoked_right_stops_a_topic_of_a_session() {
 #[test]
 fn a_session_is_unknown_to_other_principals() {
     // With one shard both connections have the same cache. Kafka draws its ids at random instead.
-    let secured = SecuredNode::standalone(Target::Chiplog, Setup::new().set("num.shards", "1"));
+    let secured = AuthorizingNode::standalone(Target::Chiplog, Setup::new().set("num.shards", "1"));
     create_with_record(&secured, "a");
-    Acl::allowing("alice", READ, (TOPIC, "a")).create(&secured.node);
+    LiteralAcl::allowing("alice", READ, (TOPIC, "a")).create(&secured.node);
     let mut alice = Session::of(&secured, "alice");
     assert_eq!(alice.fetch(&[("a", 1)]), results(&[("a", 0)]));
     let mut bob = Session::of(&secured, "bob");
@@ -119,12 +119,12 @@ fn a_session_is_unknown_to_other_principals() {
 
 #[test]
 fn a_fetch_of_very_many_partitions_hides_which_topics_exist() {
-    let secured = SecuredNode::start();
+    let secured = AuthorizingNode::start();
     for topic in ["open", "secret"] {
         create_with_record(&secured, topic);
     }
     for topic in ["open", "gone"] {
-        Acl::allowing("alice", READ, (TOPIC, topic)).create(&secured.node);
+        LiteralAcl::allowing("alice", READ, (TOPIC, topic)).create(&secured.node);
     }
     let topics = [("open", 1), ("secret", 2), ("missing", 5000), ("gone", 1)];
     let expected = results(&[
@@ -152,10 +152,10 @@ fn a_follower_replicates_only_while_it_has_cluster_action() {
     let (leader, follower) = (&cluster[1], &cluster[2]);
 
     cluster.produce(1, "t", &[b"value"]);
-    Acl::allowing("ANONYMOUS", ALL, THE_CLUSTER).create(leader);
-    let denial = Acl {
+    LiteralAcl::allowing("ANONYMOUS", ALL, THE_CLUSTER).create(leader);
+    let denial = LiteralAcl {
         permission: DENY,
-        ..Acl::allowing("ANONYMOUS", CLUSTER_ACTION, THE_CLUSTER)
+        ..LiteralAcl::allowing("ANONYMOUS", CLUSTER_ACTION, THE_CLUSTER)
     };
     denial.create(leader);
     leader.wait_for_line(&["Denied Operation = ClusterAction", "request = Fetch"]);

@@ -16,7 +16,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, Prod
 use rdkafka::{ClientConfig, ClientContext, Message};
 
 use super::{
-    Acl, CREATE, DESCRIBE, GROUP, READ, SecuredNode, THE_CLUSTER, TOPIC,
+    AuthorizingNode, CREATE, DESCRIBE, GROUP, LiteralAcl, READ, THE_CLUSTER, TOPIC,
     TOPIC_AUTHORIZATION_FAILED as DENIED, WRITE,
 };
 
@@ -28,13 +28,13 @@ fn produce(client: &mut Connection, topic: &str) -> i16 {
 
 #[test]
 fn rights_apply_to_the_next_request_of_an_open_connection() {
-    let secured = SecuredNode::start();
+    let secured = AuthorizingNode::start();
     let node = &secured.node;
     node.create_topic("t", 1);
     let mut alice = secured.log_in("alice");
     assert_eq!(produce(&mut alice, "t"), DENIED);
-    let write = Acl::allowing("alice", WRITE, (TOPIC, "t"));
-    let from = |host| Acl { host, ..write };
+    let write = LiteralAcl::allowing("alice", WRITE, (TOPIC, "t"));
+    let from = |host| LiteralAcl { host, ..write };
     from("127.0.0.2").create(node);
     assert_eq!(produce(&mut alice, "t"), DENIED);
     from("127.0.0.1").create(node);
@@ -50,11 +50,11 @@ fn rights_apply_to_the_next_request_of_an_open_connection() {
 #[test]
 fn everyone_is_allowed_only_while_a_resource_has_no_acl() {
     let setup = Setup::new().set("allow.everyone.if.no.acl.found", "true");
-    let secured = SecuredNode::standalone(Target::selected(), setup);
+    let secured = AuthorizingNode::standalone(Target::selected(), setup);
     secured.node.create_topic("t", 1);
     let mut alice = secured.log_in("alice");
     assert_eq!(produce(&mut alice, "t"), 0);
-    Acl::allowing("bob", READ, (TOPIC, "t")).create(&secured.node);
+    LiteralAcl::allowing("bob", READ, (TOPIC, "t")).create(&secured.node);
     assert_eq!(produce(&mut alice, "t"), DENIED);
 }
 
@@ -72,15 +72,15 @@ fn metadata_error(client: &mut Connection, topic: &str) -> i16 {
 
 #[test]
 fn topics_are_created_automatically_with_describe_and_create() {
-    let secured = SecuredNode::start();
+    let secured = AuthorizingNode::start();
     let node = &secured.node;
     for topic in ["described", "both"] {
-        Acl::allowing("*", DESCRIBE, (TOPIC, topic)).create(node);
+        LiteralAcl::allowing("*", DESCRIBE, (TOPIC, topic)).create(node);
     }
     for topic in ["undescribed", "both"] {
-        Acl::allowing("alice", CREATE, (TOPIC, topic)).create(node);
+        LiteralAcl::allowing("alice", CREATE, (TOPIC, topic)).create(node);
     }
-    Acl::allowing("bob", CREATE, THE_CLUSTER).create(node);
+    LiteralAcl::allowing("bob", CREATE, THE_CLUSTER).create(node);
     let (mut alice, mut bob) = (secured.log_in("alice"), secured.log_in("bob"));
     assert_eq!(metadata_error(&mut alice, "described"), DENIED);
     assert_eq!(metadata_error(&mut alice, "undescribed"), DENIED);
@@ -103,11 +103,11 @@ fn denied_changes_have_no_effect() {
     const DELETE_RECORDS: i16 = 21;
     const CREATE_PARTITIONS: i16 = 37;
     const ALTER_CONFIGS: i16 = 33;
-    let secured = SecuredNode::start();
+    let secured = AuthorizingNode::start();
     secured.node.create_topic("t", 1);
     let (mut admin, mut alice) = (secured.node.connect(), secured.log_in("alice"));
     assert_eq!(produce(&mut admin, "t"), 0);
-    Acl::allowing("alice", READ, (TOPIC, "*")).create(&secured.node);
+    LiteralAcl::allowing("alice", READ, (TOPIC, "*")).create(&secured.node);
     let one = |topic| Body::new().i32(1).string(topic);
     let limit = Body::new().i32(1).i8(TOPIC).string("t").i32(1);
     let limit = limit.string("max.message.bytes").string("1").i8(0);
@@ -149,13 +149,13 @@ impl ProducerContext for Deliveries {
 
 #[test]
 fn librdkafka_needs_only_the_documented_rights() {
-    let secured = SecuredNode::start();
+    let secured = AuthorizingNode::start();
     let node = &secured.node;
     node.create_topic("t", 1);
     node.create_topic("secret", 1);
-    Acl::allowing("alice", WRITE, (TOPIC, "t")).create(node);
-    Acl::allowing("bob", READ, (TOPIC, "t")).create(node);
-    Acl::allowing("bob", READ, (GROUP, "g")).create(node);
+    LiteralAcl::allowing("alice", WRITE, (TOPIC, "t")).create(node);
+    LiteralAcl::allowing("bob", READ, (TOPIC, "t")).create(node);
+    LiteralAcl::allowing("bob", READ, (GROUP, "g")).create(node);
     let config = |user| {
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", secured.sasl_address());

@@ -16,7 +16,7 @@ use chiplog_tests::java::run_client;
 use chiplog_tests::node::{Setup, Target};
 use chiplog_tests::paths::tests_directory;
 
-use super::SecuredNode;
+use super::AuthorizingNode;
 
 const BOTH_MODES: &str = "both_modes";
 const STANDALONE: &str = "standalone";
@@ -27,7 +27,7 @@ fn path_of(table: &str) -> PathBuf {
 }
 
 /// Runs the tables `run`. Together with `others` they must have a row for each API of the node.
-fn compare(secured: &SecuredNode, run: &[&str], others: &[&str]) {
+fn compare(secured: &AuthorizingNode, run: &[&str], others: &[&str]) {
     drop(secured.log_in("root"));
     let path = |table: &&str| path_of(table).display().to_string();
     let mut words = vec![secured.node.bootstrap(), secured.sasl_address()];
@@ -67,13 +67,13 @@ fn rows(text: &str) -> Vec<String> {
 
 #[test]
 fn a_standalone_node_authorizes_every_api() {
-    let secured = SecuredNode::standalone(Target::selected(), Setup::new());
+    let secured = AuthorizingNode::standalone(Target::selected(), Setup::new());
     compare(&secured, &[BOTH_MODES, STANDALONE], &[]);
 }
 
 #[test]
 fn a_broker_with_zookeeper_authorizes_its_own_apis() {
-    let secured = SecuredNode::with_zookeeper(Target::selected());
+    let secured = AuthorizingNode::with_zookeeper(Target::selected());
     compare(&secured, &[ZOOKEEPER], &[BOTH_MODES]);
 }
 
@@ -82,19 +82,19 @@ mod long {
 
     #[test]
     fn a_broker_with_zookeeper_authorizes_every_api() {
-        let secured = SecuredNode::with_zookeeper(Target::Chiplog);
+        let secured = AuthorizingNode::with_zookeeper(Target::Chiplog);
         compare(&secured, &[BOTH_MODES, ZOOKEEPER], &[]);
     }
 
     #[test]
     fn the_tables_are_true_of_kafka_with_kraft() {
-        let secured = SecuredNode::standalone(Target::Kafka, Setup::new());
+        let secured = AuthorizingNode::standalone(Target::Kafka, Setup::new());
         compare(&secured, &[BOTH_MODES, STANDALONE], &[]);
     }
 
     #[test]
     fn the_tables_are_true_of_kafka_with_zookeeper() {
-        let secured = SecuredNode::with_zookeeper(Target::Kafka);
+        let secured = AuthorizingNode::with_zookeeper(Target::Kafka);
         compare(&secured, &[BOTH_MODES, ZOOKEEPER], &[]);
     }
 }

@@ -32,8 +32,8 @@ fn certificates_are_accepted_as_by_java() {
     for [chain, trusted, host, as_server, as_client] in rows(table) {
         let is_stricter = STRICTER_THAN_JAVA.contains(&(chain, trusted));
         for version in VERSIONS {
-            let holder = Given::stores(chain, "root").set("ssl.enabled.protocols", version);
-            let checker = Given::stores("plain", trusted).set("ssl.client.auth", "required");
+            let holder = TestSettings::stores(chain, "root").set("ssl.enabled.protocols", version);
+            let checker = TestSettings::stores("plain", trusted).set("ssl.client.auth", "required");
             let outcomes = [
                 ("server", connect_with(&checker, &holder, host), as_server),
                 ("client", connect_with(&holder, &checker, HOST), as_client),
@@ -108,7 +108,7 @@ fn rejections_name_the_rule() {
     ] {
         assert_fails(verify(chain, trusted, PeerRole::Client), expected);
     }
-    let plain = Given::stores("plain", "root");
+    let plain = TestSettings::stores("plain", "root");
     assert_fails(
         connect_with(&plain, &plain, "other.test"),
         "is not for other.test: its subject alternative names are DNS:kafka.test, IP:127.0.0.1, IP:::1",
@@ -137,7 +137,7 @@ fn a_certificate_without_its_private_key_is_rejected() {
     let other_key = other_key.unwrap();
     for version in VERSIONS {
         for name in ["plain", "v1"] {
-            let given = Given::stores(name, "root")
+            let given = TestSettings::stores(name, "root")
                 .set("ssl.enabled.protocols", version)
                 .set("ssl.client.auth", "required");
             let copied = CertifiedKey::new(vec![der(name)], other_key.clone());
@@ -169,18 +169,18 @@ fn client_auth_decides_who_needs_a_certificate() {
     let (anonymous, user) = (Ok("User:ANONYMOUS"), Ok("User:CN=kafka.test,O=Example"));
     let (missing, forged) = (Err("sent no certificate"), Err("the same name"));
     let clients = [
-        Given::stores("v1", "root"),
-        Given::trusting("root"),
+        TestSettings::stores("v1", "root"),
+        TestSettings::trusting("root"),
         // It does not send its certificate.
-        Given::stores("of-other-root", "root"),
-        Given::stores("of-same-name-root", "root"),
+        TestSettings::stores("of-other-root", "root"),
+        TestSettings::stores("of-same-name-root", "root"),
     ];
     for (client_auth, expected) in [
         ("none", [anonymous; 4]),
         ("requested", [user, anonymous, anonymous, forged]),
         ("required", [user, missing, missing, forged]),
     ] {
-        let server = Given::stores("plain", "root").set("ssl.client.auth", client_auth);
+        let server = TestSettings::stores("plain", "root").set("ssl.client.auth", client_auth);
         let server = server.server().unwrap();
         for (client, expected) in clients.iter().zip(expected) {
             let principal = connect(&client.client().unwrap(), &server, HOST)
@@ -195,8 +195,8 @@ fn client_auth_decides_who_needs_a_certificate() {
 
 #[test]
 fn host_names_are_checked_unless_that_is_turned_off() {
-    let server = Given::stores("plain", "root");
-    let unchecked = Given::trusting("root").set("ssl.endpoint.identification.algorithm", "");
+    let server = TestSettings::stores("plain", "root");
+    let unchecked = TestSettings::trusting("root").set("ssl.endpoint.identification.algorithm", "");
     for host in ["[::1]", "::1%lo", "0:0:0:0:0:0:0:1", "kafka.test."] {
         connect_with(&server, &server, host).unwrap();
     }
@@ -204,7 +204,7 @@ fn host_names_are_checked_unless_that_is_turned_off() {
         assert_fails(connect_with(&server, &server, host), "accepts every name");
         connect_with(&unchecked, &server, host).unwrap();
     }
-    let foreign = Given::stores("of-other-root", "root");
+    let foreign = TestSettings::stores("of-other-root", "root");
     assert_fails(
         connect_with(&unchecked, &foreign, HOST),
         "not in the trust store",
@@ -213,7 +213,7 @@ fn host_names_are_checked_unless_that_is_turned_off() {
 
 #[test]
 fn the_server_chooses_among_common_versions_and_suites() {
-    let both = Given::stores("plain", "root");
+    let both = TestSettings::stores("plain", "root");
     let suites = |names| both.clone().set("ssl.cipher.suites", names);
     let only = |version| both.clone().set("ssl.enabled.protocols", version);
     let older = both.clone().set("ssl.protocol", "TLSv1.2");
@@ -246,11 +246,11 @@ fn the_server_chooses_among_common_versions_and_suites() {
 
 #[test]
 fn of_several_keys_one_is_chosen_that_the_client_supports() {
-    let server = Given::default().sample_file("ssl.keystore", "three_keys.jks");
+    let server = TestSettings::default().sample_file("ssl.keystore", "three_keys.jks");
     let server = server.server().unwrap();
     assert_eq!(server.warnings().len(), 1);
     assert!(server.warnings()[0].contains("has a DSA key"));
-    let client = Given::default().sample_file("ssl.truststore", "three_keys.jks");
+    let client = TestSettings::default().sample_file("ssl.truststore", "three_keys.jks");
     for (suites, expected) in [
         ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "_RSA_"),
         (
@@ -268,7 +268,7 @@ fn of_several_keys_one_is_chosen_that_the_client_supports() {
 #[test]
 fn sessions_are_not_resumed() {
     for version in VERSIONS {
-        let given = Given::stores("plain", "root").set("ssl.enabled.protocols", version);
+        let given = TestSettings::stores("plain", "root").set("ssl.enabled.protocols", version);
         let server = given.server().unwrap();
         let mut config = Arc::unwrap_or_clone(given.client().unwrap().config());
         config.resumption = rustls::client::Resumption::default();
@@ -284,11 +284,11 @@ fn sessions_are_not_resumed() {
 
 #[test]
 fn the_rejected_side_explains_the_alert() {
-    let server = Given::stores("plain", "root").set("ssl.client.auth", "required");
+    let server = TestSettings::stores("plain", "root").set("ssl.client.auth", "required");
     for (client, expected) in [
-        (Given::trusting("root"), "it requires a certificate"),
+        (TestSettings::trusting("root"), "it requires a certificate"),
         (
-            Given::stores("expired", "root"),
+            TestSettings::stores("expired", "root"),
             "it rejects the certificate of this side",
         ),
     ] {
@@ -308,7 +308,7 @@ fn the_rejected_side_explains_the_alert() {
 
 #[test]
 fn a_plain_request_is_recognised() {
-    let server = Given::stores("plain", "root").server().unwrap();
+    let server = TestSettings::stores("plain", "root").server().unwrap();
     let mut server = ServerConnection::new(server.config()).unwrap();
     let api_versions = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
     server.read_tls(&mut api_versions.as_slice()).unwrap();

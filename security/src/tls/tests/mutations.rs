@@ -9,7 +9,7 @@ use crate::mutation::mutated;
 #[test]
 fn changed_certificates_are_rejected() {
     let trusted = TrustedCertificates::new(&["root", "rsa-root", "self-signed"].map(der));
-    let server = Given::stores("plain", "root").server().unwrap();
+    let server = TestSettings::stores("plain", "root").server().unwrap();
     let chains = [
         "plain",
         "v1",

@@ -5,9 +5,9 @@ use super::*;
 #[test]
 fn subjects_and_alternative_names_must_be_kept_unless_changes_are_allowed() {
     let (dn, san) = ("ssl.allow.dn.changes", "ssl.allow.san.changes");
-    let old = Given::stores("plain", "root").server().unwrap();
-    let check = |new: &Given| old.check_replacement(&new.server().unwrap());
-    check(&Given::stores("renewed,root", "other-root")).unwrap();
+    let old = TestSettings::stores("plain", "root").server().unwrap();
+    let check = |new: &TestSettings| old.check_replacement(&new.server().unwrap());
+    check(&TestSettings::stores("renewed,root", "other-root")).unwrap();
     for (name, expected, allowing, other) in [
         (
             "other-subject",
@@ -22,12 +22,12 @@ fn subjects_and_alternative_names_must_be_kept_unless_changes_are_allowed() {
             dn,
         ),
     ] {
-        let new = Given::stores(name, "root");
+        let new = TestSettings::stores(name, "root");
         assert_fails(check(&new), expected);
         assert_fails(check(&new.clone().set(other, "true")), expected);
         check(&new.set(allowing, "true")).unwrap();
     }
-    let several = Given::default().sample_file("ssl.keystore", "three_keys.jks");
+    let several = TestSettings::default().sample_file("ssl.keystore", "three_keys.jks");
     let several = several.set(dn, "true");
     assert_fails(check(&several), "has 1 private keys, and the new one 2");
     check(&several.set(san, "true")).unwrap();
@@ -35,7 +35,7 @@ fn subjects_and_alternative_names_must_be_kept_unless_changes_are_allowed() {
 
 #[test]
 fn a_trust_store_cannot_be_added() {
-    let with = Given::stores("plain", "root");
+    let with = TestSettings::stores("plain", "root");
     let without = with.clone().set("ssl.truststore.certificates", "");
     let (with, without) = (with.server().unwrap(), without.server().unwrap());
     assert_fails(without.check_replacement(&with), "cannot be added");
@@ -45,7 +45,7 @@ fn a_trust_store_cannot_be_added() {
 #[test]
 fn brokers_with_old_and_new_stores_must_accept_each_other() {
     let broker = |chain, trusted| {
-        let given = Given::stores(chain, trusted).set("ssl.client.auth", "required");
+        let given = TestSettings::stores(chain, trusted).set("ssl.client.auth", "required");
         given.server().unwrap()
     };
     let alone = |tls: ServerTls| tls.check_inter_broker(&tls);
@@ -84,7 +84,7 @@ fn files_have_changed_if_their_content_has() {
     let path = directory.path().join("broker.pem");
     let write = |name| std::fs::write(&path, key_pem(name) + &pem(name)).unwrap();
     write("plain");
-    let given = Given::default()
+    let given = TestSettings::default()
         .set("ssl.keystore.type", "PEM")
         .set("ssl.keystore.location", path.to_str().unwrap());
     let loaded = given.server().unwrap();
@@ -99,7 +99,7 @@ fn files_have_changed_if_their_content_has() {
 
 #[test]
 fn a_successor_that_is_invalid_now_or_has_a_shorter_chain_is_noticed() {
-    let of = |chain| Given::stores(chain, "root").server().unwrap();
+    let of = |chain| TestSettings::stores(chain, "root").server().unwrap();
     for invalid in ["expired", "future"] {
         let checked = of("plain").check_successor_dates(&of(invalid));
         assert_fails(checked, "in the changed key store");

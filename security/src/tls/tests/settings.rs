@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn the_lists_have_the_keys_that_are_read() {
     let read = RefCell::new(Vec::new());
-    let given = Given::stores("plain", "root");
+    let given = TestSettings::stores("plain", "root");
     let lookup = |key: &str| {
         read.borrow_mut().push(key.to_owned());
         Some(given.0.iter().find(|it| it.0 == key)?.1.clone())
@@ -103,7 +103,9 @@ fn invalid_values_and_combinations_are_refused() {
         ("principal.builder.class", "a.B", "Java code"),
     ] {
         assert_fails(
-            Given::stores("plain", "root").set(key, value).parse(),
+            TestSettings::stores("plain", "root")
+                .set(key, value)
+                .parse(),
             expected,
         );
     }
@@ -112,21 +114,21 @@ fn invalid_values_and_combinations_are_refused() {
         ("ssl.keystore.password", "without ssl.keystore.location"),
         ("ssl.truststore.password", "without ssl.truststore.location"),
     ] {
-        assert_fails(Given::default().set(key, "a").parse(), expected);
+        assert_fails(TestSettings::default().set(key, "a").parse(), expected);
     }
 }
 
 #[test]
 fn unusable_stores_are_named() {
-    let inline = Given::stores("plain", "root");
-    let file = |name| Given::default().sample_file("ssl.keystore", name);
-    let required = |given: Given| given.set("ssl.client.auth", "required");
+    let inline = TestSettings::stores("plain", "root");
+    let file = |name| TestSettings::default().sample_file("ssl.keystore", name);
+    let required = |given: TestSettings| given.set("ssl.client.auth", "required");
     let directory = tempfile::tempdir().unwrap();
     let large = directory.path().join("large");
     let created = std::fs::File::create(&large).unwrap();
     created.set_len((16 << 20) + 1).unwrap();
     for (given, expected) in [
-        (Given::default(), "needs a key store"),
+        (TestSettings::default(), "needs a key store"),
         (
             file("missing.jks"),
             "missing.jks: it cannot be read: No such file",
@@ -158,7 +160,7 @@ fn unusable_stores_are_named() {
         ),
         (file("only_certificates.p12"), "has no private key"),
         (
-            Given::stores("small", "root"),
+            TestSettings::stores("small", "root"),
             "CN=broker has an RSA key of 1024 bits",
         ),
         (
@@ -184,9 +186,9 @@ fn unusable_stores_are_named() {
 
 #[test]
 fn parts_without_effect_and_expired_certificates_are_warnings() {
-    let plain = Given::stores("plain", "root").server().unwrap();
+    let plain = TestSettings::stores("plain", "root").server().unwrap();
     assert!(plain.warnings().is_empty());
-    let given = Given::stores("expired", "root")
+    let given = TestSettings::stores("expired", "root")
         .set("ssl.enabled.protocols", "TLSv1.3, TLSv1.1")
         .set(
             "ssl.cipher.suites",
@@ -208,8 +210,8 @@ fn parts_without_effect_and_expired_certificates_are_warnings() {
 
 #[test]
 fn debug_shows_no_secret() {
-    let inline = Given::stores("plain", "root");
-    let file = Given::default().sample_file("ssl.keystore", "key_password.jks");
+    let inline = TestSettings::stores("plain", "root");
+    let file = TestSettings::default().sample_file("ssl.keystore", "key_password.jks");
     for given in [inline, file.set("ssl.key.password", "key-secret")] {
         let text = format!("{:?} {:?}", given.server().unwrap(), given.parse());
         for secret in ["changeit", "key-secret", base64("plain", 2)] {
@@ -220,7 +222,7 @@ fn debug_shows_no_secret() {
 
 #[test]
 fn a_trust_store_without_its_password_is_an_error_only_if_it_is_used() {
-    let given = Given::stores("plain", "root")
+    let given = TestSettings::stores("plain", "root")
         .set("ssl.truststore.certificates", "")
         .set("ssl.truststore.type", "PKCS12")
         .sample_file("ssl.truststore", "java25.p12")
@@ -236,7 +238,7 @@ fn a_trust_store_without_its_password_is_an_error_only_if_it_is_used() {
 #[test]
 fn a_private_key_in_place_of_a_path_is_not_shown() {
     for key in ["ssl.keystore.location", "ssl.keystore.type"] {
-        let given = Given::default().set(key, &key_pem("plain"));
+        let given = TestSettings::default().set(key, &key_pem("plain"));
         let error = given.parse().unwrap_err().0;
         assert!(error.starts_with(&format!("{key} has PEM text")), "{error}");
         assert!(!error.contains(base64("plain", 2)));
