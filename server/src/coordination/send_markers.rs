@@ -120,7 +120,19 @@ fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {
     let partition = engine::TopicPartition::new(&partition.topic, partition.partition);
     let producer = marker.producer.id.0;
     match error {
-        ErrorCode::None | ErrorCode::NotLeaderOrFollower => {}
+        ErrorCode::None => {}
+        // Every election causes this for a moment, so it is no warning.
+        ErrorCode::NotLeaderOrFollower => {
+            static LINES: LogLineLimiter = LogLineLimiter::few();
+            if let Some(more) = LINES.due(partition.to_string()) {
+                tracing::info!(
+                    %partition,
+                    producer,
+                    "a transaction marker waits: the partition's leader has changed or does not \
+                     respond; retrying{more}"
+                );
+            }
+        }
         ErrorCode::UnknownTopicOrPartition => tracing::info!(
             %partition,
             producer,

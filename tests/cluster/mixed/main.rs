@@ -12,6 +12,7 @@ mod frozen_disk;
 mod handover;
 mod load_tools;
 mod losses;
+mod markers;
 mod older_copies;
 mod operations;
 mod records;

@@ -1,9 +1,11 @@
 //! WriteTxnMarkers: writes transaction markers to partitions of this node, for another coordinator
 //! or for a tool that aborts a hanging transaction (KIP-98, KIP-664).
 
+use std::collections::HashMap;
 use std::rc::Rc;
 
 use protocol::batch::control::TransactionResult;
+use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
@@ -14,6 +16,8 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
 use crate::handle::request_fields::txn_producer;
+use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
@@ -39,30 +43,70 @@ pub async fn handle(
     let mut errors = Vec::with_capacity(wanted.len());
     for some in wanted.chunks(STEPS_MAX) {
         match authorized {
-            Ok(()) => errors.extend(append_markers::write(&shard, some.iter().copied()).await),
+            Ok(()) => {
+                let written = append_markers::write(&shard, some.iter().copied()).await;
+                log_failure(some, &written);
+                errors.extend(written);
+            }
             Err(denied) => errors.extend(some.iter().map(|_| denied)),
         }
     }
+    let response = WriteTxnMarkersResponse {
+        markers: results_by_producer(&body.markers, errors),
+    };
+    request.respond(&response, WriteTxnMarkersResponse::encode)
+}
+
+/// Returns one result for each producer, with its partitions in the order of the request.
+///
+/// Kafka's coordinator has several markers of a producer in a request when partitions of several
+/// leaders have moved to one. It reads only the producer's last result, and a partition that is
+/// missing there keeps the transaction from ending.
+fn results_by_producer<'a>(
+    markers: &[WritableTxnMarker<'a>],
+    errors: Vec<ErrorCode>,
+) -> Vec<WritableTxnMarkerResult<'a>> {
     let mut errors = errors.into_iter();
     let mut result_of = |index: &i32| WritableTxnMarkerPartitionResult {
         partition_index: *index,
         error_code: errors.next().expect("one for each partition").code(),
     };
-    let markers = body.markers.iter().map(|requested| {
+    let mut results = Vec::with_capacity(markers.len());
+    let mut positions = HashMap::with_capacity(markers.len());
+    for requested in markers {
+        let position = *positions.entry(requested.producer_id).or_insert_with(|| {
+            results.push(WritableTxnMarkerResult {
+                producer_id: requested.producer_id,
+                topics: Vec::with_capacity(requested.topics.len()),
+            });
+            results.len() - 1
+        });
         let topics = requested.topics.iter();
         let topics = topics.map(|topic| WritableTxnMarkerTopicResult {
             name: topic.name.clone(),
             partitions: topic.partition_indexes.iter().map(&mut result_of).collect(),
         });
-        WritableTxnMarkerResult {
-            producer_id: requested.producer_id,
-            topics: topics.collect(),
-        }
-    });
-    let response = WriteTxnMarkersResponse {
-        markers: markers.collect(),
-    };
-    request.respond(&response, WriteTxnMarkersResponse::encode)
+        results[position].topics.extend(topics);
+    }
+    results
+}
+
+/// Logs the first marker that has failed. Its coordinator may repeat it without a pause.
+fn log_failure(markers: &[(TxnMarker, &str, PartitionIndex)], errors: &[ErrorCode]) {
+    static LINES: LogLineLimiter = LogLineLimiter::few();
+    let mut results = markers.iter().zip(errors);
+    if let Some(((marker, topic, partition), error)) =
+        results.find(|(_, error)| **error != ErrorCode::None)
+        && let Some(more) = LINES.due((topic, error))
+    {
+        tracing::info!(
+            topic = %QuotedText(topic),
+            partition = partition.0,
+            producer = marker.producer.id.0,
+            error = error.name(),
+            "responding with an error to a transaction marker{more}"
+        );
+    }
 }
 
 fn marker_of(requested: &WritableTxnMarker<'_>) -> TxnMarker {
