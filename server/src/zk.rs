@@ -1,7 +1,7 @@
 //! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
 //! `join_cluster` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
-//! `acl_store` reads, follows and writes ACLs.
+//! `acl_store` reads, follows and writes ACLs. `notifications` finds out what other brokers have changed.
 //! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
 //!
@@ -24,6 +24,7 @@ pub(crate) mod live_image;
 pub(crate) mod lost_topic_ids;
 mod metadata_reader;
 mod metadata_store;
+mod notifications;
 pub(crate) mod offline_recovery;
 mod offline_replicas;
 mod peer_registrations;

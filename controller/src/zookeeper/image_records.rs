@@ -135,12 +135,17 @@ pub fn entities_with_settings(image: &MetadataImage) -> Vec<ConfigEntity> {
     let clients: BTreeSet<&[(String, Option<String>)]> =
         image.quotas().map(|(client, _, _)| client).collect();
     entities.extend(clients.into_iter().filter_map(of_client));
-    for (user, _, _) in image.scram_credentials() {
-        let user = ConfigEntity::User(Some(user.to_owned()));
-        if !entities.contains(&user) {
-            entities.push(user);
+    let mut users: BTreeSet<&str> = image.scram_credentials().map(|(user, _, _)| user).collect();
+    for entity in &entities {
+        if let ConfigEntity::User(Some(user)) = entity {
+            users.remove(user.as_str());
         }
     }
+    entities.extend(
+        users
+            .into_iter()
+            .map(|user| ConfigEntity::User(Some(user.to_owned()))),
+    );
     entities
 }
 

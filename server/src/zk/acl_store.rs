@@ -25,6 +25,7 @@ use protocol::error::ErrorCode;
 use super::ZkServices;
 use super::live_image::LiveMetadataImage;
 use super::metadata_store::with_retries;
+use super::notifications::NotificationPosition;
 use super::zookeeper::{
     VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, request_all,
 };
@@ -36,7 +37,6 @@ use crate::metadata::store::DECISIONS_MAX;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_lock::TaskLock;
-use follow::SeenNotifications;
 pub(super) use follow::follow_acls;
 
 /// The number of patterns that are changed or compared in one step. Notifications are followed in between.
@@ -90,7 +90,8 @@ pub(super) struct ZkAclStore {
     live: Arc<LiveMetadataImage>,
     requests_max: usize,
     lock: TaskLock,
-    seen: RefCell<BTreeMap<PatternType, SeenNotifications>>,
+    /// The notifications up to which the image is up to date.
+    seen: RefCell<BTreeMap<PatternType, NotificationPosition>>,
 }
 
 /// What ZooKeeper has for a pattern.

@@ -17,9 +17,7 @@ use super::PAUSE_AFTER_ERROR;
 use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::reregister_and_reload::{has_gap, is_old, newest, number};
-use super::zookeeper::{VersionedZnode, ZkResult, ZkWriteOp};
-use crate::clock;
+use super::zookeeper::{VersionedZnode, ZkResult};
 use crate::config::ServerConfig;
 use crate::logging::repeated;
 use crate::metadata::publish::publish;
@@ -28,8 +26,6 @@ use crate::shard::Shard;
 const CHANGES: NotificationKind = NotificationKind::TokenChanges;
 /// The number of tokens that are applied to the image in one step.
 const READ_TOGETHER_MAX: usize = 500;
-/// The number of old notifications that are deleted after each change.
-const DELETED_TOGETHER_MAX: usize = 100;
 /// How often a broker with only PLAINTEXT listeners checks whether it has got another one.
 const CHECK_LISTENERS_EVERY: Duration = Duration::from_secs(1);
 
@@ -77,38 +73,27 @@ async fn follow(shard: &Rc<Shard>, reader: &ZkMetadataReader<'_>) -> ZkResult<()
     let (zookeeper, notifications) = (reader.zookeeper, Znode::Notifications(CHANGES));
     let session = zookeeper.session();
     create_znodes(reader).await?;
-    let (found, mut changed) = zookeeper.watch_children(&notifications).await?;
-    let mut seen = newest(&found);
+    let (found, mut changed) = zookeeper.watch_notifications(&notifications).await?;
+    let mut seen = found.position;
     read_all(reader).await?;
+    publish(shard).await;
     while zookeeper.session() == session {
-        publish(shard).await;
         changed.await;
-        let (mut found, next) = zookeeper.watch_children(&notifications).await?;
+        let (found, next) = zookeeper.watch_notifications(&notifications).await?;
         changed = next;
-        found.sort_by_key(number);
-        read_notified(reader, seen, &found).await?;
-        seen = seen.max(newest(&found));
+        let parse = |data: &[u8]| str::from_utf8(data).ok().map(str::to_owned);
+        match found
+            .read_since(seen, zookeeper, reader.requests_max, parse)
+            .await?
+        {
+            Some(ids) => read(reader, &ids).await?,
+            None => read_all(reader).await?,
+        }
+        seen = found.position;
         publish(shard).await;
-        delete_old(reader, &found).await?;
+        found.delete_old(zookeeper, reader.requests_max).await?;
     }
     Ok(())
-}
-
-/// Reads the tokens that the notifications after the number `seen` name, or all if one of those is gone.
-async fn read_notified(
-    reader: &ZkMetadataReader<'_>,
-    seen: Option<i32>,
-    notifications: &[Znode],
-) -> ZkResult<()> {
-    let unseen = notifications.iter().filter(|it| number(it) > seen);
-    let unseen: Vec<Znode> = unseen.cloned().collect();
-    let (count, mut ids) = (unseen.len(), Vec::new());
-    let take = |_: &Znode, stored: VersionedZnode| ids.extend(String::from_utf8(stored.data));
-    reader.read_each(unseen, take).await?;
-    match ids.len() < count || has_gap(seen, notifications) {
-        true => read_all(reader).await,
-        false => read(reader, &ids).await,
-    }
 }
 
 async fn create_znodes(reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
@@ -117,24 +102,6 @@ async fn create_znodes(reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
         Znode::Notification(CHANGES, 0),
     ] {
         reader.zookeeper.create_parents(&child).await?;
-    }
-    Ok(())
-}
-
-/// `notifications` begins with the oldest.
-async fn delete_old(reader: &ZkMetadataReader<'_>, notifications: &[Znode]) -> ZkResult<()> {
-    for znode in notifications.iter().take(DELETED_TOGETHER_MAX) {
-        match reader.zookeeper.read(znode).await? {
-            Some(stored) if !is_old(stored.created_at, clock::now_ms()) => break,
-            // Another broker may be first.
-            Some(_) => drop(
-                reader
-                    .zookeeper
-                    .write(vec![ZkWriteOp::Delete(znode.clone())])
-                    .await,
-            ),
-            None => {}
-        }
     }
     Ok(())
 }
@@ -203,41 +170,4 @@ pub(super) async fn read_stored(
     };
     reader.read_each(znodes.collect(), take).await?;
     Ok(found)
-}
-
-#[cfg(test)]
-mod tests {
-    use controller::MetadataImage;
-
-    use super::*;
-    use crate::zk::zookeeper::ZooKeeper;
-    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
-
-    #[test]
-    fn all_tokens_are_read_if_a_notification_is_missing() {
-        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
-        runtime.block_on(async {
-            let zookeeper = InMemoryZooKeeper::new();
-            for id in ["a", "b"] {
-                let token = DelegationToken {
-                    owner: "User:a".into(),
-                    requester: "User:a".into(),
-                    token_id: id.into(),
-                    ..Default::default()
-                };
-                let steps = vec![
-                    ZkWriteOp::put(Znode::DelegationToken(id.into()), token.to_bytes(), None),
-                    ZkWriteOp::Notify(CHANGES, id.into()),
-                ];
-                zookeeper.write(steps).await.unwrap();
-            }
-            for (seen, listed, tokens) in [(Some(0), 1, 1), (None, 1, 2), (Some(1), 2, 2)] {
-                let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
-                let reader = ZkMetadataReader::new(&zookeeper, 10, &live);
-                let listed = [Znode::Notification(CHANGES, listed)];
-                read_notified(&reader, seen, &listed).await.unwrap();
-                assert_eq!(live.newest().delegation_tokens().len(), tokens, "{seen:?}");
-            }
-        });
-    }
 }

@@ -337,6 +337,7 @@ impl StartupZkSession {
                 }
                 Ok((registration, epoch, registered_in, controller))
             })?;
+        self.read_credentials_again(config, &live)?;
         let own = broker_record(id, epoch, registration.clone());
         let changed = live.change(|_| vec![own]);
         changed.expect("a broker can always register");
@@ -357,6 +358,25 @@ impl StartupZkSession {
             controller_epoch,
         };
         Ok((joined, epoch, controller))
+    }
+
+    /// Loading the logs and registering may have taken minutes. A user or token that was revoked meanwhile must not
+    /// log in before the broker follows the changes, since the session would last.
+    fn read_credentials_again(
+        &self,
+        config: &ServerConfig,
+        live: &Arc<LiveMetadataImage>,
+    ) -> Result<(), JoinClusterError> {
+        if !config.with_dynamic(&live.newest()).has_secured_listener() {
+            return Ok(());
+        }
+        self.read_delegation_tokens(config, live)?;
+        let (live, requests_max) = (live.clone(), self.settings.requests_max);
+        self.with_zookeeper(async move |zookeeper| {
+            ZkMetadataReader::new(zookeeper, requests_max, &live)
+                .read_users()
+                .await
+        })
     }
 }
 

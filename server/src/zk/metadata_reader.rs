@@ -164,9 +164,25 @@ impl<'a> ZkMetadataReader<'a> {
         for clients in users.collect::<Vec<_>>() {
             entities.extend(self.entities(clients).await?);
         }
+        self.read_found_and_known(entities, |_| true).await
+    }
+
+    /// Reads the SCRAM credentials and the quotas of all users.
+    pub async fn read_users(&self) -> ZkResult<()> {
+        let users = self.entities(ConfigEntityGroup::Users).await?;
+        self.read_found_and_known(users, |it| matches!(it, ConfigEntity::User(_)))
+            .await
+    }
+
+    /// Reads the settings of `entities`, and of the selected ones of the image, whose znodes may be gone.
+    async fn read_found_and_known(
+        &self,
+        mut entities: Vec<ConfigEntity>,
+        is_selected: impl Fn(&ConfigEntity) -> bool,
+    ) -> ZkResult<()> {
         let found: HashSet<_> = entities.iter().cloned().collect();
-        let known = entities_with_settings(&self.live.newest());
-        entities.extend(known.into_iter().filter(|known| !found.contains(known)));
+        let known = entities_with_settings(&self.live.newest()).into_iter();
+        entities.extend(known.filter(|known| is_selected(known) && !found.contains(known)));
         self.read_settings(entities).await
     }
 

@@ -4,6 +4,7 @@
 //!
 //! Runs on the metadata shard. While ZooKeeper is unavailable it waits, and clients are served as before.
 
+use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,9 +12,8 @@ use std::time::Duration;
 use controller::MetadataImage;
 use controller::zookeeper::{
     ConfigChangeNotification, ConfigEntity, LogCondition, LogConditions, NotificationKind,
-    ZkBrokerRegistration, Znode, ZnodeContent, read,
+    ZkBrokerRegistration, Znode, ZnodeContent,
 };
-use protocol::ids::TimestampMs;
 use ring::event::{FirstFinished, first_of};
 
 use super::change_count::{count_forever, follow_producer_ids};
@@ -23,11 +23,10 @@ use super::detect_wrong_zookeeper::watch_cluster_id;
 use super::join_cluster::{RegisteredZkBroker, registration_timeout};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
+use super::notifications::{NotificationList, NotificationPosition};
 use super::registration::{BrokerRegistrationError, register, replace};
 use super::zookeeper::session::ZkSession;
-use super::zookeeper::{
-    VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper,
-};
+use super::zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeper};
 use super::{PAUSE_AFTER_ERROR, ZkServices, offline_replicas, peer_registrations};
 use crate::clock;
 use crate::config::ZooKeeperSettings;
@@ -38,8 +37,6 @@ use crate::shard::Shard;
 /// The controller sends new topics and deletions only to the brokers that it knows. One that has just
 /// registered looks once more after this time for topics that were deleted.
 const KNOWN_WITHIN: Duration = Duration::from_secs(30);
-/// The age at which brokers delete notifications, as in Kafka.
-const NOTIFICATION_AGE_MAX_MS: i64 = 15 * 60 * 1000;
 
 /// Keeps this broker registered and follows changes in ZooKeeper, on the metadata shard.
 pub struct ZkClusterWatcher {
@@ -152,8 +149,8 @@ impl ZkClusterWatcher {
     ) -> ZkResult<()> {
         let mut registrations = self.take_registrations(shard).await?;
         let notifications = Znode::Notifications(NotificationKind::ConfigChanges);
-        let (found, mut changed) = self.session.watch_children(&notifications).await?;
-        let mut seen = newest(&found);
+        let (found, mut changed) = self.session.watch_notifications(&notifications).await?;
+        let mut seen = found.position;
         // What was changed before the watch was set does not end it.
         self.reader().read_all_settings().await?;
         self.reader().forget_deleted_topics(before).await?;
@@ -172,10 +169,14 @@ impl ZkClusterWatcher {
                     registrations = self.take_registrations(shard).await?;
                 }
                 Ok(FirstFinished::A(FirstFinished::A(()))) => {
-                    let (found, next) = self.session.watch_children(&notifications).await?;
+                    let (found, next) = self.session.watch_notifications(&notifications).await?;
                     changed = next;
-                    self.take(&found, seen).await?;
-                    seen = seen.max(newest(&found));
+                    self.read_changed_settings(&found, seen).await?;
+                    seen = found.position;
+                    publish(shard).await;
+                    found
+                        .delete_old(&*self.session, self.settings.requests_max)
+                        .await?;
                 }
                 Ok(FirstFinished::B(topics)) => {
                     let entities = topics.into_iter().map(ConfigEntity::Topic);
@@ -206,31 +207,22 @@ impl ZkClusterWatcher {
         Ok(changed)
     }
 
-    /// Reads the settings that notifications after `seen` name, and deletes old notifications.
-    async fn take(&self, found: &[Znode], seen: Option<i32>) -> ZkResult<()> {
-        let mut entities: Vec<ConfigEntity> = Vec::new();
-        let mut old = Vec::new();
-        let now = clock::now_ms();
-        let take = |znode: &Znode, stored: VersionedZnode| {
-            if is_old(stored.created_at, now) {
-                old.push(ZkWriteOp::Delete(znode.clone()));
-            }
-            if number(znode) <= seen {
-                return;
-            }
-            match read::<ConfigChangeNotification>(znode, &stored.data) {
-                Ok(ConfigChangeNotification(entity)) if !entities.contains(&entity) => {
-                    entities.push(entity)
-                }
-                Ok(_) => {}
-                Err(error) => tracing::error!(%error, "ignoring a change of settings"),
-            }
+    /// Reads the settings that the notifications since `seen` name.
+    async fn read_changed_settings(
+        &self,
+        found: &NotificationList,
+        seen: NotificationPosition,
+    ) -> ZkResult<()> {
+        let parse = |data: &[u8]| Some(ConfigChangeNotification::parse(data).ok()?.0);
+        let requests_max = self.settings.requests_max;
+        let Some(mut entities) = found
+            .read_since(seen, &*self.session, requests_max, parse)
+            .await?
+        else {
+            return self.reader().read_all_settings().await;
         };
-        self.reader().read_each(found.to_vec(), take).await?;
-        for step in old {
-            // Another broker may have deleted it.
-            let _ = self.session.write(vec![step]).await;
-        }
+        let mut distinct = HashSet::new();
+        entities.retain(|entity| distinct.insert(entity.clone()));
         self.reader().read_settings(entities).await
     }
 
@@ -251,29 +243,4 @@ fn renewed(member: &ZkBrokerStatus, registration: ZkBrokerRegistration) -> ZkBro
         logs: member.unreported_logs(),
         ..registration
     }
-}
-
-pub(super) fn is_old(created_at: TimestampMs, now: TimestampMs) -> bool {
-    now.0 - created_at.0 > NOTIFICATION_AGE_MAX_MS
-}
-
-pub(super) fn number(notification: &Znode) -> Option<i32> {
-    match notification {
-        Znode::Notification(_, number) => Some(*number),
-        _ => None,
-    }
-}
-
-pub(super) fn newest(notifications: &[Znode]) -> Option<i32> {
-    notifications.iter().filter_map(number).max()
-}
-
-/// Whether one that followed the number `seen` may have been deleted before these were listed. ZooKeeper numbers the
-/// children of a znode consecutively from 0, and a deletion uses no number.
-pub(super) fn has_gap(seen: Option<i32>, notifications: &[Znode]) -> bool {
-    let seen = seen.map_or(-1, i64::from);
-    let numbers = notifications.iter().filter_map(number).map(i64::from);
-    let later = numbers.filter(|number| *number > seen);
-    let count = later.clone().count() as i64;
-    later.max().is_some_and(|last| last - seen != count)
 }

@@ -28,6 +28,8 @@ use std::time::Duration;
 use controller::zookeeper::{InvalidZnode, NotificationKind, Znode, ZnodeContent};
 use protocol::ids::TimestampMs;
 
+use super::notifications::NotificationList;
+
 /// The largest size of a write. ZooKeeper closes the connection on requests of 1 MiB.
 pub const WRITE_BYTES_MAX: usize = 1_000_000;
 /// The pause before an operation without a response is repeated.
@@ -202,6 +204,15 @@ pub trait ZooKeeper: Send + Sync {
 
     /// Returns the children of a znode that exists, and watches which it has.
     fn watch_children(&self, znode: &Znode) -> ZkResponseFuture<(Vec<Znode>, ZnodeChangeFuture)>;
+
+    /// Lists the notifications of a parent; none if it does not exist.
+    fn notifications(&self, parent: &Znode) -> ZkResponseFuture<NotificationList>;
+
+    /// Lists the notifications of a parent that exists, and watches whether one is created or deleted.
+    fn watch_notifications(
+        &self,
+        parent: &Znode,
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)>;
 
     /// Carries out all steps or none. Returns the replaced znodes, without their content.
     fn write(&self, steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>>;

@@ -1,5 +1,7 @@
 //! Delegation tokens with Java's client, on a standalone node and in ZooKeeper.
 
+mod revocation;
+
 use std::time::Duration;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};

@@ -1,9 +1,8 @@
 //! Follows the ACLs that other brokers and tools change, and deletes old notifications. Literal and prefixed
 //! patterns have notifications of their own.
 //!
-//! Where a notification may have been missed, all patterns are read: in a new session, after an error, if a number is
-//! missing, and if one is gone or cannot be read. Kafka keeps outdated ACLs then. While ZooKeeper is unavailable the
-//! last ones apply.
+//! Where a notification may have been missed, all patterns are read: in a new session, after an error, and if one is
+//! gone or cannot be read. While ZooKeeper is unavailable the last ACLs apply.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -12,22 +11,13 @@ use std::rc::Rc;
 use controller::acls::{PatternType, ResourcePattern, ResourceType};
 use controller::zookeeper::{AclChangeNotification, Znode, ZnodeContent};
 
-use super::{PATTERNS_TOGETHER_MAX, ZkAclStore};
-use crate::clock;
+use super::ZkAclStore;
 use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 use crate::zk::PAUSE_AFTER_ERROR;
-use crate::zk::reregister_and_reload::{has_gap, is_old, newest, number};
-use crate::zk::zookeeper::{VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, read_all};
-
-/// The notifications that existed when the image was last brought up to date.
-pub(super) struct SeenNotifications {
-    session: ZkSessionId,
-    numbers: BTreeSet<i32>,
-    /// The highest number so far, whose notification may have been deleted since.
-    newest: Option<i32>,
-}
+use crate::zk::notifications::NotificationList;
+use crate::zk::zookeeper::ZkResult;
 
 /// Follows the ACLs until the node stops, if it has an authorizer.
 pub fn follow_acls(shard: &Rc<Shard>) {
@@ -70,12 +60,15 @@ impl ZkAclStore {
             .await?;
         self.seen.borrow_mut().remove(&pattern_type);
         loop {
-            let session = self.zookeeper.session();
-            let watched = self.zookeeper.watch_children(&Znode::Notifications(kind));
+            let watched = self
+                .zookeeper
+                .watch_notifications(&Znode::Notifications(kind));
             let (notifications, changed) = watched.await?;
-            self.catch_up(pattern_type, session, &notifications).await?;
+            self.catch_up(pattern_type, &notifications).await?;
             publish().await;
-            self.delete_old(notifications).await?;
+            notifications
+                .delete_old(&*self.zookeeper, self.requests_max)
+                .await?;
             changed.await;
         }
     }
@@ -83,77 +76,40 @@ impl ZkAclStore {
     /// Reads what was changed before this call.
     pub async fn catch_up_with_all(&self) -> ZkResult<()> {
         for &pattern_type in PatternType::VALUES {
-            let session = self.zookeeper.session();
             let parent = Znode::Notifications(AclChangeNotification::kind(pattern_type));
-            let notifications = self.zookeeper.children(&parent).await?;
-            self.catch_up(pattern_type, session, &notifications).await?;
+            let notifications = self.zookeeper.notifications(&parent).await?;
+            self.catch_up(pattern_type, &notifications).await?;
         }
         Ok(())
     }
 
-    /// Reads what the new ones of these notifications name. They were listed in `session` or a later one.
+    /// Reads what the new ones of these notifications name.
     async fn catch_up(
         &self,
         pattern_type: PatternType,
-        session: ZkSessionId,
-        notifications: &[Znode],
+        notifications: &NotificationList,
     ) -> ZkResult<()> {
         let _lock = self.lock.lock().await;
-        let notified = match self.unseen(pattern_type, notifications) {
-            Some(unseen) => self.notified_patterns(unseen).await?,
+        let seen = self.seen.borrow().get(&pattern_type).copied();
+        let parse = |data: &[u8]| Some(AclChangeNotification::parse(data).ok()?.0);
+        let notified = match seen {
+            Some(seen) => {
+                notifications
+                    .read_since(seen, &*self.zookeeper, self.requests_max, parse)
+                    .await?
+            }
             None => None,
         };
         let patterns = match notified {
-            Some(patterns) => patterns,
+            Some(patterns) => patterns.into_iter().collect(),
             None => self.all_patterns(pattern_type).await?,
         };
         let stored = self.read(patterns.into_iter()).await?;
         self.apply(&stored).await;
-        let numbers = notifications.iter().filter_map(number).collect();
-        let mut all_seen = self.seen.borrow_mut();
-        let before = all_seen.get(&pattern_type);
-        let before = before.filter(|it| it.session == session);
-        let seen = SeenNotifications {
-            session,
-            numbers,
-            newest: newest(notifications).max(before.and_then(|it| it.newest)),
-        };
-        all_seen.insert(pattern_type, seen);
+        let listed = notifications.position;
+        let seen = seen.map_or(listed, |seen| seen.advanced_to(listed));
+        self.seen.borrow_mut().insert(pattern_type, seen);
         Ok(())
-    }
-
-    /// `None` if nothing was seen in the current session, or if a notification is missing.
-    fn unseen(&self, pattern_type: PatternType, notifications: &[Znode]) -> Option<Vec<Znode>> {
-        let seen = self.seen.borrow();
-        let seen = seen.get(&pattern_type)?;
-        let is_new = |znode: &&Znode| number(znode).is_some_and(|it| !seen.numbers.contains(&it));
-        let unseen = notifications.iter().filter(is_new).cloned();
-        let is_complete =
-            seen.session == self.zookeeper.session() && !has_gap(seen.newest, notifications);
-        is_complete.then(|| unseen.collect())
-    }
-
-    /// `None` if one of the notifications is gone or cannot be read.
-    async fn notified_patterns(
-        &self,
-        notifications: Vec<Znode>,
-    ) -> ZkResult<Option<BTreeSet<ResourcePattern>>> {
-        let (mut patterns, mut missing) = (BTreeSet::new(), notifications.len());
-        let take = |_: &Znode, stored: VersionedZnode| {
-            if let Ok(AclChangeNotification(pattern)) = AclChangeNotification::parse(&stored.data) {
-                patterns.insert(pattern);
-                missing -= 1;
-            }
-        };
-        read_all(&*self.zookeeper, self.requests_max, notifications, take).await?;
-        if missing > 0
-            && let Some(more) = repeated::due("notifications of ACLs".to_owned())
-        {
-            tracing::warn!(
-                "a notification of changed ACLs is gone or not valid; reading all ACLs{more}"
-            );
-        }
-        Ok((missing == 0).then_some(patterns))
     }
 
     /// The patterns that have ACLs in ZooKeeper or in the image.
@@ -175,31 +131,5 @@ impl ZkAclStore {
             }
         }
         Ok(patterns)
-    }
-
-    /// Deletes some of the oldest notifications if they have expired. That ends the watch, so the others follow.
-    async fn delete_old(&self, mut notifications: Vec<Znode>) -> ZkResult<()> {
-        notifications.sort_unstable_by_key(number);
-        notifications.truncate(PATTERNS_TOGETHER_MAX);
-        let now = clock::now_ms();
-        let Some(oldest) = notifications.first() else {
-            return Ok(());
-        };
-        let oldest = self.zookeeper.read(oldest).await?;
-        if !oldest.is_some_and(|oldest| is_old(oldest.created_at, now)) {
-            return Ok(());
-        }
-        let mut steps = Vec::new();
-        let take = |znode: &Znode, stored: VersionedZnode| {
-            if is_old(stored.created_at, now) {
-                steps.push(ZkWriteOp::Delete(znode.clone()));
-            }
-        };
-        read_all(&*self.zookeeper, self.requests_max, notifications, take).await?;
-        if !steps.is_empty() {
-            // Another broker may have deleted them.
-            let _ = self.zookeeper.write(steps).await;
-        }
-        Ok(())
     }
 }

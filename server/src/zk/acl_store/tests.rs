@@ -187,6 +187,12 @@ fn everything_is_read_if_a_notification_was_deleted_before_it_was_listed() {
         change(first, AclAction::Create, acls[3..].to_vec()).await;
         second.catch_up_with_all().await.unwrap();
         assert_eq!(known(second), acls);
+
+        // No later notification shows that the last one is gone.
+        change(first, AclAction::Delete, acls[..1].to_vec()).await;
+        delete(4).await;
+        second.catch_up_with_all().await.unwrap();
+        assert_eq!(known(second)[..3], acls[1..]);
     });
 }
 

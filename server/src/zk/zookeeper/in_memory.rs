@@ -12,6 +12,7 @@ use super::{
     VersionedZnode, ZkRejectionReason, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
     ZnodeCreateMode, ZooKeeper, ZooKeeperError,
 };
+use crate::zk::notifications::{NotificationList, NotificationPosition};
 
 /// A ZooKeeper server with one session at a time. Clones share it.
 #[derive(Clone, Default)]
@@ -21,13 +22,14 @@ pub struct InMemoryZooKeeper(Arc<Mutex<InMemoryZooKeeperState>>);
 struct InMemoryZnodes {
     by_path: BTreeMap<String, VersionedZnode>,
     last_transaction: i64,
+    /// The number of the next notification, by parent.
+    next_notifications: HashMap<Znode, i32>,
 }
 
 #[derive(Default)]
 struct InMemoryZooKeeperState {
     znodes: InMemoryZnodes,
     session: i64,
-    last_notification: i32,
     /// Futures that wait for a change of any znode.
     watching: Vec<Waker>,
     loses_next_response: bool,
@@ -110,8 +112,12 @@ impl InMemoryZooKeeperState {
         for (index, step) in steps.into_iter().enumerate() {
             let done = match step {
                 ZkWriteOp::Notify(kind, data) => {
-                    let path = format!("{}{:010}", kind.path_prefix(), self.last_notification);
-                    self.last_notification += 1;
+                    let number = next
+                        .next_notifications
+                        .entry(Znode::Notifications(kind))
+                        .or_default();
+                    let path = format!("{}{number:010}", kind.path_prefix());
+                    *number += 1;
                     next.create(path, data, None)
                 }
                 ZkWriteOp::Create {
@@ -203,6 +209,18 @@ impl InMemoryZnodes {
             .filter_map(|name| znode.child(name))
             .collect()
     }
+
+    fn notifications(&self, session: ZkSessionId, parent: &Znode) -> NotificationList {
+        NotificationList {
+            parent: parent.clone(),
+            existing: self.children(parent),
+            position: NotificationPosition {
+                session,
+                parent_created_by: 0,
+                next: self.next_notifications.get(parent).copied().unwrap_or(0),
+            },
+        }
+    }
 }
 
 fn ready<T: Send + 'static>(result: Result<T, ZooKeeperError>) -> ZkResponseFuture<T> {
@@ -247,6 +265,23 @@ impl ZooKeeper for InMemoryZooKeeper {
         let (parent, before) = (znode.clone(), children.clone());
         let changed = self.watch_for(move |znodes| znodes.children(&parent) == before);
         ready(Ok((children, changed)))
+    }
+
+    fn notifications(&self, parent: &Znode) -> ZkResponseFuture<NotificationList> {
+        let session = self.session();
+        ready(Ok(self.lock().znodes.notifications(session, parent)))
+    }
+
+    fn watch_notifications(
+        &self,
+        parent: &Znode,
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
+        let session = self.session();
+        let list = self.lock().znodes.notifications(session, parent);
+        let before = list.clone();
+        let changed =
+            self.watch_for(move |znodes| znodes.notifications(session, &before.parent) == before);
+        ready(Ok((list, changed)))
     }
 
     fn write(&self, steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>> {

@@ -18,6 +18,7 @@ use super::{
     VersionedZnode, ZkRejectionReason, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
     ZnodeCreateMode, ZooKeeper, ZooKeeperError,
 };
+use crate::zk::notifications::{NotificationList, NotificationPosition};
 
 /// Sends requests on one connection, from any thread.
 pub struct ZkRequestSender {
@@ -136,6 +137,32 @@ impl ZooKeeper for ZkRequestSender {
         })
     }
 
+    fn notifications(&self, znode: &Znode) -> ZkResponseFuture<NotificationList> {
+        let (parent, session) = (znode.clone(), self.session());
+        self.send_request(znode, |client, path| async move {
+            match client.get_children(&path).await {
+                Ok((names, stat)) => Ok(notification_list(session, parent, &names, Some(&stat))),
+                Err(Error::NoNode) => Ok(notification_list(session, parent, &[], None)),
+                Err(error) => Err(error),
+            }
+        })
+    }
+
+    fn watch_notifications(
+        &self,
+        znode: &Znode,
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
+        let (parent, session, changed) = (znode.clone(), self.session(), self.changed(znode));
+        self.send_request(znode, |client, path| async move {
+            let (names, stat, watcher) = client.get_and_watch_children(&path).await?;
+            let changed = changed(WatchedZnodeZxids::children(&stat), watcher);
+            Ok((
+                notification_list(session, parent, &names, Some(&stat)),
+                changed,
+            ))
+        })
+    }
+
     fn write(&self, steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>> {
         let (client, security) = (self.client.clone(), self.security.clone());
         Box::pin(async move {
@@ -249,6 +276,26 @@ fn stored(data: Vec<u8>, stat: &Stat) -> VersionedZnode {
 /// The children that Kafka has; others are ignored.
 fn known_children(parent: &Znode, names: &[String]) -> Vec<Znode> {
     names.iter().filter_map(|name| parent.child(name)).collect()
+}
+
+/// `stat` is that of the parent, if it exists.
+fn notification_list(
+    session: ZkSessionId,
+    parent: Znode,
+    names: &[String],
+    stat: Option<&Stat>,
+) -> NotificationList {
+    // `cversion` counts creations and deletions, so each child that is gone twice. The sum may use the sign's bit.
+    let created = |stat: &Stat| (stat.cversion.wrapping_add(stat.num_children) >> 1) & i32::MAX;
+    NotificationList {
+        existing: known_children(&parent, names),
+        parent,
+        position: NotificationPosition {
+            session,
+            parent_created_by: stat.map_or(0, |stat| stat.czxid),
+            next: stat.map_or(0, created),
+        },
+    }
 }
 
 fn failed(step: usize, path: &str, error: Error) -> ZooKeeperError {

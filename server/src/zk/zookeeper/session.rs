@@ -28,6 +28,7 @@ use super::{
     ZooKeeper,
 };
 use crate::config::ZooKeeperSettings;
+use crate::zk::notifications::NotificationList;
 
 /// How long the end of the session is waited for. Without a response ZooKeeper ends it later.
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
@@ -393,6 +394,17 @@ impl ZooKeeper for ZkSession {
 
     fn watch_children(&self, znode: &Znode) -> ZkResponseFuture<(Vec<Znode>, ZnodeChangeFuture)> {
         self.send_request(znode, ZkRequestSender::watch_children)
+    }
+
+    fn notifications(&self, parent: &Znode) -> ZkResponseFuture<NotificationList> {
+        self.send_request(parent, ZkRequestSender::notifications)
+    }
+
+    fn watch_notifications(
+        &self,
+        parent: &Znode,
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
+        self.send_request(parent, ZkRequestSender::watch_notifications)
     }
 
     fn write(&self, mut steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>> {

@@ -1,0 +1,169 @@
+//! Finds out what the notifications of ACLs, settings and delegation tokens report as changed, and deletes old ones.
+//!
+//! ZooKeeper numbers the notifications of a parent consecutively, and a list shows how many were created. So a
+//! notification that was deleted unread is detected, also if it was the last one. The caller then reads everything,
+//! where Kafka keeps what is outdated.
+
+use controller::zookeeper::Znode;
+use protocol::ids::TimestampMs;
+
+use super::zookeeper::{VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZooKeeper, read_all};
+use crate::clock;
+use crate::logging::repeated;
+
+/// The age at which brokers delete notifications, as in Kafka.
+const AGE_MAX_MS: i64 = 15 * 60 * 1000;
+/// The number of old notifications that one write deletes.
+const DELETED_TOGETHER_MAX: usize = 250;
+
+/// How far the notifications of a parent had come when they were listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotificationPosition {
+    pub session: ZkSessionId,
+    /// The transaction that created the parent; 0 if it does not exist.
+    pub parent_created_by: i64,
+    /// The number of the next notification, which is also the count of all that were created.
+    pub next: i32,
+}
+
+/// The notifications of one parent at one moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotificationList {
+    pub parent: Znode,
+    /// Those that exist, in any order.
+    pub existing: Vec<Znode>,
+    pub position: NotificationPosition,
+}
+
+impl NotificationPosition {
+    /// The position after `listed` was read too. A list may be older than one that was read before it.
+    pub fn advanced_to(self, listed: NotificationPosition) -> NotificationPosition {
+        match self.is_comparable(listed) && self.next > listed.next {
+            true => self,
+            false => listed,
+        }
+    }
+
+    fn is_comparable(self, other: NotificationPosition) -> bool {
+        (self.session, self.parent_created_by) == (other.session, other.parent_created_by)
+    }
+}
+
+impl NotificationList {
+    /// Reads the notifications that were created since `seen`. Returns `None` if anything may have changed: in another
+    /// session, or if one of them is gone or `parse` rejects it.
+    pub async fn read_since<T>(
+        &self,
+        seen: NotificationPosition,
+        zookeeper: &dyn ZooKeeper,
+        requests_max: usize,
+        parse: impl Fn(&[u8]) -> Option<T>,
+    ) -> ZkResult<Option<Vec<T>>> {
+        if !seen.is_comparable(self.position) {
+            return Ok(None);
+        }
+        let created = seen.next..self.position.next;
+        let is_unseen = |znode: &&Znode| number(znode).is_some_and(|it| created.contains(&it));
+        let unseen = self.existing.iter().filter(is_unseen).cloned().collect();
+        let mut changes = Vec::new();
+        let take = |_: &Znode, stored: VersionedZnode| changes.extend(parse(&stored.data));
+        read_all(zookeeper, requests_max, unseen, take).await?;
+        if changes.len() == created.len() {
+            return Ok(Some(changes));
+        }
+        let parent = &self.parent;
+        if let Some(more) = repeated::due(format!("notifications in {parent}")) {
+            tracing::warn!(
+                %parent,
+                "a notification is gone or not valid; reading everything that it may concern{more}"
+            );
+        }
+        Ok(None)
+    }
+
+    /// Deletes some of the oldest notifications if they have expired. That ends the caller's watch, so the others follow.
+    pub async fn delete_old(self, zookeeper: &dyn ZooKeeper, requests_max: usize) -> ZkResult<()> {
+        let mut oldest = self.existing;
+        oldest.sort_unstable_by_key(number);
+        oldest.truncate(DELETED_TOGETHER_MAX);
+        let now = clock::now_ms();
+        let Some(first) = oldest.first() else {
+            return Ok(());
+        };
+        let first = zookeeper.read(first).await?;
+        if !first.is_some_and(|first| is_old(&first, now)) {
+            return Ok(());
+        }
+        let mut steps = Vec::new();
+        let take = |znode: &Znode, stored: VersionedZnode| {
+            if is_old(&stored, now) {
+                steps.push(ZkWriteOp::Delete(znode.clone()));
+            }
+        };
+        read_all(zookeeper, requests_max, oldest, take).await?;
+        if !steps.is_empty() {
+            // Another broker may have deleted them.
+            let _ = zookeeper.write(steps).await;
+        }
+        Ok(())
+    }
+}
+
+fn is_old(notification: &VersionedZnode, now: TimestampMs) -> bool {
+    now.0 - notification.created_at.0 > AGE_MAX_MS
+}
+
+fn number(notification: &Znode) -> Option<i32> {
+    match notification {
+        Znode::Notification(_, number) => Some(*number),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::zookeeper::NotificationKind;
+
+    use super::*;
+    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
+
+    const KIND: NotificationKind = NotificationKind::ConfigChanges;
+
+    #[test]
+    fn any_notification_that_cannot_be_read_is_detected() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            for (last, deleted, expected) in [
+                ("c", &[][..], Some("bc")),
+                ("c", &[0], Some("bc")),
+                ("c", &[1], None),
+                ("c", &[2], None),
+                ("c", &[0, 1, 2], None),
+                ("", &[], None),
+            ] {
+                let zookeeper = InMemoryZooKeeper::new();
+                let parent = Znode::Notifications(KIND);
+                let notify = |text: &str| ZkWriteOp::Notify(KIND, text.into());
+                zookeeper.write(vec![notify("a")]).await.unwrap();
+                let before = zookeeper.notifications(&parent).await.unwrap();
+                let delete = |number: &i32| ZkWriteOp::Delete(Znode::Notification(KIND, *number));
+                let mut steps = vec![notify("b"), notify(last)];
+                steps.extend(deleted.iter().map(delete));
+                zookeeper.write(steps).await.unwrap();
+                let after = zookeeper.notifications(&parent).await.unwrap();
+                let read = async |list: &NotificationList, seen| {
+                    let read = list.read_since(seen, &zookeeper, 2, |data| data.first().copied());
+                    read.await.unwrap()
+                };
+                let found = read(&after, before.position).await;
+                assert_eq!(found, expected.map(Vec::from), "{deleted:?}");
+
+                assert_eq!(read(&before, after.position).await, Some(vec![]));
+                assert_eq!(after.position.advanced_to(before.position), after.position);
+                zookeeper.begin_session();
+                let later = zookeeper.notifications(&parent).await.unwrap();
+                assert_eq!(read(&later, after.position).await, None);
+            }
+        });
+    }
+}
