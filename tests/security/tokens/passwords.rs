@@ -139,6 +139,31 @@ fn clear_passwords_are_read_and_encrypted_once_there_is_a_secret() {
     encrypted(&cluster);
 }
 
+#[test]
+fn a_missing_bracket_causes_a_warning_without_the_password() {
+    let node = Node::start();
+    for (end, is_warned) in [("]", false), ("", true)] {
+        let user = [
+            "configs",
+            "--bootstrap-server",
+            &node.bootstrap(),
+            "--user",
+            "a",
+        ];
+        let added = format!("SCRAM-SHA-256=[password={PASSWORD}{end}");
+        let output = chiplog(&[&user[..], &["--alter", "--add-config", &added]].concat());
+        assert_eq!(
+            output.errors.contains("a [ or ] is missing"),
+            is_warned,
+            "{output:?}"
+        );
+        assert!(
+            output.exit == 0 && !output.errors.contains(PASSWORD),
+            "{output:?}"
+        );
+    }
+}
+
 mod long {
     use super::*;
 

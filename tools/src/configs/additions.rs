@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::ConfigCommandOptions;
 use crate::input_file;
+use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 
 /// Reads `--add-config-file` or `--add-config`.
@@ -14,6 +15,12 @@ pub fn read(options: &ConfigCommandOptions) -> ToolResult<BTreeMap<String, Strin
     }
     if let Some(text) = &options.add_config {
         additions.extend(parse(text)?);
+        // `kafka-configs` accepts some of these texts too. The text is not shown, since it may have a password.
+        if text.matches('[').count() != text.matches(']').count() {
+            note!(
+                "WARN --add-config: a [ or ] is missing, so the text up to the end is taken as one value"
+            );
+        }
     }
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     match additions.keys().find(|key| !key.chars().all(is_plain)) {
