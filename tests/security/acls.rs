@@ -176,3 +176,27 @@ fn wait_for_acls(node: &Node, expected: &[Acl]) {
 fn is_denied(node: &Node, topic: &str) -> bool {
     raw::try_end_offset(&mut node.connect(), topic, 0) == Err(TOPIC_AUTHORIZATION_FAILED)
 }
+
+/// Deletes one of three ACLs of a literal and of a prefixed pattern. Returns the others, of which one allows everyone
+/// to read and one denies it to the client.
+fn delete_one_of_several(node: &Node) -> Vec<Acl> {
+    let (mut kept, mut deleted) = (Vec::new(), Vec::new());
+    for (pattern_type, name) in [(LITERAL, "several"), (PREFIXED, "several-")] {
+        kept.extend([
+            Acl::reading("*", pattern_type, name),
+            Acl::denying_all(pattern_type, name),
+        ]);
+        deleted.push(Acl::reading("a", pattern_type, name));
+    }
+    let all = [&kept[..], &deleted].concat();
+    create(node, &all);
+    wait_for_acls(node, &all);
+    delete(node, &deleted);
+    kept
+}
+
+/// Checks that what [`delete_one_of_several`] has kept is listed and enforced.
+fn assert_others_are_kept(node: &Node, kept: &[Acl]) {
+    wait_for_acls(node, kept);
+    assert!(is_denied(node, "several") && is_denied(node, "several-1"));
+}

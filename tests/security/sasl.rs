@@ -1,6 +1,7 @@
 //! Shows: clients log in with PLAIN and SCRAM, and fail as they do at Kafka.
 
 mod exchange;
+mod hostile_counts;
 mod real_clients;
 mod start;
 

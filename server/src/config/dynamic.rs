@@ -561,6 +561,91 @@ mod tests {
         assert!(check("file:/b").unwrap_err().contains("the broker's file"));
     }
 
+    /// Checks a request that adds the listener `NEW` with all mechanisms. `~` is the prefix of its keys.
+    fn check_new_listener(more: &[(&str, &str)]) -> Result<(), String> {
+        let module =
+            |class| format!("org.apache.kafka.common.security.{class}LoginModule required;");
+        let settings = [
+            ("listeners", "PLAINTEXT://a:1,NEW://a:2"),
+            (
+                "listener.security.protocol.map",
+                "PLAINTEXT:PLAINTEXT,NEW:SASL_SSL",
+            ),
+            ("~ssl.keystore.type", "PEM"),
+            ("~ssl.keystore.location", "/keys"),
+            (
+                "~sasl.enabled.mechanisms",
+                "PLAIN,SCRAM-SHA-256,OAUTHBEARER",
+            ),
+            ("~plain.sasl.jaas.config", &module("plain.Plain")),
+            (
+                "~oauthbearer.sasl.jaas.config",
+                &module("oauthbearer.OAuthBearer"),
+            ),
+        ];
+        let settings = settings.iter().chain(more);
+        let settings = settings
+            .map(|(key, value)| (key.replace('~', "listener.name.new."), (*value).to_owned()));
+        let file = ServerConfig::local([
+            ("listeners", "PLAINTEXT://a:1"),
+            ("advertised.listeners", "PLAINTEXT://a:1"),
+        ]);
+        file.unwrap()
+            .check_dynamic(&image(&[]), DynamicConfigScope::Broker, &settings.collect())
+    }
+
+    #[test]
+    fn clients_cannot_name_code_to_run() {
+        assert_eq!(check_new_listener(&[]), Ok(()));
+        let assert_rejected = |key: &str, value: &str| {
+            let error = check_new_listener(&[(key, value)]).expect_err(key);
+            assert!(
+                error.contains(key.trim_start_matches('~')),
+                "{key}: {error}"
+            );
+        };
+        for mechanism in ["plain", "scram-sha-256", "oauthbearer"] {
+            for module in ["Jndi", "Ldap"] {
+                let entry = format!("com.sun.security.auth.module.{module}LoginModule required;");
+                assert_rejected(&format!("~{mechanism}.sasl.jaas.config"), &entry);
+            }
+            let login_class = format!("~{mechanism}.sasl.login.class");
+            assert_rejected(&login_class, "com.example.Code");
+            let handler = format!("~{mechanism}.sasl.server.callback.handler.class");
+            let error = check_new_listener(&[(&handler, "com.example.Code")]).unwrap_err();
+            assert!(error.contains("Java classes cannot be loaded"), "{error}");
+        }
+        for key in [
+            "~plain.sasl.login.callback.handler.class",
+            "~principal.builder.class",
+            "~ssl.engine.factory.class",
+            "~ssl.provider",
+            "alter.config.policy.class.name",
+            "authorizer.class.name",
+            "client.quota.callback.class",
+            "metric.reporters",
+            "security.providers",
+        ] {
+            let checked = check_new_listener(&[(key, "com.example.Code")]);
+            assert!(checked.is_err(), "{key}");
+        }
+    }
+
+    #[test]
+    fn clients_cannot_name_urls_or_config_providers() {
+        for url in ["jwks", "token"].map(|it| format!("sasl.oauthbearer.{it}.endpoint.url")) {
+            for prefix in ["", "~", "~oauthbearer.", "listener.name.a.b.c.oauthbearer."] {
+                let key = format!("{prefix}{url}");
+                let error = check_new_listener(&[(&key, "file:/a")]).unwrap_err();
+                let is_refused = error.contains("at run time") || error.contains("dynamically");
+                assert!(is_refused && error.contains(&url), "{error}");
+            }
+        }
+        let reference = ("~ssl.key.password", "${file:/a:key}");
+        let error = check_new_listener(&[("config.providers", "file"), reference]).unwrap_err();
+        assert!(error.contains("config.providers"), "{error}");
+    }
+
     #[test]
     fn errors_match_kafka() {
         let nothing = image(&[]);

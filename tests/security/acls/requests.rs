@@ -70,6 +70,22 @@ fn filters_select_what_is_described_and_deleted() {
 }
 
 #[test]
+fn deleting_an_acl_keeps_the_others_of_its_resource() {
+    let mut node = Node::start_with(standalone());
+    let kept = delete_one_of_several(&node);
+    assert_others_are_kept(&node, &kept);
+    node.kill();
+    node.start_again();
+    assert_others_are_kept(&node, &kept);
+}
+
+#[test]
+fn a_start_without_acls_warns_if_everyone_is_allowed() {
+    let node = Node::start_with(standalone().of(Target::Chiplog));
+    node.wait_for_line(&["there are no ACLs", "a migration"]);
+}
+
+#[test]
 fn invalid_acls_are_rejected_one_by_one() {
     let node = Node::start_with(standalone());
     let valid = Acl::reading("a", LITERAL, "a/b");

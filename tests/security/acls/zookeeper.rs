@@ -33,6 +33,14 @@ fn run_on_zookeeper(cluster: &Cluster, command: &str) -> String {
 }
 
 fn assert_brokers_obey_each_other(cluster: &Cluster) {
+    let kept = delete_one_of_several(&cluster[1]);
+    cluster
+        .brokers()
+        .for_each(|broker| assert_others_are_kept(broker, &kept));
+    delete(&cluster[2], &[EVERYTHING]);
+    cluster
+        .brokers()
+        .for_each(|broker| wait_for_acls(broker, &[]));
     for (writer, reader) in [(&cluster[1], &cluster[2]), (&cluster[2], &cluster[1])] {
         let acls = [
             Acl::denying_all(LITERAL, "a:b"),
@@ -80,6 +88,27 @@ fn brokers_and_kafkas_authorizer_share_the_acls() {
     assert!(listed.contains(entry), "{listed}");
     cluster[2].start_again();
     assert!(is_denied(&cluster[2], "p1"));
+}
+
+#[test]
+fn a_change_applies_although_the_last_notification_is_deleted_unread() {
+    let cluster = Cluster::start(ClusterOptions {
+        brokers: BrokerKind::Chiplog.with_ids([1]),
+        settings: SETTINGS,
+        ..ClusterOptions::default()
+    });
+    let notifications = "/kafka-acl-changes/acl_changes_";
+    let acls = ["a", "b"].map(|topic| Acl::denying_all(LITERAL, topic));
+    create(&cluster[1], &acls);
+    wait_for_acls(&cluster[1], &acls);
+    cluster.pause(1, || {
+        cluster.zookeeper.delete("/kafka-acl/Topic/a");
+        cluster.zookeeper.write(notifications, "TOPIC:a");
+        cluster
+            .zookeeper
+            .delete(&format!("{notifications}0000000002"));
+    });
+    wait_for_acls(&cluster[1], &acls[1..]);
 }
 
 mod long {

@@ -73,6 +73,39 @@ fn alter_configs_replaces_a_key_store_for_new_connections() {
 }
 
 #[test]
+fn a_file_that_is_no_store_is_not_shown_to_the_client_that_names_it() {
+    let node = Node::start_with(setup(free_port(), &[]).of(Target::Chiplog));
+    let file = NamedTempFile::new().unwrap();
+    let location = file.path().display().to_string();
+    for content in [
+        "hunter2",
+        "password=hunter2\n",
+        "-----BEGIN CERTIFICATE-----\nhunter2!\n-----END CERTIFICATE-----\n",
+    ] {
+        fs::write(&file, content).unwrap();
+        for key in [KEY_STORE, TRUST_STORE] {
+            for store_type in ["PEM", "JKS"] {
+                let type_key = key.replace("location", "type");
+                let password_key = key.replace("location", "password");
+                let settings = [
+                    (key, &*location),
+                    (&*type_key, store_type),
+                    (&*password_key, "p"),
+                ];
+                let (error, message) =
+                    alter(&node, &settings[..if store_type == "PEM" { 2 } else { 3 }]);
+                assert_eq!(error, INVALID_REQUEST, "{message}");
+                assert!(
+                    message.contains(&location) && !message.contains("hunt"),
+                    "{message}"
+                );
+            }
+        }
+    }
+    assert!(!node.output().contains("hunter2"));
+}
+
+#[test]
 fn a_trust_store_is_extended_and_cut() {
     let TlsNode { node, port } = TlsNode::start(&[("ssl.client.auth", "required")]);
     let accepted = || ["alice", "stranger"].map(|it| TlsClient::of(port, Some(it)).ping().is_ok());
