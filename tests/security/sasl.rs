@@ -50,20 +50,8 @@ impl SaslListener {
     pub(crate) fn add_to(self, setup: Setup, target: Target) -> Setup {
         let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},IN://{}", self.address());
         let protocols = "PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
-        let setup = setup
-            .of(target)
-            .set("advertised.listeners", &listeners)
-            .set("listener.security.protocol.map", protocols);
-        if target != Target::Kafka {
-            return setup.set("listeners", &listeners);
-        }
-        let controller = format!("127.0.0.1:{}", free_port());
-        setup
-            .set(
-                "listeners",
-                &format!("{listeners},CONTROLLER://{controller}"),
-            )
-            .set("controller.quorum.voters", &format!("1@{controller}"))
+        let setup = setup.of(target).listeners(&listeners);
+        setup.set("listener.security.protocol.map", protocols)
     }
 
     /// Adds the listener to a broker of a cluster with ZooKeeper.
@@ -80,16 +68,8 @@ impl SaslListener {
 
     /// A node with PLAIN for `alice` and `bob`, and with SCRAM.
     fn setup(self, target: Target) -> Setup {
-        let plain = format!("{PLAIN_MODULE} user_alice=\"{PASSWORD}\" user_bob='b0b';");
-        let scram = format!("{SCRAM_MODULE};");
-        self.add_to(Setup::new(), target)
-            .set(
-                "sasl.enabled.mechanisms",
-                "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
-            )
-            .set("listener.name.in.plain.sasl.jaas.config", &plain)
-            .set("listener.name.in.scram-sha-256.sasl.jaas.config", &scram)
-            .set("listener.name.in.scram-sha-512.sasl.jaas.config", &scram)
+        let users = format!("user_alice=\"{PASSWORD}\" user_bob='b0b'");
+        with_plain_and_scram(self.add_to(Setup::new(), target), &users)
     }
 
     pub(crate) fn address(self) -> String {
@@ -120,6 +100,20 @@ impl SaslListener {
         ];
         java::run(Tool::Topics, &arguments)
     }
+}
+
+/// Enables PLAIN with these JAAS options, and both SCRAM mechanisms, on the listener `IN`.
+pub(crate) fn with_plain_and_scram(setup: Setup, users: &str) -> Setup {
+    let plain = format!("{PLAIN_MODULE} {users};");
+    let scram = format!("{SCRAM_MODULE};");
+    setup
+        .set(
+            "sasl.enabled.mechanisms",
+            "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+        )
+        .set("listener.name.in.plain.sasl.jaas.config", &plain)
+        .set("listener.name.in.scram-sha-256.sasl.jaas.config", &scram)
+        .set("listener.name.in.scram-sha-512.sasl.jaas.config", &scram)
 }
 
 fn client_properties(mechanism: &str, user: &str, password: &str) -> NamedTempFile {

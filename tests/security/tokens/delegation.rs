@@ -10,7 +10,7 @@ use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::state::reach;
 
 use super::assert_not_logged;
-use crate::sasl::{PLAIN_MODULE, SCRAM_MODULE, SaslListener};
+use crate::sasl::{SaslListener, with_plain_and_scram};
 
 const SECRET: &str = "the key of all tokens";
 
@@ -22,16 +22,7 @@ struct Token {
 /// PLAIN for users whose password is their name, and SCRAM for tokens.
 fn with_logins(setup: Setup) -> Setup {
     let users = ["admin", "alice", "bob", "carol"].map(|it| format!("user_{it}=\"{it}\""));
-    let plain = format!("{PLAIN_MODULE} {};", users.join(" "));
-    let scram = format!("{SCRAM_MODULE};");
-    setup
-        .set(
-            "sasl.enabled.mechanisms",
-            "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
-        )
-        .set("listener.name.in.plain.sasl.jaas.config", &plain)
-        .set("listener.name.in.scram-sha-256.sasl.jaas.config", &scram)
-        .set("listener.name.in.scram-sha-512.sasl.jaas.config", &scram)
+    with_plain_and_scram(setup, &users.join(" "))
 }
 
 fn standalone(listener: SaslListener, target: Target) -> Setup {
