@@ -159,7 +159,7 @@ fn delete(node: &Node, filters: &[Acl]) -> Vec<(i16, Vec<Acl>)> {
     results
 }
 
-/// Waits until a broker has exactly these ACLs. Kafka responds before its own broker knows a change.
+/// Waits until a broker has exactly these ACLs. Kafka responds before its own broker has applied a change.
 fn wait_for_acls(node: &Node, expected: &[Acl]) {
     let mut expected = expected.to_vec();
     expected.sort();
@@ -172,7 +172,7 @@ fn wait_for_acls(node: &Node, expected: &[Acl]) {
     });
 }
 
-/// Whether the client may not even learn if the topic exists.
+/// Whether the client may not even describe the topic.
 fn is_denied(node: &Node, topic: &str) -> bool {
     raw::try_end_offset(&mut node.connect(), topic, 0) == Err(TOPIC_AUTHORIZATION_FAILED)
 }

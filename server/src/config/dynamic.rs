@@ -118,7 +118,7 @@ impl ServerConfig {
         if is_needed { Err(error) } else { Ok(()) }
     }
 
-    /// Whether a listener has TLS or SASL if these settings of the broker apply, or if that cannot be told.
+    /// Whether a listener has TLS or SASL if these settings of the broker apply, or if that cannot be determined.
     fn would_have_secured_listener(&self, own: &ConfigOverrides) -> bool {
         let stored = (
             own.get("listeners"),
@@ -281,7 +281,7 @@ fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Result<(
     };
     let update = |name: &str| find(name).map(|key| key.update);
     // As in Kafka, a listener that is added at run time may have any setting. Without its callback handler
-    // or its mapping rules it would let in other users.
+    // or its mapping rules it would accept other users.
     reject("Cannot update these configs dynamically", "Set", &|name| {
         update(name) == Some(ConfigUpdateMode::ReadOnly) && !name.starts_with("listener.name.")
     })?;

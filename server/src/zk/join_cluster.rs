@@ -238,7 +238,9 @@ impl StartupZkSession {
                     return Ok(());
                 }
             }
-            Err(fail("others keep changing the users".to_owned()))
+            Err(fail(
+                "the users were changed concurrently in every attempt".to_owned(),
+            ))
         })
     }
 

@@ -55,7 +55,7 @@ fn filters_select_what_is_described_and_deleted() {
     );
     wait_for_acls(&node, &[wildcard, other]);
 
-    // Version 0 has no pattern type, and knows only literal patterns.
+    // Version 0 has no pattern type, and supports only literal patterns.
     create(&node, &[Acl::reading("c", PREFIXED, "p")]);
     let old = Body::new()
         .i32(1)
