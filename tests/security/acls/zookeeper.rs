@@ -99,8 +99,15 @@ fn a_change_applies_although_the_last_notification_is_deleted_unread() {
     });
     let notifications = "/kafka-acl-changes/acl_changes_";
     let acls = ["a", "b"].map(|topic| Acl::denying_all(LITERAL, topic));
-    create(&cluster[1], &acls);
-    wait_for_acls(&cluster[1], &acls);
+    for (number, acl) in acls.chunks(1).enumerate() {
+        create(&cluster[1], acl);
+        // A broker reads all notifications before it applies a filter. It does not miss those that it has read.
+        delete(&cluster[1], &[Acl::reading("a", LITERAL, "none")]);
+        cluster
+            .zookeeper
+            .delete(&format!("{notifications}{number:010}"));
+    }
+    assert!(!cluster[1].output().contains("a notification is gone"));
     cluster.pause(1, || {
         cluster.zookeeper.delete("/kafka-acl/Topic/a");
         cluster.zookeeper.write(notifications, "TOPIC:a");
