@@ -126,8 +126,8 @@ impl ClientConnection {
         })
     }
 
-    /// Serves the connection until it is closed or continues on another shard. That one gets what is
-    /// returned.
+    /// Serves the connection until it has ended or continues on another shard. That one gets what is
+    /// returned; otherwise the caller closes the transport.
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
         // One that was closed on its arrival does not serve the request that moved with it.
         if self.reason.borrow().is_none() {
@@ -145,7 +145,6 @@ impl ClientConnection {
                 reader_state: self.reader_state.take()?,
             });
         }
-        self.transport.shutdown();
         self.ended.notify();
         if let Some(reason) = self.reason.take()
             && let Some(more) = close_line_due(self.peer.ip(), &reason)

@@ -9,6 +9,7 @@ use crate::connection::pending_logins::PendingLogins;
 use crate::connection::{ClientConnection, MovedConnection};
 use crate::node::connection_limits::ConnectionPermit;
 use crate::shard::Shard;
+use crate::shard::task_lock::TaskLock;
 
 /// How often connections are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -32,6 +33,8 @@ pub struct ConnectionRegistry {
     next: Cell<u64>,
     /// How often each listener was closed, by its number. Every shard is notified each time.
     closings: RefCell<HashMap<usize, u64>>,
+    /// Held while the socket of a connection that has ended is closed.
+    removal: TaskLock,
     pub(super) logins: PendingLogins,
 }
 
@@ -54,9 +57,11 @@ impl ConnectionRegistry {
             permit,
         };
         connections.all.borrow_mut().insert(number, served);
-        let moved = connection.run(shard.clone()).await;
+        let Some(moved) = connection.run(shard.clone()).await else {
+            return connections.remove_ended(number).await;
+        };
         let served = connections.all.borrow_mut().remove(&number);
-        if let (Some(moved), Some(RegisteredConnection { permit, .. })) = (moved, served) {
+        if let Some(RegisteredConnection { permit, .. }) = served {
             let closings = connections.closings_of(moved.listener);
             shard.post_to(moved.to, move |there| {
                 let there = there.clone();
@@ -66,6 +71,17 @@ impl ConnectionRegistry {
                 });
             });
         }
+    }
+
+    /// Closes the socket of a connection that has ended. Other tasks run between two of these: a thousand
+    /// clients that leave at once would hold the shard for tens of milliseconds.
+    async fn remove_ended(&self, number: u64) {
+        let _turn = self.removal.lock().await;
+        let served = self.all.borrow_mut().remove(&number);
+        if let Some(served) = served {
+            served.connection.transport.shutdown();
+        }
+        ring::yield_now().await;
     }
 
     /// Takes a connection from a shard that had counted `closings` of its listener. It is closed if there was

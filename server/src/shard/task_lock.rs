@@ -1,33 +1,51 @@
 //! A lock between tasks of one shard, which can be held across awaits.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::task::{Poll, Waker};
 
-use ring::event::LocalNotify;
-
-/// An asynchronous mutex without data, for the tasks of one shard.
+/// An asynchronous mutex without data, for the tasks of one shard. They get it in the order of their arrival.
 #[derive(Default)]
 pub struct TaskLock {
-    is_held: Cell<bool>,
-    released: LocalNotify,
+    /// By the number of their arrival. The first one holds the lock.
+    tasks: RefCell<BTreeMap<u64, Waker>>,
+    arrivals: Cell<u64>,
 }
 
 /// Releases the lock when dropped.
 #[must_use]
-pub struct TaskLockGuard<'a>(&'a TaskLock);
+pub struct TaskLockGuard<'a> {
+    lock: &'a TaskLock,
+    number: u64,
+}
 
 impl TaskLock {
-    /// Waits until no other task holds the lock.
+    /// Waits until all earlier tasks have released the lock, or no longer wait for it.
     pub async fn lock(&self) -> TaskLockGuard<'_> {
-        while self.is_held.replace(true) {
-            self.released.wait().await;
-        }
-        TaskLockGuard(self)
+        let number = self.arrivals.replace(self.arrivals.get() + 1);
+        let guard = TaskLockGuard { lock: self, number };
+        poll_fn(|cx| {
+            let mut tasks = self.tasks.borrow_mut();
+            tasks.insert(number, cx.waker().clone());
+            match tasks.keys().next() == Some(&number) {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
+        .await;
+        guard
     }
 }
 
 impl Drop for TaskLockGuard<'_> {
     fn drop(&mut self) {
-        self.0.is_held.set(false);
-        self.0.released.notify();
+        let mut tasks = self.lock.tasks.borrow_mut();
+        tasks.remove(&self.number);
+        if let Some((first, waker)) = tasks.first_key_value()
+            && *first > self.number
+        {
+            waker.wake_by_ref();
+        }
     }
 }

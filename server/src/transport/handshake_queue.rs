@@ -4,49 +4,17 @@
 //! in the queue of the computing threads, which other listeners and large requests need too. A connection that
 //! is closed leaves the queue, so nothing is computed for it.
 
-use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
-use std::rc::Rc;
-
-use ring::event::{OneshotSender, oneshot};
+use crate::shard::task_lock::TaskLock;
 
 /// The steps of handshakes that wait for a computing thread.
 #[derive(Default)]
-pub struct HandshakeQueue {
-    is_computing: Cell<bool>,
-    waiting: RefCell<VecDeque<OneshotSender<ComputingPermit>>>,
-}
-
-/// Passed to the next step when it is dropped.
-struct ComputingPermit(Rc<HandshakeQueue>);
+pub struct HandshakeQueue(TaskLock);
 
 impl HandshakeQueue {
     /// Runs `step` on a computing thread, after the steps that were queued earlier.
-    pub async fn compute<T: Send + 'static>(
-        self: &Rc<Self>,
-        step: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        let _permit = match self.is_computing.replace(true) {
-            false => ComputingPermit(self.clone()),
-            true => {
-                let (sender, permit) = oneshot();
-                self.waiting.borrow_mut().push_back(sender);
-                permit.await.expect("the queue keeps the sender")
-            }
-        };
+    pub async fn compute<T: Send + 'static>(&self, step: impl FnOnce() -> T + Send + 'static) -> T {
+        let _turn = self.0.lock().await;
         ring::compute(step).await
-    }
-}
-
-impl Drop for ComputingPermit {
-    fn drop(&mut self) {
-        let mut waiting = self.0.waiting.borrow_mut();
-        let next = std::iter::from_fn(|| waiting.pop_front()).find(|next| !next.is_closed());
-        drop(waiting);
-        match next {
-            Some(next) => next.send(ComputingPermit(self.0.clone())),
-            None => self.0.is_computing.set(false),
-        }
     }
 }
 
@@ -62,10 +30,7 @@ mod tests {
     fn steps_run_in_order_without_those_that_were_dropped() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
-            let (queue, order) = (
-                Rc::<HandshakeQueue>::default(),
-                Arc::new(Mutex::new(vec![])),
-            );
+            let (queue, order) = (HandshakeQueue::default(), Arc::new(Mutex::new(vec![])));
             let begin = |step: Pin<&mut dyn Future<Output = ()>>| {
                 assert!(
                     step.poll(&mut Context::from_waker(Waker::noop()))
@@ -84,12 +49,12 @@ mod tests {
             drop(second);
             release.send(()).unwrap();
             first.await;
-            // It has the permit.
+            // It is next.
             drop(third);
             fourth.await;
             fifth.await;
             assert_eq!(*order.lock().unwrap(), [4, 5]);
-            assert!(!queue.is_computing.get());
+            assert_eq!(queue.compute(|| 6).await, 6);
         });
     }
 }
