@@ -1,6 +1,10 @@
-//! The limit on open files of the process.
+//! The limit on open files of the process, and the size of its table of descriptors.
 
+use std::fs::File;
 use std::io;
+use std::os::fd::AsRawFd;
+
+use crate::descriptor::owned_or_errno;
 
 /// Raises the soft limit to the hard one, which needs no privilege, and returns it.
 pub fn raise() -> io::Result<u64> {
@@ -22,6 +26,16 @@ pub fn raise() -> io::Result<u64> {
     Ok(limit.rlim_cur)
 }
 
+/// Has the kernel make room for `files` descriptors, which must be within the limit. Call it before there
+/// are threads: afterwards the call that needs a larger table blocks for about 10 ms, each time it doubles.
+pub fn reserve_descriptors(files: u64) -> io::Result<()> {
+    let highest = libc::c_int::try_from(files.saturating_sub(1)).map_err(io::Error::other)?;
+    let any = File::open("/dev/null")?;
+    // SAFETY: no pointers; the duplicate gets an owner at once.
+    owned_or_errno(unsafe { libc::fcntl(any.as_raw_fd(), libc::F_DUPFD_CLOEXEC, highest) })
+        .map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
@@ -29,5 +43,14 @@ mod tests {
         let limit = super::raise().unwrap();
         assert!(limit > 0);
         assert_eq!(super::raise().unwrap(), limit);
+    }
+
+    #[test]
+    fn the_table_has_room_for_the_reserved_descriptors() {
+        let files = super::raise().unwrap().min(4096);
+        super::reserve_descriptors(files).unwrap();
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let size = status.lines().find_map(|it| it.strip_prefix("FDSize:"));
+        assert!(size.unwrap().trim().parse::<u64>().unwrap() >= files);
     }
 }

@@ -236,8 +236,12 @@ fn run_shards(
 fn raise_file_limit() {
     const OPEN_SEGMENTS_MAX: u64 = 16_384;
     const OPEN_SEGMENTS_MIN: u64 = 16;
+    /// The kernel needs 8 bytes for each.
+    const RESERVED_DESCRIPTORS: u64 = 16_384;
     match ring::file_limit::raise() {
         Ok(files) => {
+            // If this fails, the table grows while clients connect.
+            let _ = ring::file_limit::reserve_descriptors(files.min(RESERVED_DESCRIPTORS));
             let segments = (files / 4).clamp(OPEN_SEGMENTS_MIN, OPEN_SEGMENTS_MAX);
             engine::set_open_segments_max(segments as usize);
             tracing::debug!(
