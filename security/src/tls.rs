@@ -1,7 +1,8 @@
 //! TLS with Kafka's settings and stores, and with Java's rules for certificates.
 //!
 //! [`TlsSettings`] are parsed without I/O. [`ServerTls`] and [`ClientTls`] read the stores, which blocks,
-//! and give the configurations for rustls. Must not know sockets.
+//! and give the configurations for rustls. [`TlsRecordLayer`] continues a connection after its handshake.
+//! Must not know sockets.
 //!
 //! Sessions are not resumed. Each connection is therefore checked against the current trust store and the
 //! current time, and handshakes share no lock.
@@ -14,9 +15,12 @@ pub mod cipher_suites;
 mod client;
 mod distinguished_name;
 mod explain_error;
+mod failure;
 mod host_name;
 mod name_constraints;
 mod principal_mapper;
+mod record_cipher;
+mod record_layer;
 mod reload_check;
 mod server;
 mod settings;
@@ -27,7 +31,10 @@ mod verifier;
 
 pub use client::ClientTls;
 pub use explain_error::{explain, explain_io};
+pub use failure::TlsFailure;
 pub use principal_mapper::{PrincipalError, SslPrincipalMapper};
+pub use record_cipher::{PLAINTEXT_BYTES_MAX, complete_record_bytes};
+pub use record_layer::TlsRecordLayer;
 pub use server::ServerTls;
 pub use settings::{ClientAuth, KEYS, RECONFIGURABLE_KEYS, TlsSettings};
 pub use store_settings::StoreSettings;

@@ -1,16 +1,16 @@
 //! A connection's bytes, in plain or over TLS. Clients' connections and those to other brokers use it.
 //!
 //! In plain, frames are received into their final buffer and file slices are sent with `sendfile(2)`. With TLS,
-//! `tls_handshake` comes first, on a computing thread (`handshake_queue`). Then `tls_stream` moves the bytes,
-//! and `tls_session` encrypts and decrypts them. `reload_stores` gives listeners new certificates.
+//! `tls_handshake` comes first, and advances `handshake_state` on a computing thread (`handshake_queue`). Then
+//! `tls_stream` encrypts, decrypts and moves the bytes. `reload_stores` gives listeners new certificates.
 //!
 //! Must not know requests. One task receives and one sends. Invariant: a transport without a receive or send
 //! in progress may move to another thread.
 
 pub(crate) mod handshake_queue;
+mod handshake_state;
 pub(crate) mod reload_stores;
 pub(crate) mod tls_handshake;
-mod tls_session;
 mod tls_stream;
 
 use std::cell::OnceCell;
@@ -18,10 +18,9 @@ use std::io;
 
 use bytes::Bytes;
 use ring::net::{OutgoingChunk, TcpStream};
-use security::tls::PeerRole;
+use security::tls::{PeerRole, TlsFailure};
 
 use crate::request::frame::{FrameError, FrameReader};
-use crate::transport::tls_session::TlsFailure;
 use crate::transport::tls_stream::TlsStream;
 
 /// Why a connection cannot continue.

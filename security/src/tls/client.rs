@@ -55,6 +55,7 @@ impl ClientTls {
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(stores.identities.clone());
         config.resumption = Resumption::disabled();
+        config.enable_secret_extraction = true;
         ClientTls {
             config: Arc::new(config),
             stores,

@@ -58,6 +58,7 @@ impl ServerTls {
         config.ignore_client_order = true;
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
+        config.enable_secret_extraction = true;
         Ok(ServerTls {
             config: Arc::new(config),
             stores: Arc::new(stores),

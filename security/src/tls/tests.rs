@@ -107,6 +107,18 @@ fn connect_with(
     connect(&client, &server.server().map_err(|error| error.0)?, host)
 }
 
+/// A client and a server that agree on the cipher suite with this name.
+pub(super) fn ends_with_suite(suite: &str) -> (ClientTls, ServerTls) {
+    let own = if suite.contains("_RSA_") {
+        "rsa"
+    } else {
+        "plain"
+    };
+    let client = TestSettings::trusting("root,rsa-root").client();
+    let server = TestSettings::stores(own, "root").set("ssl.cipher.suites", suite);
+    (client.unwrap(), server.server().unwrap())
+}
+
 #[track_caller]
 fn assert_fails<T>(result: Result<T, impl ToString>, expected: &str) {
     let Err(error) = result else {

@@ -2,15 +2,14 @@
 //! checks of certificates run on a computing thread. The caller limits the time.
 
 use std::io;
-use std::rc::Rc;
 use std::time::Duration;
 
 use ring::buffer::PooledBuffer;
 use rustls::pki_types::CertificateDer;
-use security::tls::{ClientTls, PeerRole, ServerTls};
+use security::tls::{ClientTls, PeerRole, ServerTls, TlsFailure, complete_record_bytes};
 
 use super::handshake_queue::HandshakeQueue;
-use super::tls_session::{TlsFailure, TlsSession, complete_record_bytes};
+use super::handshake_state::HandshakeState;
 use super::tls_stream::TlsStream;
 use super::{Transport, TransportError};
 
@@ -24,7 +23,7 @@ const ALERT_READ_WITHIN: Duration = Duration::from_secs(1);
 
 /// A handshake between two of its steps.
 struct TlsHandshake {
-    session: TlsSession,
+    state: HandshakeState,
     input: PooledBuffer,
 }
 
@@ -34,15 +33,14 @@ impl Transport {
     pub async fn accept_tls(
         &self,
         tls: &ServerTls,
-        queue: &Rc<HandshakeQueue>,
+        queue: &HandshakeQueue,
         on_received: impl Fn(usize),
     ) -> Result<Option<Vec<CertificateDer<'static>>>, TransportError> {
-        let session = TlsSession::of_server(tls.config());
-        let session =
-            session.map_err(|failure| TransportError::of_tls(failure, PeerRole::Client))?;
-        let done = self.shake_hands(session, queue, on_received).await?;
-        let certificates = done.session.peer_certificates().map(<[_]>::to_vec);
-        self.begin_tls(done);
+        let state = HandshakeState::of_server(tls.config());
+        let state = state.map_err(|failure| TransportError::of_tls(failure, PeerRole::Client))?;
+        let done = self.shake_hands(state, queue, on_received).await?;
+        let certificates = done.state.peer_certificates().map(<[_]>::to_vec);
+        self.begin_tls(done)?;
         Ok(certificates)
     }
 
@@ -52,33 +50,33 @@ impl Transport {
         let name = tls.server_name(host);
         let name = name.map_err(|error| TransportError::Tls(error.to_string()))?;
         let config = tls.config();
-        let session = ring::compute(move || TlsSession::of_client(config, name)).await;
-        let session =
-            session.map_err(|failure| TransportError::of_tls(failure, PeerRole::Server))?;
-        let done = self.shake_hands(session, &Rc::default(), |_| ()).await?;
-        self.begin_tls(done);
-        Ok(())
+        let state = ring::compute(move || HandshakeState::of_client(config, name)).await;
+        let state = state.map_err(|failure| TransportError::of_tls(failure, PeerRole::Server))?;
+        let done = self
+            .shake_hands(state, &HandshakeQueue::default(), |_| ())
+            .await?;
+        self.begin_tls(done)
     }
 
     async fn shake_hands(
         &self,
-        session: TlsSession,
-        queue: &Rc<HandshakeQueue>,
+        state: HandshakeState,
+        queue: &HandshakeQueue,
         on_received: impl Fn(usize),
     ) -> Result<TlsHandshake, TransportError> {
-        let bytes_max = match session.peer() {
+        let bytes_max = match state.peer() {
             PeerRole::Client => CLIENT_HANDSHAKE_BYTES_MAX,
             PeerRole::Server => SERVER_HANDSHAKE_BYTES_MAX,
         };
         let input = PooledBuffer::new();
-        let mut handshake = TlsHandshake { session, input };
+        let mut handshake = TlsHandshake { state, input };
         let mut received_bytes = 0;
         loop {
-            let output = handshake.session.take_output();
+            let output = handshake.state.take_output();
             if !output.is_empty() {
                 self.socket.send(output.into()).await?;
             }
-            if !handshake.session.is_handshaking() {
+            if !handshake.state.is_handshaking() {
                 return Ok(handshake);
             }
             while let Ok(None) = complete_record_bytes(&handshake.input) {
@@ -99,7 +97,7 @@ impl Transport {
                 }
             }
             let step = queue.compute(move || {
-                let result = handshake.session.continue_handshake(&mut handshake.input);
+                let result = handshake.state.continue_handshake(&mut handshake.input);
                 (handshake, result)
             });
             let result;
@@ -107,7 +105,7 @@ impl Transport {
             if let Err(failure) = result {
                 return Err(self.reject(handshake, failure).await);
             }
-            if handshake.session.is_handshaking() && handshake.session.is_closed_by_peer() {
+            if handshake.state.is_handshaking() && handshake.state.is_closed_by_peer() {
                 return Err(closed_by_peer());
             }
         }
@@ -115,7 +113,7 @@ impl Transport {
 
     /// Sends the alert of a failure, and waits until a client has read it.
     async fn reject(&self, mut handshake: TlsHandshake, failure: TlsFailure) -> TransportError {
-        let (alert, peer) = (handshake.session.take_output(), handshake.session.peer());
+        let (alert, peer) = (handshake.state.take_output(), handshake.state.peer());
         drop(handshake);
         let is_sent = !alert.is_empty() && self.socket.send_now(&alert).is_ok();
         if is_sent
@@ -139,10 +137,14 @@ impl Transport {
         }
     }
 
-    fn begin_tls(&self, done: TlsHandshake) {
-        let stream = Box::new(TlsStream::new(done.session, done.input));
+    fn begin_tls(&self, done: TlsHandshake) -> Result<(), TransportError> {
+        let peer = done.state.peer();
+        let records = done.state.into_record_layer();
+        let records = records.map_err(|failure| TransportError::of_tls(failure, peer))?;
+        let stream = Box::new(TlsStream::new(records, done.input));
         let is_first = self.tls.set(stream).is_ok();
         assert!(is_first, "a connection has one handshake");
+        Ok(())
     }
 }
 

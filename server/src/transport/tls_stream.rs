@@ -14,9 +14,9 @@ use bytes::Bytes;
 use ring::buffer::{PooledBuffer, pool};
 use ring::file::File;
 use ring::net::{OutgoingChunk, TcpStream};
+use security::tls::{PLAINTEXT_BYTES_MAX, TlsFailure, TlsRecordLayer, complete_record_bytes};
 
 use super::TransportError;
-use super::tls_session::{PLAINTEXT_BYTES_MAX, TlsFailure, TlsSession, complete_record_bytes};
 use crate::request::frame::{FIRST_BUFFER_BYTES, FrameReader};
 
 /// The largest receive. Its bytes stay in the CPU's cache until they are decrypted.
@@ -32,7 +32,7 @@ const BATCHES_PER_POLL: usize = 4;
 /// The TLS state of a connection.
 pub struct TlsStream {
     /// `None` after the connection has moved to another thread.
-    session: RefCell<Option<TlsSession>>,
+    layer: RefCell<Option<TlsRecordLayer>>,
     /// Received bytes that are not decrypted yet. During a receive the kernel has them.
     input: RefCell<PooledBuffer>,
     /// The size of the buffer for the rest of a frame: four times the largest one that a receive has filled.
@@ -43,9 +43,9 @@ pub struct TlsStream {
 
 impl TlsStream {
     /// `input` has the bytes that arrived after the handshake.
-    pub fn new(session: TlsSession, input: PooledBuffer) -> TlsStream {
+    pub fn new(layer: TlsRecordLayer, input: PooledBuffer) -> TlsStream {
         TlsStream {
-            session: RefCell::new(Some(session)),
+            layer: RefCell::new(Some(layer)),
             input: RefCell::new(input),
             receive_bytes: Cell::new(FIRST_BUFFER_BYTES),
             has_unsent_records: Cell::new(false),
@@ -59,7 +59,7 @@ impl TlsStream {
         reader: &mut FrameReader,
         frames: &mut Vec<Bytes>,
     ) -> Result<usize, TransportError> {
-        if self.with_session(|session| Ok(session.is_closed_by_peer()))? {
+        if self.with_layer(|layer| Ok(layer.is_closed_by_peer()))? {
             return Ok(0);
         }
         let mut input = self.input.take();
@@ -78,15 +78,10 @@ impl TlsStream {
                 self.receive_bytes.update(|bytes| bytes.max(grown));
             }
         }
-        let mut appended = Ok(());
-        self.with_session(|session| {
-            session.decrypt(&mut input, &mut |plaintext| {
-                if appended.is_ok() {
-                    appended = reader.append(plaintext, frames);
-                }
-            })
-        })?;
-        appended?;
+        while let Some((size, plaintext)) = self.decrypt(&mut input)? {
+            reader.append(plaintext, frames)?;
+            input.consume(size);
+        }
         reader.split_frames(frames)?;
         if !input.is_empty() {
             self.input.replace(input);
@@ -104,7 +99,7 @@ impl TlsStream {
         let mut batches = 0;
         while unsent.bytes > 0 {
             let plaintext = unsent.take(batch_bytes()).await?;
-            let records = self.with_session(|session| session.encrypt(&plaintext))?;
+            let records = self.encrypt(&plaintext)?;
             // Free the memory before waiting for the peer.
             drop(plaintext);
             self.has_unsent_records.set(true);
@@ -118,9 +113,9 @@ impl TlsStream {
         Ok(())
     }
 
-    /// Ends the session, and sends its last alert if the socket has room.
+    /// Ends TLS, and sends its last alert if the socket has room.
     pub fn send_last_alert(&self, socket: &TcpStream) {
-        let alert = self.session.borrow_mut().as_mut().map(TlsSession::close);
+        let alert = self.layer.borrow_mut().as_mut().map(TlsRecordLayer::close);
         if let Some(alert) = alert.filter(|it| !it.is_empty() && !self.has_unsent_records.get()) {
             // The peer sees the end of the connection in any case.
             let _ = socket.send_now(&alert);
@@ -130,7 +125,7 @@ impl TlsStream {
     /// Takes the state, for another thread.
     pub fn hand_over(&self) -> TlsStream {
         TlsStream {
-            session: RefCell::new(self.session.take()),
+            layer: RefCell::new(self.layer.take()),
             input: RefCell::new(self.input.take()),
             receive_bytes: self.receive_bytes.clone(),
             has_unsent_records: self.has_unsent_records.clone(),
@@ -142,16 +137,40 @@ impl TlsStream {
         !self.input.borrow().is_empty()
     }
 
-    fn with_session<T>(
+    /// Decrypts the first record of `input`, if it is complete. Returns its size and its data.
+    fn decrypt<'i>(
         &self,
-        call: impl FnOnce(&mut TlsSession) -> Result<T, TlsFailure>,
+        input: &'i mut [u8],
+    ) -> Result<Option<(usize, &'i [u8])>, TransportError> {
+        self.with_layer(|layer| {
+            if layer.is_closed_by_peer() {
+                return Ok(None);
+            }
+            let Some(size) = complete_record_bytes(input)? else {
+                return Ok(None);
+            };
+            Ok(Some((size, layer.decrypt(&mut input[..size])?)))
+        })
+    }
+
+    fn encrypt(&self, plaintext: &[u8]) -> Result<PooledBuffer, TransportError> {
+        let capacity = TlsRecordLayer::encrypted_bytes_max(plaintext.len());
+        let mut records = PooledBuffer::with_capacity(capacity);
+        let written = self.with_layer(|layer| layer.encrypt(plaintext, records.spare_mut()))?;
+        records.advance(written);
+        Ok(records)
+    }
+
+    fn with_layer<T>(
+        &self,
+        call: impl FnOnce(&mut TlsRecordLayer) -> Result<T, TlsFailure>,
     ) -> Result<T, TransportError> {
-        let mut session = self.session.borrow_mut();
-        let session = session.as_mut().ok_or(io::ErrorKind::NotConnected);
-        let session = session.map_err(io::Error::from)?;
-        call(session).map_err(|failure| match failure {
+        let mut layer = self.layer.borrow_mut();
+        let layer = layer.as_mut().ok_or(io::ErrorKind::NotConnected);
+        let layer = layer.map_err(io::Error::from)?;
+        call(layer).map_err(|failure| match failure {
             TlsFailure::Ended => io::Error::from(io::ErrorKind::NotConnected).into(),
-            failure => TransportError::of_tls(failure, session.peer()),
+            failure => TransportError::of_tls(failure, layer.peer()),
         })
     }
 }
