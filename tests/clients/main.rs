@@ -7,7 +7,7 @@
 
 mod connect;
 mod franz_go;
-mod java_4_1;
+mod java_4_3;
 mod kafkajs;
 mod program;
 mod python;

@@ -1,49 +1,93 @@
-//! Shows: librdkafka, franz-go, kafka-python and the Java client 4.1 work over SSL and SASL_SSL with each mechanism,
-//! and end as they do at Kafka if their settings are wrong.
+//! Shows: librdkafka, franz-go, kafka-python and the Java client 4.3 work over SSL and SASL_SSL with each mechanism
+//! that they have, and end as they do at Kafka if their settings are wrong.
 
 use std::process::Command;
 
-use chiplog_tests::node::Setup;
-use chiplog_tests::secured_node::{ClientCase, SecuredClient, SecuredNode};
+use chiplog_tests::java::run_client;
+use chiplog_tests::node::{Setup, Target};
+use chiplog_tests::secured_node::{ClientCase, SecuredNode};
 
 use crate::franz_go::franz_go;
-use crate::java_4_1::java_4_1;
+use crate::java_4_3::java_4_3;
 use crate::program::Program;
 use crate::python::python;
 
-fn assert_outcomes(
-    settings: fn(&SecuredClient<'static>) -> Vec<(String, String)>,
-    program: impl Fn(&[String]) -> Command,
-) {
-    SecuredNode::start(Setup::new()).assert_outcomes(ClientCase::all(), settings, |words| {
-        Program::run(&mut program(words))
-    });
-}
+/// The Java client 4.3 reads tokens only from the URLs in this system property.
+const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 #[test]
 fn librdkafka_is_accepted_or_learns_why_not() {
-    assert_outcomes(SecuredClient::librdkafka_settings, |words| {
-        python("confluent_kafka_secured.py", words)
-    });
+    assert_librdkafka_outcomes(&SecuredNode::start(Setup::new()));
 }
 
 #[test]
 fn kafka_python_is_accepted_or_learns_why_not() {
-    assert_outcomes(SecuredClient::librdkafka_settings, |words| {
-        python("kafka_python_secured.py", words)
-    });
+    assert_kafka_python_outcomes(&SecuredNode::start(Setup::new()));
 }
 
 #[test]
 fn franz_go_is_accepted_or_learns_why_not() {
-    assert_outcomes(SecuredClient::librdkafka_settings, |words| {
+    assert_franz_go_outcomes(&SecuredNode::start(Setup::new()));
+}
+
+#[test]
+fn java_4_3_is_accepted_or_learns_why_not() {
+    assert_java_4_3_outcomes(&SecuredNode::start(Setup::new()));
+}
+
+/// With the Java client 3.9.1 too, which tests/security runs against chiplog.
+#[test]
+fn all_clients_have_the_same_outcomes_at_kafka() {
+    let kafka = SecuredNode::start_as(Target::Kafka, Setup::new());
+    assert_librdkafka_outcomes(&kafka);
+    assert_kafka_python_outcomes(&kafka);
+    assert_franz_go_outcomes(&kafka);
+    assert_java_4_3_outcomes(&kafka);
+    kafka.assert_java_outcomes(&kafka.all_cases(), |words| {
+        run_client("SecuredRoundTrip", words).succeeded()
+    });
+}
+
+fn assert_librdkafka_outcomes(secured: &SecuredNode) {
+    assert_outcomes(secured, &ClientCase::without_delegation_token(), |words| {
+        python("confluent_kafka_secured.py", words)
+    });
+}
+
+fn assert_kafka_python_outcomes(secured: &SecuredNode) {
+    assert_outcomes(secured, &ClientCase::without_delegation_token(), |words| {
+        python("kafka_python_secured.py", words)
+    });
+}
+
+fn assert_franz_go_outcomes(secured: &SecuredNode) {
+    assert_outcomes(secured, &secured.all_cases(), |words| {
         franz_go("secured", words)
     });
 }
 
-#[test]
-fn java_4_1_is_accepted_or_learns_why_not() {
-    assert_outcomes(SecuredClient::java_settings, |words| {
-        java_4_1("SecuredRoundTrip", words)
+fn assert_java_4_3_outcomes(secured: &SecuredNode) {
+    secured.assert_java_outcomes(&secured.all_cases(), |words| {
+        let url = |word: &&str| {
+            word.strip_prefix("sasl.oauthbearer.token.endpoint.url=")
+                .map(str::to_owned)
+        };
+        let urls: Vec<_> = words.iter().filter_map(url).collect();
+        let option = format!("-D{ALLOWED_URLS}={}", urls.join(","));
+        let mut command = java_4_3("SecuredRoundTrip", &[]);
+        Program::run(command.args(words).env("JDK_JAVA_OPTIONS", option))
     });
+}
+
+/// Runs a program for each case, with settings under librdkafka's names.
+fn assert_outcomes(
+    secured: &SecuredNode,
+    cases: &[ClientCase<'_>],
+    program: impl Fn(&[String]) -> Command,
+) {
+    let outputs = cases.iter().map(|case| {
+        let words = secured.arguments(case, case.client.librdkafka_settings());
+        Program::run(&mut program(&words))
+    });
+    ClientCase::assert_outcomes(cases, outputs);
 }

@@ -1,33 +1,40 @@
-//! A node with a listener of each security protocol, for tests of clients. `cases` has the clients that every
-//! library is tried as, and how each must end.
+//! A node with a listener of each security protocol, for tests of clients. `client` has the settings of a
+//! client, and `cases` those that every library is tried with, and how each must end.
 
 mod cases;
+mod client;
+mod delegation_token;
 
 use std::collections::BTreeMap;
 
-use crate::certificates::{key_store, trust_store};
+use self::delegation_token::DelegationToken;
+use crate::certificates::{key_store, path, trust_store};
 use crate::command_line::chiplog;
 use crate::node::{Node, Setup, Target};
 use crate::paths::free_port;
 use crate::raw::{Body, try_end_offset};
 use crate::state::{SOON, reach};
 
-pub use cases::{ClientCase, ClientOutcome, SecuredClient};
+pub use cases::{ClientCase, ClientOutcome};
+pub use client::{ClientLogin, SecuredClient};
 
 /// The topic that only alice may use, with her password or her certificate. It has one partition.
 pub const TOPIC: &str = "alices";
 /// The password of all users.
 pub const USER_PASSWORD: &str = "a secret of the tests";
 
-/// Names and protocols. SSL requires a client's certificate. The last two have certificates that clients refuse.
-const LISTENERS: [(&str, &str); 5] = [
+/// Names and protocols. SSL requires a client's certificate, and JWKS a signed token. The last two have certificates
+/// that clients refuse.
+const LISTENERS: [(&str, &str); 6] = [
     ("SSL", "SSL"),
     ("SASL_SSL", "SASL_SSL"),
     ("SASL_PLAINTEXT", "SASL_PLAINTEXT"),
+    ("JWKS", "SASL_SSL"),
     ("EXPIRED", "SSL"),
     ("ELSEWHERE", "SSL"),
 ];
 const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
+const OAUTH_PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
 const CREATE_ACLS: i16 = 30;
 
 /// A running node with the user alice in all mechanisms, and bob in PLAIN. What has no ACL is open to everyone.
@@ -36,13 +43,21 @@ pub struct SecuredNode {
     /// The node, whose own port is that of the listener PLAINTEXT.
     pub node: Node,
     ports: BTreeMap<&'static str, u16>,
+    token_of_alice: DelegationToken,
 }
 
 impl SecuredNode {
-    /// Starts a node with these settings too, and creates users, [`TOPIC`] and its ACLs.
+    /// Starts a node with these settings too, and creates users, a delegation token, [`TOPIC`] and its ACLs.
     pub fn start(setup: Setup) -> SecuredNode {
-        let ports = BTreeMap::from(LISTENERS.map(|(name, _)| (name, free_port())));
-        let node = Node::start_with(with_security(with_listeners(setup, &ports)));
+        SecuredNode::start_as(Target::selected(), setup)
+    }
+
+    /// Like [`SecuredNode::start`], with this broker instead of the one selected for the whole test run.
+    pub fn start_as(target: Target, setup: Setup) -> SecuredNode {
+        let mut ports = BTreeMap::from(LISTENERS.map(|(name, _)| (name, free_port())));
+        let setup = with_listeners(setup, target, &ports).of(target);
+        let node = Node::start_with(with_key_set(with_security(setup)));
+        ports.insert("PLAINTEXT", node.port());
         node.create_topic(TOPIC, 1);
         let bootstrap = node.bootstrap();
         for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
@@ -51,10 +66,13 @@ impl SecuredNode {
             chiplog(&[&["configs", "--bootstrap-server", &bootstrap], &user[..]].concat())
                 .succeeded();
         }
+        let token_of_alice = DelegationToken::create(ports["SASL_PLAINTEXT"], "alice");
         reserve_topic_for_alice(&node);
-        let mut secured = SecuredNode { node, ports };
-        secured.ports.insert("PLAINTEXT", secured.node.port());
-        secured
+        SecuredNode {
+            node,
+            ports,
+            token_of_alice,
+        }
     }
 
     /// The value of `bootstrap.servers` for a listener.
@@ -62,27 +80,34 @@ impl SecuredNode {
         format!("127.0.0.1:{}", self.ports[listener])
     }
 
-    /// Runs a client program for each case, and checks that its output has a line that begins with the expected outcome.
-    /// Its arguments are the bootstrap server, the topic, a timeout in milliseconds, and `settings` as `key=value`.
-    pub fn assert_outcomes(
+    /// The cases of a client that can log in with a delegation token.
+    pub fn all_cases(&self) -> Vec<ClientCase<'_>> {
+        let DelegationToken { id, hmac } = &self.token_of_alice;
+        let with_token = ClientCase::with_delegation_token(id, hmac);
+        [ClientCase::without_delegation_token(), with_token].concat()
+    }
+
+    /// The arguments of a client program: the bootstrap server, the topic, a timeout in milliseconds, and `settings` as
+    /// `key=value`.
+    pub fn arguments(&self, case: &ClientCase<'_>, settings: Vec<(String, String)>) -> Vec<String> {
+        let timeout_ms = case.outcome.timeout().as_millis().to_string();
+        let mut words = vec![self.bootstrap(case.listener), TOPIC.to_owned(), timeout_ms];
+        words.extend(settings.into_iter().map(|(key, value)| key + "=" + &value));
+        words
+    }
+
+    /// Checks the outcomes of Java's producer and consumer. `run` runs `SecuredRoundTrip` once, for all cases.
+    pub fn assert_java_outcomes(
         &self,
-        cases: impl IntoIterator<Item = ClientCase>,
-        settings: fn(&SecuredClient<'static>) -> Vec<(String, String)>,
-        run: impl Fn(&[String]) -> String,
+        cases: &[ClientCase<'_>],
+        run: impl FnOnce(&[&str]) -> String,
     ) {
-        let mut wrong = String::new();
-        for case in cases {
-            let timeout_ms = case.outcome.timeout().as_millis().to_string();
-            let mut words = vec![self.bootstrap(case.listener), TOPIC.to_owned(), timeout_ms];
-            let settings = settings(&case.client).into_iter();
-            words.extend(settings.map(|(key, value)| format!("{key}={value}")));
-            let (output, wanted) = (run(&words), format!("{:?}:", case.outcome));
-            println!("{}: {}", case.name, output.trim_end());
-            if !output.lines().any(|line| line.starts_with(&wanted)) {
-                wrong += &format!("{}: wanted {wanted} found {output}\n", case.name);
-            }
-        }
-        assert!(wrong.is_empty(), "{wrong}");
+        let each = cases
+            .iter()
+            .map(|case| self.arguments(case, case.client.java_settings()));
+        let words = each.collect::<Vec<_>>().join(&"--".to_owned());
+        let output = run(&words.iter().map(String::as_str).collect::<Vec<_>>());
+        ClientCase::assert_outcomes(cases, output.split("\n--\n"));
     }
 }
 
@@ -95,7 +120,7 @@ pub fn login_module(mechanism: &str) -> &'static str {
     }
 }
 
-fn with_listeners(mut setup: Setup, ports: &BTreeMap<&str, u16>) -> Setup {
+fn with_listeners(mut setup: Setup, target: Target, ports: &BTreeMap<&str, u16>) -> Setup {
     let mut advertised = "PLAINTEXT://127.0.0.1:{port}".to_owned();
     let mut protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned();
     for (name, protocol) in LISTENERS {
@@ -103,7 +128,7 @@ fn with_listeners(mut setup: Setup, ports: &BTreeMap<&str, u16>) -> Setup {
         protocols += &format!(",{name}:{protocol}");
     }
     let mut listeners = advertised.clone();
-    if Target::selected() == Target::Kafka {
+    if target == Target::Kafka {
         let controller = format!("127.0.0.1:{}", free_port());
         listeners += &format!(",CONTROLLER://{controller}");
         setup = setup.set("controller.quorum.voters", &format!("1@{controller}"));
@@ -144,11 +169,26 @@ fn with_security(mut setup: Setup) -> Setup {
     setup
         .set("listener.name.ssl.ssl.client.auth", "required")
         .set("sasl.enabled.mechanisms", &MECHANISMS.join(","))
+        .set("delegation.token.secret.key", "the key of all tokens")
         .set("authorizer.class.name", authorizer)
         .set("allow.everyone.if.no.acl.found", "true")
 }
 
-/// Returns when the broker obeys the ACLs, and so knows the users too, which were created before.
+/// The listener JWKS verifies the signature and the audience of tokens.
+fn with_key_set(setup: Setup) -> Setup {
+    let key = |name| format!("listener.name.jwks.oauthbearer.sasl.{name}");
+    let jaas = format!("{} required;", login_module("OAUTHBEARER"));
+    let validator = format!("{OAUTH_PACKAGE}.OAuthBearerValidatorCallbackHandler");
+    let url = format!("file:{}", path("jwks.json"));
+    setup
+        .set("listener.name.jwks.sasl.enabled.mechanisms", "OAUTHBEARER")
+        .set(&key("jaas.config"), &jaas)
+        .set(&key("server.callback.handler.class"), &validator)
+        .set(&key("oauthbearer.jwks.endpoint.url"), &url)
+        .set(&key("oauthbearer.expected.audience"), "kafka")
+}
+
+/// Returns when the broker obeys the ACLs, and so knows the users and the token too, which were created before.
 fn reserve_topic_for_alice(node: &Node) {
     const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
     let (topic, literal, all, allow) = (2, 3, 2, 3);

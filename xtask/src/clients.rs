@@ -49,7 +49,7 @@ pub fn download() -> Result<(), XtaskError> {
     fetch("Python clients", fetch::python)?;
     fetch("Node clients", fetch::node)?;
     fetch("Go clients", fetch::go)?;
-    fetch("Java client 4.1", fetch::java)?;
+    fetch("Java client 4.3", fetch::java)?;
     fetch("Kafka Streams and Kafka Connect", fetch::streams)?;
     fetch("a real text", fetch::text)
 }

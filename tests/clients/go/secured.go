@@ -84,6 +84,9 @@ func outcome(err error) string {
 		return "NotAuthorized"
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.IllegalSaslState):
 		return "LoginRefused"
+	// franz-go has no error value for the challenge with which a broker refuses a token.
+	case strings.Contains(err.Error(), "unexpected data in oauth response"):
+		return "LoginRefused"
 	case errors.As(err, &refusedHere), errors.As(err, &network) && network.Op == "remote error":
 		return "HandshakeFailed"
 	default:
@@ -106,21 +109,28 @@ func tlsConfig(settings map[string]string) *tls.Config {
 
 func mechanism(settings map[string]string) sasl.Mechanism {
 	user, password := settings["sasl.username"], settings["sasl.password"]
+	scramLogin := scram.Auth{User: user, Pass: password, IsToken: settings["tokenauth"] == "true"}
 	switch settings["sasl.mechanism"] {
 	case "PLAIN":
 		return plain.Auth{User: user, Pass: password}.AsMechanism()
 	case "SCRAM-SHA-256":
-		return scram.Auth{User: user, Pass: password}.AsSha256Mechanism()
+		return scramLogin.AsSha256Mechanism()
 	case "SCRAM-SHA-512":
-		return scram.Auth{User: user, Pass: password}.AsSha512Mechanism()
+		return scramLogin.AsSha512Mechanism()
 	default:
-		return oauth.Auth{Token: unsignedToken(user)}.AsMechanism()
+		return oauth.Auth{Token: bearerToken(settings)}.AsMechanism()
 	}
 }
 
-func unsignedToken(user string) string {
+// Returns the signed token of a file, or else an unsigned one of the user.
+func bearerToken(settings map[string]string) string {
+	if file := settings["token.file"]; file != "" {
+		token, err := os.ReadFile(file)
+		must(err, "token")
+		return string(token)
+	}
 	now := time.Now().Unix()
-	claims := fmt.Sprintf(`{"sub":%q,"iat":%d,"exp":%d}`, user, now-60, now+3600)
+	claims := fmt.Sprintf(`{"sub":%q,"iat":%d,"exp":%d}`, settings["sasl.username"], now-60, now+3600)
 	encode := base64.RawURLEncoding.EncodeToString
 	return encode([]byte(`{"alg":"none"}`)) + "." + encode([]byte(claims)) + "."
 }

@@ -3,20 +3,25 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chiplog</groupId>
-  <artifactId>java-client-4.1</artifactId>
+  <artifactId>java-client-4.3</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-clients</artifactId>
-      <version>4.1.2</version>
+      <version>4.3.1</version>
     </dependency>
-    <!-- The client needs it for OAUTHBEARER, and does not bring it. -->
+    <!-- The client needs these two for OAUTHBEARER, and does not bring them. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
       <version>2.16.2</version>
+    </dependency>
+    <dependency>
+      <groupId>org.bitbucket.b_c</groupId>
+      <artifactId>jose4j</artifactId>
+      <version>0.9.6</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>

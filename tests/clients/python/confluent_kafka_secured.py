@@ -8,6 +8,7 @@ Prints how that ended, as a name of ClientOutcome in tests/src, a colon and deta
 import os
 import sys
 import time
+from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
@@ -26,7 +27,11 @@ def outcome_of(error):
 def settings_of(bootstrap, words):
     settings = dict(word.split("=", 1) for word in words)
     settings.update({"bootstrap.servers": bootstrap, "log_level": 0})
-    if settings.get("sasl.mechanism") == "OAUTHBEARER":
+    if "token.file" in settings:
+        token = Path(settings.pop("token.file")).read_text()
+        # librdkafka does not read the token, so only the broker sees that one has expired.
+        settings["oauth_cb"] = lambda _: (token, time.time() + 3600)
+    elif settings.get("sasl.mechanism") == "OAUTHBEARER":
         settings["enable.sasl.oauthbearer.unsecure.jwt"] = True
         settings["sasl.oauthbearer.config"] = "principal=" + settings["sasl.username"]
     return settings

@@ -12,9 +12,11 @@ import logging
 import os
 import sys
 import time
+from pathlib import Path
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition, errors
 from kafka.net.sasl.oauth import AbstractTokenProvider
+from kafka.net.transport import KafkaSSLTransport
 
 NAMES = {
     "security.protocol": "security_protocol",
@@ -24,6 +26,7 @@ NAMES = {
     "sasl.mechanism": "sasl_mechanism",
     "sasl.username": "sasl_plain_username",
     "sasl.password": "sasl_plain_password",
+    "token.file": "token_file",
 }
 # Parts of the text of an exception.
 REFUSALS = {
@@ -49,6 +52,22 @@ class EndAtRefusal(logging.Handler):
                 end(outcome, record.getMessage())
 
 
+def end_at_discarded_refusal(receive):
+    """kafka-python discards a response that it reads together with the end of the connection.
+
+    A broker closes the connection after it has refused a login, so whether the client logs that is a race.
+    """
+
+    def receive_and_check(transport):
+        data, error = receive(transport)
+        # The error code follows the size, the correlation id and, in flexible versions, one more byte.
+        if error and errors.SaslAuthenticationFailedError.errno.to_bytes(2, "big") in data[8:11]:
+            end("LoginRefused", f"discarded {data}")
+        return data, error
+
+    return receive_and_check
+
+
 class UnsignedToken(AbstractTokenProvider):
     def __init__(self, user):
         self.user = user
@@ -60,11 +79,22 @@ class UnsignedToken(AbstractTokenProvider):
         return "".join(part.decode().rstrip("=") + "." for part in encoded)
 
 
+class SignedToken(AbstractTokenProvider):
+    def __init__(self, file):
+        self.file = Path(file)
+
+    def token(self):
+        return self.file.read_text()
+
+
 def main(bootstrap, topic, timeout_ms, *words):
     logging.getLogger("kafka").addHandler(EndAtRefusal())
+    KafkaSSLTransport._sock_recv = end_at_discarded_refusal(KafkaSSLTransport._sock_recv)
     settings = {NAMES[key]: value for key, value in (word.split("=", 1) for word in words)}
     settings.update(bootstrap_servers=bootstrap, bootstrap_timeout_ms=int(timeout_ms))
-    if settings.get("sasl_mechanism") == "OAUTHBEARER":
+    if "token_file" in settings:
+        settings["sasl_oauth_token_provider"] = SignedToken(settings.pop("token_file"))
+    elif settings.get("sasl_mechanism") == "OAUTHBEARER":
         settings["sasl_oauth_token_provider"] = UnsignedToken(settings["sasl_plain_username"])
     value = os.urandom(70_000)
     try:

@@ -13,7 +13,6 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.TransactionDescription;
 import org.apache.kafka.clients.admin.TransactionListing;
 import org.apache.kafka.clients.admin.TransactionState;
-import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
@@ -87,7 +86,7 @@ public final class ExactlyOnce {
                     offsets.put(new TopicPartition(record.topic(), record.partition()),
                             new OffsetAndMetadata(record.offset() + 1, "so far"));
                 }
-                producer.sendOffsetsToTransaction(offsets, new ConsumerGroupMetadata("copier"));
+                producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
                 if (attempt++ % 3 == 1) {
                     producer.abortTransaction();
                     for (TopicPartition partition : input) {

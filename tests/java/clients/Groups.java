@@ -151,7 +151,7 @@ public final class Groups {
             }
             var description = Check.await(admin.describeConsumerGroups(List.of(group)).all()).get(group);
             Check.equal(0, description.members().size(), "members that are left");
-            // The method that gives the state has one name in 3.9 and another in 4.1.
+            // The method that gives the state has one name in 3.9 and another in 4.3.
             Check.holds(description.toString().contains("tate=Empty"), "the group is empty: " + description);
         }
     }

@@ -18,11 +18,19 @@ import org.apache.kafka.common.serialization.StringSerializer;
 /**
  * Writes a record that takes several TLS records, and reads it: {@code <bootstrap> <topic> <timeout in ms>
  * <key=value>...}. Prints how that ended, as a name of {@code ClientOutcome} in tests/src, a colon and details.
+ * The arguments of further round trips follow after {@code --}, and their output after such a line.
  */
 public final class SecuredRoundTrip {
     private SecuredRoundTrip() {}
 
     public static void main(String[] arguments) throws Exception {
+        for (String words : String.join("\n", arguments).split("\n--\n")) {
+            roundTrip(words.split("\n"));
+            System.out.println("--");
+        }
+    }
+
+    private static void roundTrip(String[] arguments) throws Exception {
         Properties settings = new Properties();
         settings.put("bootstrap.servers", arguments[0]);
         settings.put("max.block.ms", arguments[2]);

@@ -2,19 +2,15 @@
 
 use chiplog_tests::java::run_client;
 use chiplog_tests::node::Setup;
-use chiplog_tests::secured_node::{ClientCase, ClientOutcome, SecuredClient, SecuredNode};
+use chiplog_tests::secured_node::{ClientOutcome, SecuredNode};
 
 fn assert_outcomes(is_selected: fn(ClientOutcome) -> bool) {
-    let cases = ClientCase::all().into_iter();
-    let cases = cases.filter(|case| is_selected(case.outcome));
-    SecuredNode::start(Setup::new()).assert_outcomes(
-        cases,
-        SecuredClient::java_settings,
-        |words| {
-            let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            run_client("SecuredRoundTrip", &words).succeeded()
-        },
-    );
+    let secured = SecuredNode::start(Setup::new());
+    let mut cases = secured.all_cases();
+    cases.retain(|case| is_selected(case.outcome));
+    secured.assert_java_outcomes(&cases, |words| {
+        run_client("SecuredRoundTrip", words).succeeded()
+    });
 }
 
 #[test]

@@ -6,7 +6,7 @@ use chiplog_tests::command_line::chiplog_with_input;
 use chiplog_tests::java::ToolOutput;
 use chiplog_tests::node::Setup;
 use chiplog_tests::secured_node::{
-    ClientCase, ClientOutcome, SecuredClient, SecuredNode, TOPIC, USER_PASSWORD,
+    ClientOutcome, SecuredClient, SecuredNode, TOPIC, USER_PASSWORD,
 };
 use tempfile::NamedTempFile;
 
@@ -56,7 +56,7 @@ impl Tools {
 #[test]
 fn tools_are_accepted_or_say_why_not() {
     let secured = SecuredNode::start(Setup::new());
-    for case in ClientCase::all() {
+    for case in secured.all_cases() {
         let timeout_ms = case.outcome.timeout().as_millis();
         let properties = case.client.java_properties();
         let properties = format!("{properties}default.api.timeout.ms={timeout_ms}\n");

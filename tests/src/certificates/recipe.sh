@@ -77,3 +77,26 @@ for name in broker alice; do
     $KEYTOOL -importkeystore -srckeystore $name.p12 -srcstorepass changeit \
         -destkeystore $name.jks -deststoretype JKS
 done
+
+# The key set of an identity provider, jwks.json, and its OAUTHBEARER tokens, NAME.jwt.
+base64url() {
+    openssl base64 -A | tr +/ -_ | tr -d =
+}
+
+# token NAME USER AUDIENCE EXPIRY KEY
+token() {
+    header=$(printf '{"alg":"RS256","kid":"tests"}' | base64url)
+    claims=$(printf '{"sub":"%s","aud":"%s","iat":1000,"exp":%s}' "$2" "$3" "$4" | base64url)
+    signature=$(printf %s "$header.$claims" | openssl dgst -sha256 -sign "$5" | base64url)
+    printf %s "$header.$claims.$signature" > "$1.jwt"
+}
+
+openssl genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:2048 -out provider.key
+# The 256 bytes of the modulus follow 33 bytes of DER.
+modulus=$(openssl pkey -in provider.key -pubout -outform DER | head -c 289 | tail -c 256 | base64url)
+printf '{"keys":[{"kty":"RSA","kid":"tests","n":"%s","e":"AQAB"}]}' "$modulus" > jwks.json
+token alice alice kafka 4000000000 provider.key
+token bob bob kafka 4000000000 provider.key
+token expired alice kafka 2000 provider.key
+token other-audience alice other 4000000000 provider.key
+token forged alice kafka 4000000000 broker-rsa.key

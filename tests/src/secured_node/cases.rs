@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use super::{USER_PASSWORD, login_module};
-use crate::certificates::{key_store, path, trust_store};
+use super::{ClientLogin, SecuredClient, USER_PASSWORD};
 use crate::state::SOON;
 
 /// How a client ends that writes a record and reads it.
@@ -22,28 +21,15 @@ pub enum ClientOutcome {
     NotConnected,
 }
 
-/// The security settings of a client.
-#[derive(Clone, Copy, Debug)]
-pub struct SecuredClient<'a> {
-    /// `security.protocol`.
-    pub protocol: &'static str,
-    /// The shared PEM file with the authority that it trusts.
-    pub trusted: &'static str,
-    /// The shared identity whose certificate it has.
-    pub identity: Option<&'static str>,
-    /// The SASL mechanism, the user and the password. OAUTHBEARER sends an unsigned token of the user.
-    pub login: Option<[&'a str; 3]>,
-}
-
 /// A client at a listener.
 #[derive(Clone, Copy, Debug)]
-pub struct ClientCase {
+pub struct ClientCase<'a> {
     /// What it is about.
     pub name: &'static str,
     /// The name of the listener.
     pub listener: &'static str,
     /// Its settings.
-    pub client: SecuredClient<'static>,
+    pub client: SecuredClient<'a>,
     /// How it ends.
     pub outcome: ClientOutcome,
 }
@@ -58,93 +44,15 @@ impl ClientOutcome {
     }
 }
 
-impl<'a> SecuredClient<'a> {
-    /// A client with this protocol, without a certificate and a login.
-    pub fn of(protocol: &'static str) -> Self {
-        SecuredClient {
-            protocol,
-            trusted: "ca.pem",
-            identity: None,
-            login: None,
-        }
-    }
-
-    /// A client of SSL with a certificate.
-    pub fn with_certificate(identity: &'static str) -> Self {
-        SecuredClient {
-            identity: Some(identity),
-            ..SecuredClient::of("SSL")
-        }
-    }
-
-    /// A client of SASL_SSL.
-    pub fn with_login(mechanism: &'a str, user: &'a str, password: &'a str) -> Self {
-        SecuredClient {
-            login: Some([mechanism, user, password]),
-            ..SecuredClient::of("SASL_SSL")
-        }
-    }
-
-    /// The properties of Java's clients and of chiplog's tools.
-    pub fn java_settings(&self) -> Vec<(String, String)> {
-        let mut settings = owned(&[("security.protocol", self.protocol)]);
-        settings.extend(trust_store(self.trusted));
-        if let Some(identity) = self.identity {
-            settings.extend(key_store(&format!("{identity}.p12")));
-        }
-        if let Some([mechanism, user, password]) = self.login {
-            let options = match mechanism {
-                "OAUTHBEARER" => format!(r#"unsecuredLoginStringClaim_sub="{user}""#),
-                _ => format!(r#"username="{user}" password="{password}""#),
-            };
-            let jaas = format!("{} required {options};", login_module(mechanism));
-            let login = [("sasl.mechanism", mechanism), ("sasl.jaas.config", &jaas)];
-            settings.extend(owned(&login));
-        }
-        settings
-    }
-
-    /// The same as the text of a properties file.
-    pub fn java_properties(&self) -> String {
-        let lines = self.java_settings().into_iter();
-        lines
-            .map(|(key, value)| key + "=" + &value + "\n")
-            .collect()
-    }
-
-    /// The settings under librdkafka's names.
-    pub fn librdkafka_settings(&self) -> Vec<(String, String)> {
-        let mut settings = owned(&[
-            ("security.protocol", self.protocol),
-            ("ssl.ca.location", &path(self.trusted)),
-        ]);
-        if let Some(identity) = self.identity {
-            settings.extend(owned(&[
-                (
-                    "ssl.certificate.location",
-                    &path(&format!("{identity}.crt")),
-                ),
-                ("ssl.key.location", &path(&format!("{identity}.key"))),
-            ]));
-        }
-        if let Some([mechanism, user, password]) = self.login {
-            settings.extend(owned(&[
-                ("sasl.mechanism", mechanism),
-                ("sasl.username", user),
-                ("sasl.password", password),
-            ]));
-        }
-        settings
-    }
-}
-
-impl ClientCase {
-    /// All cases.
+impl<'a> ClientCase<'a> {
+    /// The cases of all clients.
     #[rustfmt::skip]
-    pub fn all() -> Vec<ClientCase> {
+    pub fn without_delegation_token() -> Vec<Self> {
         use ClientOutcome::{Accepted, HandshakeFailed, LoginRefused, NotAuthorized, NotConnected};
         let (of, certified, login) = (SecuredClient::of, SecuredClient::with_certificate, SecuredClient::with_login);
         let alice = |mechanism| login(mechanism, "alice", USER_PASSWORD);
+        let unsigned = SecuredClient::with_sasl(ClientLogin::UnsignedToken("alice"));
+        let signed = |file| SecuredClient::with_sasl(ClientLogin::SignedToken(file));
         let without_tls = SecuredClient { protocol: "SASL_PLAINTEXT", ..alice("SCRAM-SHA-256") };
         let distrusting = SecuredClient { trusted: "other-ca.pem", ..certified("alice") };
         let cases = [
@@ -152,14 +60,20 @@ impl ClientCase {
             ("PLAIN", "SASL_SSL", alice("PLAIN"), Accepted),
             ("SCRAM-SHA-256", "SASL_SSL", alice("SCRAM-SHA-256"), Accepted),
             ("SCRAM-SHA-512", "SASL_SSL", alice("SCRAM-SHA-512"), Accepted),
-            ("OAUTHBEARER", "SASL_SSL", alice("OAUTHBEARER"), Accepted),
+            ("unsigned token", "SASL_SSL", unsigned, Accepted),
+            ("signed token", "JWKS", signed("alice.jwt"), Accepted),
             ("SCRAM without TLS", "SASL_PLAINTEXT", without_tls, Accepted),
             ("another user", "SASL_SSL", login("PLAIN", "bob", USER_PASSWORD), NotAuthorized),
             ("another user's certificate", "SSL", certified("bob"), NotAuthorized),
+            ("another user's signed token", "JWKS", signed("bob.jwt"), NotAuthorized),
             ("wrong password of PLAIN", "SASL_SSL", login("PLAIN", "alice", "wrong"), LoginRefused),
             ("wrong password of SCRAM", "SASL_SSL", login("SCRAM-SHA-512", "alice", "wrong"), LoginRefused),
             ("unknown user of PLAIN", "SASL_SSL", login("PLAIN", "nobody", USER_PASSWORD), LoginRefused),
             ("unknown user of SCRAM", "SASL_SSL", login("SCRAM-SHA-256", "nobody", USER_PASSWORD), LoginRefused),
+            ("token without signature", "JWKS", unsigned, LoginRefused),
+            ("token signed by another key", "JWKS", signed("forged.jwt"), LoginRefused),
+            ("token expired", "JWKS", signed("expired.jwt"), LoginRefused),
+            ("token of another audience", "JWKS", signed("other-audience.jwt"), LoginRefused),
             ("SASL at a plain listener", "PLAINTEXT", without_tls, LoginRefused),
             ("broker's certificate expired", "EXPIRED", of("SSL"), HandshakeFailed),
             ("broker's certificate of another host", "ELSEWHERE", of("SSL"), HandshakeFailed),
@@ -173,9 +87,35 @@ impl ClientCase {
         ];
         cases.map(|(name, listener, client, outcome)| ClientCase { name, listener, client, outcome }).to_vec()
     }
-}
 
-fn owned(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
-    let pair = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-    pairs.iter().map(pair).collect()
+    /// The cases with a delegation token of alice. librdkafka and kafka-python cannot log in with one.
+    #[rustfmt::skip]
+    pub(super) fn with_delegation_token(id: &'a str, hmac: &'a str) -> Vec<Self> {
+        use ClientLogin::{DelegationToken, Password};
+        use ClientOutcome::{Accepted, LoginRefused};
+        let cases = [
+            ("delegation token by SCRAM-SHA-256", DelegationToken(["SCRAM-SHA-256", id, hmac]), Accepted),
+            ("delegation token by SCRAM-SHA-512", DelegationToken(["SCRAM-SHA-512", id, hmac]), Accepted),
+            ("wrong HMAC", DelegationToken(["SCRAM-SHA-256", id, "wrong"]), LoginRefused),
+            ("unknown delegation token", DelegationToken(["SCRAM-SHA-256", "unknown", hmac]), LoginRefused),
+            ("delegation token as a password", Password(["SCRAM-SHA-256", id, hmac]), LoginRefused),
+        ];
+        cases.map(|(name, login, outcome)| {
+            ClientCase { name, listener: "SASL_SSL", client: SecuredClient::with_sasl(login), outcome }
+        }).to_vec()
+    }
+
+    /// Checks that the output of a client program for each case has a line that begins with the expected outcome.
+    pub fn assert_outcomes(cases: &[Self], mut outputs: impl Iterator<Item = impl AsRef<str>>) {
+        let mut wrong = Vec::new();
+        for case in cases {
+            let output = outputs.next().expect("each case has an output");
+            let (output, wanted) = (output.as_ref().trim_end(), format!("{:?}:", case.outcome));
+            println!("{}: {output}", case.name);
+            if !output.lines().any(|line| line.starts_with(&wanted)) {
+                wrong.push(format!("{}: wanted {wanted} found {output}", case.name));
+            }
+        }
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    }
 }

@@ -73,7 +73,7 @@ pub fn go() -> Result<(), XtaskError> {
     )
 }
 
-/// The Java client 4.1, and the programs of the end-to-end tests compiled for it.
+/// The Java client 4.3, and the programs of the end-to-end tests compiled for it.
 pub fn java() -> Result<(), XtaskError> {
     let pom = source("java/pom.xml");
     let of_tests = workspace_root().join("tests/java/clients");

@@ -1,4 +1,4 @@
-//! Shows: the Java client 4.1 works. The programs are those that the end-to-end tests run with
+//! Shows: the Java client 4.3 works. The programs are those that the end-to-end tests run with
 //! client 3.9.1.
 
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::program::{Program, fetched};
 use crate::scenarios;
 
-pub fn java_4_1(class: &str, words: &[String]) -> Command {
+pub fn java_4_3(class: &str, words: &[String]) -> Command {
     let java = fetched("java");
     let mut command = Command::new("java");
     command
@@ -19,42 +19,42 @@ pub fn java_4_1(class: &str, words: &[String]) -> Command {
 }
 
 #[test]
-fn java_4_1_groups_rebalance_and_resume() {
+fn java_4_3_groups_rebalance_and_resume() {
     for assignor in ["RangeAssignor", "CooperativeStickyAssignor"] {
         scenarios::group(|words| {
             let mut words = words.to_vec();
             words.insert(3, assignor.into());
-            java_4_1("Groups", &words)
+            java_4_3("Groups", &words)
         });
     }
 }
 
 #[test]
-fn java_4_1_copies_exactly_once() {
-    Program::run(&mut java_4_1(
+fn java_4_3_copies_exactly_once() {
+    Program::run(&mut java_4_3(
         "ExactlyOnce",
         &[scenarios::node().bootstrap()],
     ));
 }
 
 #[test]
-fn java_4_1_round_trip_with_each_codec() {
-    Program::run(&mut java_4_1("RoundTrip", &[scenarios::node().bootstrap()]));
+fn java_4_3_round_trip_with_each_codec() {
+    Program::run(&mut java_4_3("RoundTrip", &[scenarios::node().bootstrap()]));
 }
 
 #[test]
-fn java_4_1_admin_manages_topics_partitions_and_configs() {
+fn java_4_3_admin_manages_topics_partitions_and_configs() {
     let node = scenarios::node();
     let words = [node.bootstrap(), node.replication_factor().to_string()];
-    Program::run(&mut java_4_1("Administration", &words));
+    Program::run(&mut java_4_3("Administration", &words));
 }
 
 #[test]
-fn java_4_1_can_use_only_the_classic_group_protocol() {
+fn java_4_3_can_use_only_the_classic_group_protocol() {
     let rejection = "The cluster does not support the new CONSUMER group protocol. \
                    Set group.protocol=classic on the consumer configs to revert to the CLASSIC \
                    protocol until the cluster is upgraded.";
     let node = scenarios::node();
     let words = [node.bootstrap(), rejection.into()];
-    Program::run(&mut java_4_1("GroupProtocols", &words));
+    Program::run(&mut java_4_3("GroupProtocols", &words));
 }
