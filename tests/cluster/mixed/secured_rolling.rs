@@ -1,6 +1,8 @@
 //! Shows: the brokers of a Kafka cluster with SASL_SSL between them, ACLs and quotas become chiplog one after another
 //! with unchanged files, and become Kafka again, and clients lose no record. At each step, every broker obeys an ACL,
 //! a password and a quota that were written through the broker that is new, and their changes through the next one.
+//!
+//! The controller writes all passwords. When broker 1 has been replaced, that is a broker of the other kind.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,6 +22,8 @@ use chiplog_tests::zookeeper::ZooKeeper;
 use tempfile::TempDir;
 
 const BROKERS: [i32; 3] = [1, 2, 3];
+const KEY_STORE: &str = "broker.jks";
+const TRUST_STORE: &str = "trust.p12";
 const MECHANISM: &str = "SCRAM-SHA-512";
 const PASSWORD: &str = "first";
 const NEW_PASSWORD: &str = "second";
@@ -58,8 +62,8 @@ impl SecuredCluster {
                 ("{zookeeper}", connect.clone()),
                 ("{brokers_port}", free_port().to_string()),
                 ("{clients_port}", client_ports[&id].to_string()),
-                ("{key_store}", path("broker.jks")),
-                ("{trust_store}", path("trust.p12")),
+                ("{key_store}", path(KEY_STORE)),
+                ("{trust_store}", path(TRUST_STORE)),
                 ("{password}", PASSWORD.to_owned()),
             ];
             let fill = |text: String, (name, value): &(&str, String)| text.replace(name, value);
@@ -112,8 +116,21 @@ impl SecuredCluster {
             });
     }
 
-    /// Creates a password, an ACL and a quota through the first broker, and changes them through the second. Passwords
-    /// are always written by the controller.
+    /// The contents of each broker's `server.properties`, and of the stores.
+    fn broker_files(&self) -> Vec<Vec<u8>> {
+        let properties = BROKERS.map(|id| {
+            self.cluster[id]
+                .log_directory()
+                .with_file_name("server.properties")
+        });
+        let stores = [KEY_STORE, TRUST_STORE].map(|file| PathBuf::from(path(file)));
+        let files = properties.iter().chain(&stores);
+        files
+            .map(|file| fs::read(file).expect("it exists"))
+            .collect()
+    }
+
+    /// Creates a password, an ACL and a quota through the first broker, and changes them through the second.
     fn assert_changes_are_obeyed(&self, user: &str, [first, second]: [i32; 2]) {
         let acl =
             format!("--allow-principal User:{user} --operation Describe --topic {PROBED_TOPIC}");
@@ -193,7 +210,8 @@ impl SecuredCluster {
     }
 }
 
-/// The Java clients that copy records in transactions use SASL_SSL.
+/// The Java clients that copy all records in transactions use SASL_SSL, as a user with ACLs and quotas. The check of the
+/// history compares their copies with the originals.
 fn start_load(secured: &SecuredCluster) -> Load {
     let options = LoadOptions {
         acks: Acks::All,
@@ -233,6 +251,7 @@ mod long {
     #[test]
     fn secured_kafka_brokers_become_chiplog_and_return() {
         let mut secured = SecuredCluster::start();
+        let files = secured.broker_files();
         let mut load = start_load(&secured);
         let ids = [BrokerKind::selected(), Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
         for (step, (id, next)) in ids.concat().into_iter().enumerate() {
@@ -250,5 +269,7 @@ mod long {
             secured.assert_changes_are_obeyed(&format!("user-{step}"), [id, id % 3 + 1]);
         }
         load.finish(&secured.cluster);
+        let are_unchanged = secured.broker_files() == files;
+        assert!(are_unchanged, "the files are unchanged");
     }
 }
