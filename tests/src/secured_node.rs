@@ -188,7 +188,7 @@ fn with_key_set(setup: Setup) -> Setup {
         .set(&key("oauthbearer.expected.audience"), "kafka")
 }
 
-/// Returns when the broker obeys the ACLs, and so knows the users and the token too, which were created before.
+/// Returns when the broker applies the ACLs, and so has the users and the token too, which were created before.
 fn reserve_topic_for_alice(node: &Node) {
     const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
     let (topic, literal, all, allow) = (2, 3, 2, 3);
@@ -204,7 +204,7 @@ fn reserve_topic_for_alice(node: &Node) {
         let (error, message) = (response.i16(), response.string());
         assert_eq!(error, 0, "{message:?}");
     }
-    reach("the ACLs are obeyed", SOON, || {
+    reach("the ACLs apply", SOON, || {
         (try_end_offset(&mut client, TOPIC, 0) == Err(TOPIC_AUTHORIZATION_FAILED)).then_some(())
     });
 }

@@ -13,7 +13,7 @@ pub struct SlicedProducer<'a> {
 }
 
 impl SlicedProducer<'_> {
-    /// Creates the topic if the options say so, connects, and calls `body`. The options' rate, threads and limits on
+    /// Creates the topic if that option is set, connects, and calls `body`. The options' rate, threads and limits on
     /// time and records do not apply.
     pub fn with<T>(
         options: ProduceBenchOptions,

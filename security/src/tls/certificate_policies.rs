@@ -10,7 +10,7 @@ use super::certificate::Certificate;
 /// 2.5.29.32.0
 pub(super) const ANY_POLICY: &[u8] = b"\x55\x1d\x20\x00";
 
-/// What the extensions of a certificate say about policies. A policy is the content of its identifier.
+/// The policy extensions of a certificate. A policy is the content of its identifier.
 #[derive(Debug, Default)]
 pub(super) struct CertificatePolicies {
     pub listed: Vec<Vec<u8>>,

@@ -26,7 +26,7 @@ impl From<rustls::Error> for TlsFailure {
 }
 
 impl TlsFailure {
-    /// The cause in plain words, as a sentence about the peer.
+    /// The cause, as a sentence about the peer.
     pub fn explain(&self, peer: PeerRole) -> String {
         match self {
             Self::Protocol(error) => explain(error, peer),
@@ -37,7 +37,7 @@ impl TlsFailure {
                 PeerRole::Server => "it sent bytes that are not TLS".to_owned(),
             },
             Self::HandshakeTooLarge(max) => format!("its handshake has more than {max} bytes"),
-            Self::Renegotiation => "it asked for a renegotiation, which is not supported".into(),
+            Self::Renegotiation => "it requested a renegotiation, which is not supported".into(),
             Self::KeysExhausted => "the connection has used its keys for as many records as are \
                                     safe, and TLS 1.2 cannot change them"
                 .to_owned(),

@@ -162,7 +162,7 @@ impl<'s> PathSearch<'s> {
                 let Err(cause) = self.check_constraints() else {
                     return true;
                 };
-                // This says more than why another issuer was not accepted.
+                // This is more specific than why another issuer was not accepted.
                 self.obstacle = Some(cause);
                 break;
             }

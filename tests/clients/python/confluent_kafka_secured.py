@@ -38,7 +38,7 @@ def settings_of(bootstrap, words):
 
 
 def write(settings, topic, value, seconds):
-    """Returns the record's offset, or the errors. librdkafka itself never gives up on a connection."""
+    """Returns the record's offset, or the errors. librdkafka itself never stops reconnecting."""
     errors, offsets = [], []
     producer = Producer(settings, error_cb=errors.append)
 

@@ -23,7 +23,7 @@ enum End {
 
 /// A cluster whose brokers are replaced, with the figures of each kind of roll.
 struct Rolling {
-    /// Dropped first: after a failure it asks the cluster for the states of its transactions.
+    /// Dropped first: after a failure it queries the cluster for the states of its transactions.
     load: Load,
     cluster: Cluster,
     measured: BTreeMap<String, Vec<IntervalStatistics>>,

@@ -1,5 +1,5 @@
 //! Shows: the brokers of a Kafka cluster with SASL_SSL between them, ACLs and quotas become chiplog one after another
-//! with unchanged files, and become Kafka again, and clients lose no record. At each step, every broker obeys an ACL,
+//! with unchanged files, and become Kafka again, and clients lose no record. At each step, every broker applies an ACL,
 //! a password and a quota that were written through the broker that is new, and their changes through the next one.
 //!
 //! The controller writes all passwords. When broker 1 has been replaced, that is a broker of the other kind.

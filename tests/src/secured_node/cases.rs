@@ -17,7 +17,7 @@ pub enum ClientOutcome {
     LoginRefused,
     /// One side has refused the other's certificate.
     HandshakeFailed,
-    /// The broker closes its connections, and it learns no reason.
+    /// The broker closes its connections, and it gets no reason.
     NotConnected,
 }
 
@@ -35,7 +35,7 @@ pub struct ClientCase<'a> {
 }
 
 impl ClientOutcome {
-    /// How long the client should try. Clients that learn no reason try until then.
+    /// How long the client should try. Clients that get no reason try until then.
     pub fn timeout(self) -> Duration {
         match self {
             ClientOutcome::NotConnected => Duration::from_secs(1),
