@@ -16,22 +16,22 @@ use crate::python::python;
 const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 #[test]
-fn librdkafka_is_accepted_or_learns_why_not() {
+fn librdkafka_is_accepted_or_gets_the_cause() {
     assert_librdkafka_outcomes(&SecuredNode::start(Setup::new()));
 }
 
 #[test]
-fn kafka_python_is_accepted_or_learns_why_not() {
+fn kafka_python_is_accepted_or_gets_the_cause() {
     assert_kafka_python_outcomes(&SecuredNode::start(Setup::new()));
 }
 
 #[test]
-fn franz_go_is_accepted_or_learns_why_not() {
+fn franz_go_is_accepted_or_gets_the_cause() {
     assert_franz_go_outcomes(&SecuredNode::start(Setup::new()));
 }
 
 #[test]
-fn java_4_3_is_accepted_or_learns_why_not() {
+fn java_4_3_is_accepted_or_gets_the_cause() {
     assert_java_4_3_outcomes(&SecuredNode::start(Setup::new()));
 }
 

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_allowed_urls_is_obeyed() {
+    fn only_listed_urls_are_allowed() {
         let options = format!("-Xmx1g -D{ALLOWED_URLS}=file:/a,file:/b");
         assert!(is_allowed("file:/b", &options) && is_allowed("file:/c", "-Xmx1g"));
         assert!(!is_allowed("file:/c", &options));

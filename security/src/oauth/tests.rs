@@ -303,7 +303,7 @@ fn unsigned_tokens_need_the_required_scope() {
 }
 
 #[test]
-fn settings_that_cannot_be_honoured_are_errors() {
+fn unsupported_settings_are_errors() {
     for key in [
         CallbackHandlerRole::Validator.key(),
         CallbackHandlerRole::Login.key(),

@@ -173,13 +173,13 @@ impl SaslServerSession {
     /// If the last step was another one.
     pub fn on_credential(&mut self, credential: Option<ScramCredential>) -> Vec<u8> {
         let state = std::mem::replace(&mut self.state, SaslServerState::Failed);
-        let SaslServerState::LookingUp(request, reply_to) = state else {
+        let SaslServerState::LookingUp(request, request_id) = state else {
             panic!("no credential was requested");
         };
         let challenge = request.challenge(credential);
         let message = challenge.message();
         let exchange = ServerExchange::ScramFinal(Box::new(challenge));
-        self.challenge(exchange, &message, reply_to)
+        self.challenge(exchange, &message, request_id)
     }
 
     /// Whether a login is complete, and no re-authentication is in progress.
@@ -299,28 +299,28 @@ impl SaslServerSession {
         &mut self,
         exchange: ServerExchange,
         message: &[u8],
-        reply_to: AuthenticateRequestId,
+        request_id: AuthenticateRequestId,
         context: &impl SaslServerContext,
     ) -> SaslSessionStep {
         let step = exchange.on_message(message, context.wall_clock_ms());
         let step = step.and_then(|step| match step {
             ExchangeStep::Rejection(message, next, failure) => {
-                let response = self.challenge(next, &message, reply_to);
+                let response = self.challenge(next, &message, request_id);
                 Ok(SaslSessionStep::Reject(response, failure))
             }
             ExchangeStep::NeedsCredential(request) => {
                 let query = request.query.clone();
-                self.state = SaslServerState::LookingUp(Box::new(request), reply_to);
+                self.state = SaslServerState::LookingUp(Box::new(request), request_id);
                 Ok(SaslSessionStep::LookUp(query))
             }
             ExchangeStep::Complete(message, identity) => {
                 let lifetime_ms = self.complete(&identity, context)?;
-                let response = success(reply_to, &message, lifetime_ms.unwrap_or(0));
+                let response = success(request_id, &message, lifetime_ms.unwrap_or(0));
                 Ok(SaslSessionStep::Authenticated(response, identity.principal))
             }
         });
         step.unwrap_or_else(|failure| {
-            SaslSessionStep::Fail(reply_to.map(|id| self.rejection(id, &failure)), failure)
+            SaslSessionStep::Fail(request_id.map(|id| self.rejection(id, &failure)), failure)
         })
     }
 
@@ -328,11 +328,11 @@ impl SaslServerSession {
         &mut self,
         next: ServerExchange,
         message: &[u8],
-        reply_to: AuthenticateRequestId,
+        request_id: AuthenticateRequestId,
     ) -> Vec<u8> {
-        let framing = reply_to.map_or(SaslFraming::Bare, |_| SaslFraming::InRequests);
+        let framing = request_id.map_or(SaslFraming::Bare, |_| SaslFraming::InRequests);
         self.state = SaslServerState::Exchange(next, framing);
-        success(reply_to, message, 0)
+        success(request_id, message, 0)
     }
 
     /// Opens the session, and returns its lifetime in milliseconds if it has one.
@@ -411,8 +411,8 @@ fn undecodable(error: DecodeError) -> AuthenticationFailure {
     AuthenticationFailure::because(format!("a request cannot be decoded: {error}"))
 }
 
-fn success(reply_to: AuthenticateRequestId, message: &[u8], session_lifetime_ms: i64) -> Vec<u8> {
-    let Some(id) = reply_to else {
+fn success(request_id: AuthenticateRequestId, message: &[u8], session_lifetime_ms: i64) -> Vec<u8> {
+    let Some(id) = request_id else {
         return frames::bare(message);
     };
     let response = SaslAuthenticateResponse {

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_that_cannot_be_honoured_are_rejected() {
+    fn unsupported_settings_are_rejected() {
         let password = ("authorizer.zookeeper.ssl.keystore.password", "s3cret");
         for (settings, expected) in [
             (

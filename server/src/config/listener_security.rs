@@ -149,12 +149,12 @@ pub(super) fn warnings(
             unused.join(", ")
         ));
     }
-    let wants_certificates = values.text(CLIENT_AUTH).is_some_and(|it| it != "none");
+    let requests_certificates = values.text(CLIENT_AUTH).is_some_and(|it| it != "none");
     for listener in listeners {
         warnings.extend(upper_case_prefix(values, listener).map(|hint| format!("{hint}.")));
         let own = format!("{}{CLIENT_AUTH}", prefix_of(&listener.name));
         let is_sasl_ssl = listener.protocol == SecurityProtocol::SaslSsl;
-        if wants_certificates && is_sasl_ssl && !values.is_given(&own) {
+        if requests_certificates && is_sasl_ssl && !values.is_given(&own) {
             warnings.push(format!(
                 "{CLIENT_AUTH} applies only to SSL listeners: the SASL_SSL listener {} requests no \
                  client certificates unless {own} is set.",

@@ -131,7 +131,7 @@ impl SecuredCluster {
     }
 
     /// Creates a password, an ACL and a quota through the first broker, and changes them through the second.
-    fn assert_changes_are_obeyed(&self, user: &str, [first, second]: [i32; 2]) {
+    fn assert_changes_apply(&self, user: &str, [first, second]: [i32; 2]) {
         let acl =
             format!("--allow-principal User:{user} --operation Describe --topic {PROBED_TOPIC}");
         let topics = |id, password| self.run(id, user, password, "topics --list");
@@ -266,7 +266,7 @@ mod long {
             });
             let controller = cluster.kind(cluster.controller());
             println!("broker {id} became {next:?}, under {controller:?}: {figures}");
-            secured.assert_changes_are_obeyed(&format!("user-{step}"), [id, id % 3 + 1]);
+            secured.assert_changes_apply(&format!("user-{step}"), [id, id % 3 + 1]);
         }
         load.finish(&secured.cluster);
         let are_unchanged = secured.broker_files() == files;

@@ -32,7 +32,7 @@ fn run_on_zookeeper(cluster: &Cluster, command: &str) -> String {
     java::run(Tool::Acls, &arguments).succeeded()
 }
 
-fn assert_brokers_obey_each_other(cluster: &Cluster) {
+fn assert_acls_apply_on_all_brokers(cluster: &Cluster) {
     let kept = delete_one_of_several(&cluster[1]);
     cluster
         .brokers()
@@ -76,7 +76,7 @@ fn assert_brokers_obey_each_other(cluster: &Cluster) {
 #[test]
 fn brokers_and_kafkas_authorizer_share_the_acls() {
     let mut cluster = cluster_of([BrokerKind::selected(); 2]);
-    assert_brokers_obey_each_other(&cluster);
+    assert_acls_apply_on_all_brokers(&cluster);
     let literal = Acl::reading("a", LITERAL, "t");
     create(&cluster[1], std::slice::from_ref(&literal));
     cluster[2].stop();
@@ -122,9 +122,9 @@ mod long {
     use super::*;
 
     #[test]
-    fn kafka_and_chiplog_obey_each_others_acls() {
-        assert_brokers_obey_each_other(&cluster_of([BrokerKind::Kafka, BrokerKind::Chiplog]));
-        assert_brokers_obey_each_other(&cluster_of([BrokerKind::Chiplog, BrokerKind::Kafka]));
+    fn kafka_and_chiplog_apply_each_others_acls() {
+        assert_acls_apply_on_all_brokers(&cluster_of([BrokerKind::Kafka, BrokerKind::Chiplog]));
+        assert_acls_apply_on_all_brokers(&cluster_of([BrokerKind::Chiplog, BrokerKind::Kafka]));
     }
 
     #[test]

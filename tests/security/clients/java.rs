@@ -14,7 +14,7 @@ fn assert_outcomes(is_selected: fn(ClientOutcome) -> bool) {
 }
 
 #[test]
-fn java_clients_are_accepted_or_learn_why_not() {
+fn java_clients_are_accepted_or_get_the_cause() {
     assert_outcomes(|outcome| outcome != ClientOutcome::NotConnected);
 }
 
