@@ -7,7 +7,7 @@
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockModeDecrypt, KeyIvInit};
 use pkcs8::der::Decode;
-use pkcs8::pkcs5::pbes2::{Kdf, Parameters, Pbkdf2Prf};
+use pkcs8::pkcs5::pbes2::{Kdf, Parameters, Pbkdf2Prf, ScryptParams};
 use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
 use sha1::Sha1;
 use sha2::Sha256;
@@ -19,6 +19,8 @@ const PBES2: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0d";
 const PBE_MD5_DES: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x03";
 const PBE_SHA1_3DES: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x0c\x01\x03";
 const DES_EDE3_CBC: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x03\x07";
+/// With its tag and length.
+const SCRYPT: &[u8] = b"\x06\x09\x2b\x06\x01\x04\x01\xda\x47\x04\x0b";
 
 /// The limits of a key derivation. OpenSSL takes 2048 iterations or 16 MiB.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -50,6 +52,15 @@ pub(super) fn decrypt(der: Vec<u8>, password: &str) -> Result<Vec<u8>, KeyStoreE
 
 pub(super) fn unsupported() -> String {
     "is encrypted in a way that is not supported: convert it with openssl pkcs8 -topk8".to_owned()
+}
+
+/// Checks each use of scrypt that is visible in a file, before a library derives its keys. The text of an
+/// error continues a sentence about the file.
+pub(super) fn check_scrypt(file: &[u8]) -> Result<(), KeyStoreError> {
+    let after_identifiers = (0..file.len()).filter_map(|at| file[at..].strip_prefix(SCRYPT));
+    let elements = after_identifiers.filter_map(DerElement::first);
+    let mut parameters = elements.filter_map(|it| ScryptParams::from_der(it.encoded).ok());
+    parameters.try_for_each(|it| check_cost(&Kdf::Scrypt(it)))
 }
 
 fn too_costly() -> KeyStoreError {
@@ -91,6 +102,8 @@ fn pbes2(
 fn check_cost(kdf: &Kdf) -> Result<(), KeyStoreError> {
     let is_affordable = match kdf {
         Kdf::Pbkdf2(pbkdf2) => pbkdf2.iteration_count <= ITERATIONS_MAX,
+        // The crate panics at this.
+        Kdf::Scrypt(scrypt) if scrypt.cost_parameter == 0 => return Err(content("is damaged")),
         Kdf::Scrypt(scrypt) => {
             let blocks = u128::from(scrypt.cost_parameter) * u128::from(scrypt.parallelization);
             128 * blocks * u128::from(scrypt.block_size) <= SCRYPT_BYTES_MAX

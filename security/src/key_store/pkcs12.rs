@@ -10,7 +10,7 @@ use pkcs12::AuthenticatedSafe;
 use pkcs12::pfx::Pfx;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content};
+use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content, encrypted_key};
 
 /// Reads a file. Like Java it trusts only certificates that are marked for it, which OpenSSL does not.
 pub(super) fn read(
@@ -18,6 +18,7 @@ pub(super) fn read(
     password: &str,
     access: KeyAccess<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
+    encrypted_key::check_scrypt(bytes).map_err(|fault| content(format!("it {fault}")))?;
     let key_password = match access {
         KeyAccess::Password(Some(key_password)) => key_password,
         KeyAccess::Password(None) | KeyAccess::StorePassword | KeyAccess::None => password,
