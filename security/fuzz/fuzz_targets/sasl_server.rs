@@ -1,5 +1,5 @@
 //! What a client sends on a listener with SASL, in parts. The first byte of each says whether the rest is a
-//! frame, a mechanism to choose, or a message for SaslAuthenticate. No input knows a password of SCRAM.
+//! frame, a mechanism to choose, or a message for SaslAuthenticate. No input contains a password of SCRAM.
 
 #![no_main]
 
