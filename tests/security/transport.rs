@@ -3,6 +3,7 @@
 
 mod between_brokers;
 mod handshakes;
+mod other_libraries;
 mod records;
 mod run_time;
 mod tls_client;

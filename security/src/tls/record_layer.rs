@@ -14,14 +14,16 @@ use rustls::{
 };
 
 use super::record_cipher::{OVERHEAD_BYTES, PLAINTEXT_BYTES_MAX, RecordCipher};
-use super::{PeerRole, TlsFailure};
+use super::{PeerRole, TlsFailure, complete_record_bytes};
 
 /// The message KeyUpdate, which asks for none in return.
 const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
 /// The longest handshake message, as in the handshake.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024;
-/// The number of consecutive records without data that a peer may send.
-const RECORDS_WITHOUT_DATA_MAX: u32 = 128;
+/// The number of consecutive records without data that a peer may send, besides one for each record of data that
+/// was sent to it. Java asks for a key update after each record that it reads beyond the limit of a key, and
+/// Kafka's client sends all of these before its next request.
+const RECORDS_WITHOUT_DATA_MAX: u64 = 128;
 /// The levels of an alert.
 const WARNING: u8 = 1;
 const FATAL: u8 = 2;
@@ -38,7 +40,9 @@ pub struct TlsRecordLayer {
     is_key_update_due: bool,
     /// The beginning of a handshake message that continues in the next record.
     partial_message: Vec<u8>,
-    records_without_data: u32,
+    records_without_data: u64,
+    /// The number of records of data that were encrypted, with all keys.
+    sent_records: u64,
     is_closed_by_peer: bool,
     has_ended: bool,
     /// What [`TlsRecordLayer::close`] sends: level and description.
@@ -83,6 +87,7 @@ impl TlsRecordLayer {
             is_key_update_due: false,
             partial_message: Vec::new(),
             records_without_data: 0,
+            sent_records: 0,
             is_closed_by_peer: false,
             has_ended: false,
             last_alert: Some((WARNING, AlertDescription::CloseNotify)),
@@ -103,6 +108,19 @@ impl TlsRecordLayer {
         }
         let written = self.seal_data(plaintext, records);
         written.inspect_err(|failure| self.end(failure))
+    }
+
+    /// Like [`complete_record_bytes`], but a malformed header ends the connection with a fatal alert.
+    pub fn complete_record_bytes(&mut self, bytes: &[u8]) -> Result<Option<usize>, TlsFailure> {
+        if self.has_ended {
+            return Err(TlsFailure::Ended);
+        }
+        complete_record_bytes(bytes).map_err(|_| {
+            let error = InvalidMessage::UnexpectedMessage("a malformed header of a record");
+            let failure = TlsFailure::Protocol(error.into());
+            self.end(&failure);
+            failure
+        })
     }
 
     /// Decrypts a complete record in place, and returns its data. Alerts and key updates have none.
@@ -150,6 +168,7 @@ impl TlsRecordLayer {
         if self.is_key_update_due || chunks.len() as u64 >= left {
             written = self.update_sending_key(records)?;
         }
+        self.sent_records += chunks.len() as u64;
         for chunk in chunks {
             let rest = &mut records[written..];
             written += self
@@ -200,7 +219,7 @@ impl TlsRecordLayer {
             }
         }
         self.records_without_data += 1;
-        match self.records_without_data > RECORDS_WITHOUT_DATA_MAX {
+        match self.records_without_data > RECORDS_WITHOUT_DATA_MAX + self.sent_records {
             true => Err(Error::from(PeerMisbehaved::TooManyEmptyFragments).into()),
             false => Ok(&[]),
         }

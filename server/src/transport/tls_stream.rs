@@ -28,6 +28,8 @@ const BATCH_BYTES: usize = 15 * PLAINTEXT_BYTES_MAX;
 const SCARCE_BATCH_BYTES: usize = 15 * 1024;
 /// Other tasks run after this number of batches.
 const BATCHES_PER_POLL: usize = 4;
+/// The same for received records without data. One receive can have 9,000 key updates, and each derives a key.
+const RECORDS_WITHOUT_DATA_PER_POLL: usize = 64;
 
 /// The TLS state of a connection.
 pub struct TlsStream {
@@ -78,9 +80,15 @@ impl TlsStream {
                 self.receive_bytes.update(|bytes| bytes.max(grown));
             }
         }
+        let mut records_without_data = 0;
         while let Some((size, plaintext)) = self.decrypt(&mut input)? {
+            records_without_data += usize::from(plaintext.is_empty());
             reader.append(plaintext, frames)?;
             input.consume(size);
+            if records_without_data == RECORDS_WITHOUT_DATA_PER_POLL {
+                records_without_data = 0;
+                ring::yield_now().await;
+            }
         }
         reader.split_frames(frames)?;
         if !input.is_empty() {
@@ -146,7 +154,7 @@ impl TlsStream {
             if layer.is_closed_by_peer() {
                 return Ok(None);
             }
-            let Some(size) = complete_record_bytes(input)? else {
+            let Some(size) = layer.complete_record_bytes(input)? else {
                 return Ok(None);
             };
             Ok(Some((size, layer.decrypt(&mut input[..size])?)))

@@ -9,8 +9,8 @@ use test_rng::Rng;
 
 use super::*;
 use crate::mutation::mutated;
+use crate::tls::cipher_suites;
 use crate::tls::tests::ends_with_suite;
-use crate::tls::{cipher_suites, complete_record_bytes};
 
 const TLS13: &str = "TLS_AES_256_GCM_SHA384";
 const TLS12: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
@@ -92,7 +92,7 @@ fn encrypt(layer: &mut TlsRecordLayer, data: &[u8]) -> Result<Vec<u8>, TlsFailur
 
 fn decrypt(layer: &mut TlsRecordLayer, mut records: Vec<u8>) -> Result<Vec<u8>, TlsFailure> {
     let mut data = Vec::new();
-    while let Some(size) = complete_record_bytes(&records)? {
+    while let Some(size) = layer.complete_record_bytes(&records)? {
         data.extend(layer.decrypt(&mut records[..size])?);
         records.drain(..size);
     }
@@ -203,6 +203,32 @@ fn a_changed_repeated_or_missing_record_ends_the_connection() {
             assert_eq!(deliver(&layer.close(), &mut peer), Err(alert));
         }
     }
+}
+
+#[test]
+fn a_malformed_header_ends_the_connection_with_a_fatal_alert() {
+    for suite in [TLS13, TLS12] {
+        for header in [[0, 3, 3, 0, 1], [23, 0, 3, 0, 1], [23, 3, 3, 255, 255]] {
+            let (mut layer, mut peer) = connected(suite, PeerRole::Client);
+            let failure = decrypt(&mut layer, header.to_vec()).unwrap_err();
+            assert!(failure.explain(layer.peer()).contains("malformed header"));
+            assert!(matches!(encrypt(&mut layer, b"x"), Err(TlsFailure::Ended)));
+            let alert = Error::AlertReceived(AlertDescription::DecodeError);
+            assert_eq!(deliver(&layer.close(), &mut peer), Err(alert));
+        }
+    }
+}
+
+#[test]
+fn each_sent_record_allows_one_more_record_without_data() {
+    let (mut layer, peer) = connected(TLS13, PeerRole::Client);
+    let mut key = sending_key(peer, &mut layer);
+    encrypt(&mut layer, &vec![7; 3 * PLAINTEXT_BYTES_MAX]).unwrap();
+    for _ in 0..RECORDS_WITHOUT_DATA_MAX + 3 {
+        decrypt(&mut layer, sealed(&mut key, 23, &[])).unwrap();
+    }
+    let failure = decrypt(&mut layer, sealed(&mut key, 23, &[])).unwrap_err();
+    assert!(format!("{failure:?}").contains("TooManyEmptyFragments"));
 }
 
 #[test]
