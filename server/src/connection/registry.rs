@@ -18,6 +18,9 @@ const PARTIAL_REQUEST_IDLE_MAX: Duration = Duration::from_secs(30);
 /// The connection is closed if the client has not received its responses for this time and other requests
 /// wait for memory.
 const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
+/// The number of ended connections that wait for their socket to be closed. A busy shard accepts many
+/// connections in the time in which it closes one of these.
+const ENDED_WAITING_MAX: usize = 1024;
 const LISTENER_CLOSED: &str = "its listener was closed";
 
 /// A connection with its permit.
@@ -57,30 +60,33 @@ impl ConnectionRegistry {
             permit,
         };
         connections.all.borrow_mut().insert(number, served);
-        let Some(moved) = connection.run(shard.clone()).await else {
-            return connections.remove_ended(number).await;
-        };
+        let moved = connection.run(shard.clone()).await;
         let served = connections.all.borrow_mut().remove(&number);
-        if let Some(RegisteredConnection { permit, .. }) = served {
-            let closings = connections.closings_of(moved.listener);
-            shard.post_to(moved.to, move |there| {
-                let there = there.clone();
-                ring::spawn(async move {
-                    let connection = ConnectionRegistry::of(&there).arrive(moved, closings);
-                    ConnectionRegistry::serve(there, connection, permit).await;
-                });
+        let RegisteredConnection { connection, permit } = served.expect("it was inserted");
+        let Some(moved) = moved else {
+            // The client may connect again at once, within the same limits.
+            drop(permit);
+            return connections.close_ended(connection).await;
+        };
+        let closings = connections.closings_of(moved.listener);
+        shard.post_to(moved.to, move |there| {
+            let there = there.clone();
+            ring::spawn(async move {
+                let connection = ConnectionRegistry::of(&there).arrive(moved, closings);
+                ConnectionRegistry::serve(there, connection, permit).await;
             });
-        }
+        });
     }
 
     /// Closes the socket of a connection that has ended. Other tasks run between two of these: a thousand
     /// clients that leave at once would hold the shard for tens of milliseconds.
-    async fn remove_ended(&self, number: u64) {
-        let _turn = self.removal.lock().await;
-        let served = self.all.borrow_mut().remove(&number);
-        if let Some(served) = served {
-            served.connection.transport.shutdown();
+    async fn close_ended(&self, connection: Rc<ClientConnection>) {
+        if self.removal.task_count() >= ENDED_WAITING_MAX {
+            return connection.transport.shutdown();
         }
+        let _turn = self.removal.lock().await;
+        connection.transport.shutdown();
+        drop(connection);
         ring::yield_now().await;
     }
 
@@ -172,6 +178,8 @@ pub async fn close_forever(shard: Rc<Shard>) {
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Context, Waker};
+
     use ring::net::{TcpListener, connect};
     use security::principal::KafkaPrincipal;
 
@@ -179,6 +187,30 @@ mod tests {
     use crate::connection::MovedReaderState;
     use crate::shard::ShardId;
     use crate::transport::Transport;
+
+    #[test]
+    fn a_limited_number_of_ended_connections_wait_to_be_closed() {
+        let runtime = ring::Runtime::new(ring::RuntimeOptions::default());
+        runtime.unwrap().block_on(async {
+            let socket = TcpListener::bind("127.0.0.1:0".parse().unwrap(), 16).unwrap();
+            let peer = socket.local_addr().unwrap();
+            let connection = ClientConnection::new(0, peer, connect(peer).await.unwrap());
+            let registry = ConnectionRegistry::default();
+            let mut waiting = Vec::new();
+            for _ in 0..ENDED_WAITING_MAX + 5 {
+                let mut closed = Box::pin(registry.close_ended(connection.clone()));
+                let context = &mut Context::from_waker(Waker::noop());
+                if closed.as_mut().poll(context).is_pending() {
+                    waiting.push(closed);
+                }
+            }
+            assert_eq!(waiting.len(), ENDED_WAITING_MAX);
+            for closed in waiting {
+                closed.await;
+            }
+            assert_eq!(Rc::strong_count(&connection), 1);
+        });
+    }
 
     #[test]
     fn a_connection_is_closed_on_arrival_if_its_listener_was_closed_meanwhile() {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
-/// An asynchronous mutex without data, for the tasks of one shard. They get it in the order of their arrival.
+/// An asynchronous mutex without data, for the tasks of one shard. They get it in the order of their arrival,
+/// so a loop that takes it for each step lets waiting tasks run between two steps.
 #[derive(Default)]
 pub struct TaskLock {
     /// By the number of their arrival. The first one holds the lock.
@@ -35,6 +36,11 @@ impl TaskLock {
         })
         .await;
         guard
+    }
+
+    /// The number of tasks that hold the lock or wait for it.
+    pub fn task_count(&self) -> usize {
+        self.tasks.borrow().len()
     }
 }
 
