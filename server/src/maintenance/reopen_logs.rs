@@ -49,8 +49,12 @@ pub async fn reopen_forever(shard: Rc<Shard>) {
     }
 }
 
-/// Creates or opens the log of a partition, unless the partition was deleted.
+/// Creates or opens the log of a partition, unless the partition was deleted or is no longer offline: other tasks
+/// get the lock between two partitions of a round.
 async fn reopen(shard: &Rc<Shard>, key: PartitionKey) -> Result<(), LogOpenError> {
+    if !shard.node.offline.contains(&key) || shard.partition(&key).is_some() {
+        return Ok(());
+    }
     let image = shard.image();
     let Some(topic) = image.topic_by_id(key.topic_id) else {
         return Ok(());
@@ -67,4 +71,29 @@ async fn reopen(shard: &Rc<Shard>, key: PartitionKey) -> Result<(), LogOpenError
     shard.node.offline.remove(&key);
     tracing::info!(partition = %TopicPartition::new(&topic.name, key.partition), "partition is online again");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::ids::PartitionIndex;
+
+    use super::*;
+    use crate::zk::control_requests::tests::with_broker;
+
+    #[test]
+    fn a_log_is_retried_only_while_its_partition_is_offline() {
+        with_broker(async |broker, _| {
+            let shard = &broker.shard;
+            broker.publish(0).await;
+            let key = PartitionKey {
+                topic_id: shard.image().topic("t").unwrap().id,
+                partition: PartitionIndex(0),
+            };
+            reopen(shard, key).await.unwrap();
+            assert!(shard.partition(&key).is_none());
+            shard.node.offline.add(key);
+            reopen(shard, key).await.unwrap();
+            assert!(shard.partition(&key).is_some());
+        });
+    }
 }

@@ -14,7 +14,7 @@ mod hosted_topics;
 mod new_topic_settings;
 mod stray_logs;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::cell::RefCell;
 use std::rc::Rc;

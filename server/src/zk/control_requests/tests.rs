@@ -82,13 +82,13 @@ impl RoleChangeHook for Recorder {
 }
 
 /// A broker in ZooKeeper mode with one shard.
-struct Broker {
-    shard: Rc<Shard>,
+pub(crate) struct Broker {
+    pub(crate) shard: Rc<Shard>,
     zookeeper: InMemoryZooKeeper,
 }
 
 /// Runs a broker with an empty log directory.
-fn with_broker(test: impl AsyncFnOnce(Broker, &Path)) {
+pub(crate) fn with_broker(test: impl AsyncFnOnce(Broker, &Path)) {
     let directory = tempfile::tempdir().unwrap();
     with_log_dirs(&[directory.path()], test);
 }
@@ -223,7 +223,7 @@ impl Broker {
     }
 
     /// Publishes `t`-0 with this leader; -2 deletes it.
-    async fn publish(&self, leader: i32) {
+    pub(crate) async fn publish(&self, leader: i32) {
         let request = UpdateMetadataRequest {
             controller_id: OTHER,
             controller_epoch: 1,
