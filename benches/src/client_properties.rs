@@ -19,9 +19,13 @@ pub fn connector(path: Option<&Path>) -> Result<ClientConnector> {
     let unusable = |cause: String| BenchError::Unusable(format!("{name}: {cause}"));
     let bytes = fs::read(path).context(format!("reading {name}"))?;
     let file = PropertiesFile::parse(&bytes, is_security_key).map_err(unusable)?;
+    let origins = file.origins(path);
     let properties = file.values;
     let connector = ClientConnector::from_properties(&|key| properties.get(key).cloned());
-    let connector = connector.map_err(|error| unusable(error.to_string()))?;
+    let connector = connector.map_err(|error| {
+        let located = origins.locate(&error.to_string(), "");
+        located.map_or_else(|| unusable(error.to_string()), BenchError::Unusable)
+    })?;
     let unused = properties.keys().filter(|key| !is_security_key(key));
     let unused = unused.map(|key| format!("{key} has no effect: options describe the load"));
     for warning in unused

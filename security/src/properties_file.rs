@@ -4,6 +4,7 @@
 //! equal that of a Java program is decoded as Java does it, as ISO-8859-1.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use text::properties::{self, PropertyLine};
 
@@ -42,7 +43,13 @@ pub struct PropertiesFile {
     pub values: BTreeMap<String, String>,
     /// The numbers of the removed lines with the likely cause, and nothing of their text.
     pub warnings: Vec<String>,
+    /// The line on which each of `values` begins.
+    line_numbers: BTreeMap<String, usize>,
 }
+
+/// Where each key is set, for messages: a file with a line, or an option.
+#[derive(Clone, Debug, Default)]
+pub struct KeyOrigins(BTreeMap<String, String>);
 
 impl PropertiesFile {
     /// Parses a file. A key for which `is_known` is true is never removed. The error names the line.
@@ -60,6 +67,7 @@ impl PropertiesFile {
                 None => {
                     let value = of_java.get(&line.key).unwrap_or(&line.value);
                     file.values.insert(line.key.clone(), value.clone());
+                    file.line_numbers.insert(line.key.clone(), line.number);
                 }
                 Some(PEM_CAUSE) if continues_pem => {}
                 Some(cause) => {
@@ -71,6 +79,42 @@ impl PropertiesFile {
             previous = Some((line, cause));
         }
         Ok(file)
+    }
+
+    /// Where the keys are set, if the file was read from `path`.
+    pub fn origins(&self, path: &Path) -> KeyOrigins {
+        let lines = self.line_numbers.iter();
+        let named =
+            lines.map(|(key, line)| (key.clone(), format!("{}, line {line}", path.display())));
+        KeyOrigins(named.collect())
+    }
+}
+
+impl KeyOrigins {
+    /// Records that `option` sets these keys, and takes precedence over the file.
+    pub fn set_by_option<'k>(&mut self, option: &str, keys: impl Iterator<Item = &'k String>) {
+        self.0
+            .extend(keys.map(|key| (key.clone(), option.to_owned())));
+    }
+
+    /// Puts the origin before an error that begins with a key of TLS or a JAAS text. `None` for other errors,
+    /// and if the key is not set.
+    ///
+    /// Errors of TLS omit the `listener_prefix` of their key, which is empty for a client. Those of JAAS texts
+    /// have the complete key.
+    pub fn locate(&self, error: &str, listener_prefix: &str) -> Option<String> {
+        let key = error.split([':', '=', ' ']).next()?;
+        let origin = match key.starts_with("ssl.") {
+            true => self
+                .0
+                .get(&format!("{listener_prefix}{key}"))
+                .or(self.0.get(key)),
+            false => self
+                .0
+                .get(key)
+                .filter(|_| key.ends_with("sasl.jaas.config")),
+        };
+        Some(format!("{}: {error}", origin?))
     }
 }
 

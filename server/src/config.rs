@@ -45,6 +45,7 @@ use std::time::Duration;
 pub(crate) use controller::config_values::ValidatedConfigValues;
 use controller::topics::internal::InternalTopicSettings;
 use protocol::ids::{BrokerId, Uuid};
+use security::properties_file::KeyOrigins;
 
 pub(crate) use authorizer::AuthorizerSettings;
 pub(crate) use connections::ConnectionLimitSettings;
@@ -67,6 +68,8 @@ pub struct ServerConfig {
     pub(crate) values: ValidatedConfigValues,
     /// Warnings for the operator, such as unknown keys.
     pub(crate) warnings: Vec<String>,
+    /// Where the keys are set. It is empty if dynamic settings apply.
+    pub(crate) origins: KeyOrigins,
 
     /// `node.id` or `broker.id`; 0 if neither is set. In ZooKeeper mode a missing id is generated at startup.
     pub(crate) node_id: BrokerId,

@@ -6,5 +6,6 @@ mod certificates;
 mod clients;
 mod quotas;
 mod sasl;
+mod setting_origins;
 mod tokens;
 mod transport;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use controller::config_values::ValidatedConfigValues;
+use security::properties_file::KeyOrigins;
 
-use crate::client::{ClientSettings, ClusterClient, known_properties, unknown};
+use crate::client::{ClientError, ClientSettings, ClusterClient, known_properties, unknown};
 use crate::input_file;
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
@@ -40,9 +41,10 @@ impl ConnectionOptions {
         limit: Option<Duration>,
     ) -> ToolResult<ClusterClient> {
         let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
-        let properties = input_file::properties(self.command_config.as_deref())?;
+        let (properties, origins) =
+            input_file::properties_with_origins(self.command_config.as_deref())?;
         let values = ValidatedConfigValues::new(properties, known_properties::common)?;
-        let mut settings = settings(&values, client_id)?;
+        let mut settings = settings(&values, &origins, client_id)?;
         if let Some(limit) = limit {
             (settings.api_timeout, settings.election_timeout) = (limit, limit);
         }
@@ -84,8 +86,15 @@ pub fn given_names<const N: usize>(options: [(&str, bool); N]) -> impl Iterator<
 }
 
 /// Reads the settings of a client, and warns about unknown and doubtful properties.
-pub fn settings(values: &ValidatedConfigValues, client_id: &str) -> ToolResult<ClientSettings> {
-    let settings = ClientSettings::new(values, client_id)?;
+pub fn settings(
+    values: &ValidatedConfigValues,
+    origins: &KeyOrigins,
+    client_id: &str,
+) -> ToolResult<ClientSettings> {
+    let settings = ClientSettings::new(values, client_id).map_err(|error| {
+        let located = origins.locate(&error.to_string(), "");
+        located.map_or(error, ClientError::Settings)
+    })?;
     for key in unknown(values) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");
     }

@@ -167,9 +167,9 @@ struct ConsoleConsumer<'o> {
 impl<'o> ConsoleConsumer<'o> {
     fn new(options: &'o ConsoleConsumerOptions) -> ToolResult<ConsoleConsumer<'o>> {
         let topics = check(options)?;
-        let (settings, values) = ConsumerSettings::new(options)?;
+        let (settings, values, origins) = ConsumerSettings::new(options)?;
         let bootstrap = required(options.bootstrap_server.as_deref(), "bootstrap-server")?;
-        let of_client = connection_options::settings(&values, "console-consumer")?;
+        let of_client = connection_options::settings(&values, &origins, "console-consumer")?;
         let membership = match &settings.group {
             None => None,
             Some(group) => {

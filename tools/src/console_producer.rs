@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use controller::config_values::ValidatedConfigValues;
 use protocol::batch::Compression;
+use security::properties_file::KeyOrigins;
 
 use crate::client::{ClusterClient, known_properties};
 use crate::connection_options::{key_values, required, settings};
@@ -139,8 +140,8 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
     let bootstrap = options.bootstrap_server.as_ref();
     let bootstrap = bootstrap.or(options.broker_list.as_ref());
     let bootstrap = required(bootstrap, "bootstrap-server")?;
-    let values =
-        ValidatedConfigValues::new(producer_properties(options)?, known_properties::producer)?;
+    let (properties, origins) = producer_properties(options)?;
+    let values = ValidatedConfigValues::new(properties, known_properties::producer)?;
     let sending = sending(topic, options, &values)?;
     let mut reader = input_file::separators(options.reader_config.as_deref())?;
     reader.extend(key_values(&options.property));
@@ -148,7 +149,7 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
         reader,
         known_properties::console,
     )?)?;
-    let mut settings = settings(&values, "console-producer")?;
+    let mut settings = settings(&values, &origins, "console-producer")?;
     if values.is_given("max.block.ms") {
         settings.api_timeout = values.millis("max.block.ms");
     }
@@ -165,9 +166,14 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
 
 /// Returns the properties of the producer. Options override properties, which override the defaults
 /// of the options.
-fn producer_properties(options: &ConsoleProducerOptions) -> ToolResult<BTreeMap<String, String>> {
-    let mut properties = input_file::properties(options.producer_config.as_deref())?;
-    properties.extend(key_values(&options.producer_property));
+fn producer_properties(
+    options: &ConsoleProducerOptions,
+) -> ToolResult<(BTreeMap<String, String>, KeyOrigins)> {
+    let (mut properties, mut origins) =
+        input_file::properties_with_origins(options.producer_config.as_deref())?;
+    let given = key_values(&options.producer_property);
+    origins.set_by_option("--producer-property", given.keys());
+    properties.extend(given);
     let number = |given: Option<u64>| given.map(|number| number.to_string());
     let batch_size = options.max_partition_memory_bytes.or(options.batch_size);
     let retries = options.message_send_max_retries;
@@ -190,7 +196,7 @@ fn producer_properties(options: &ConsoleProducerOptions) -> ToolResult<BTreeMap<
     if let Some(millis) = number(options.max_block_ms) {
         properties.insert("max.block.ms".to_owned(), millis);
     }
-    Ok(properties)
+    Ok((properties, origins))
 }
 
 fn sending(

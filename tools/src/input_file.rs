@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use security::properties_file::PropertiesFile;
+use security::properties_file::{KeyOrigins, PropertiesFile};
 
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
@@ -16,14 +16,22 @@ pub fn text(path: &Path) -> ToolResult<String> {
 
 /// Reads a properties file, if one is given.
 pub fn properties(path: Option<&Path>) -> ToolResult<BTreeMap<String, String>> {
+    Ok(properties_with_origins(path)?.0)
+}
+
+/// Like [`properties`], with the line of each key.
+pub fn properties_with_origins(
+    path: Option<&Path>,
+) -> ToolResult<(BTreeMap<String, String>, KeyOrigins)> {
     let Some(path) = path else {
-        return Ok(BTreeMap::new());
+        return Ok((BTreeMap::new(), KeyOrigins::default()));
     };
     let file = read(path, |bytes| PropertiesFile::parse(bytes, |_| false))?;
+    let origins = file.origins(path);
     for warning in file.warnings {
         note!("WARN {}: {warning}", path.display());
     }
-    Ok(file.values)
+    Ok((file.values, origins))
 }
 
 /// Reads a properties file with separators. Trailing blanks are part of a separator, so this warns

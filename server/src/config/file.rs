@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use security::properties_file::PropertiesFile;
+use security::properties_file::{KeyOrigins, PropertiesFile};
 
 use super::authorizer::SUPER_USERS;
 use super::{ConfigError, keys};
@@ -19,6 +19,7 @@ pub(super) struct ServerProperties {
     pub(super) given: BTreeMap<String, String>,
     /// Warnings about ignored lines, and about directories with an ambiguous spelling.
     pub(super) warnings: Vec<String>,
+    pub(super) origins: KeyOrigins,
 }
 
 /// Reads the file. A file without any known key is rejected: it is not a `server.properties`, and
@@ -33,6 +34,7 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
         reason,
     };
     let file = PropertiesFile::parse(&bytes, |key| keys::find(key).is_some()).map_err(reject)?;
+    let origins = file.origins(path);
     let mut given = file.values;
     if let Some(first) = file.warnings.first().filter(|_| given.is_empty()) {
         let reason = format!("none of its keys is one of server.properties; {first}");
@@ -62,7 +64,11 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
     {
         *ours = format!("{ours};{kafkas}");
     }
-    Ok(ServerProperties { given, warnings })
+    Ok(ServerProperties {
+        given,
+        warnings,
+        origins,
+    })
 }
 
 /// Returns the spelling that exists as a directory, or the one that is not empty if both exist.

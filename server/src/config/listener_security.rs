@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use security::properties_file::KeyOrigins;
 use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
 use security::tls::TlsSettings;
 
@@ -70,6 +71,18 @@ impl ListenerSecuritySettings {
             is_between_brokers,
             sasl_client: sasl_client.transpose().map_err(|error| error.to_string())?,
         })
+    }
+}
+
+impl ConfigError {
+    /// Adds where the setting of a listener is set, if the error is about one.
+    pub(crate) fn with_origin(mut self, origins: &KeyOrigins) -> ConfigError {
+        if let ConfigError::ListenerSecurity { listener, reason } = &mut self
+            && let Some(located) = origins.locate(reason, &prefix_of(listener))
+        {
+            *reason = located;
+        }
+        self
     }
 }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use controller::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
+use security::properties_file::KeyOrigins;
 
 use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, GroupSettings, TransactionSettings};
@@ -75,7 +76,9 @@ impl ServerConfig {
         overrides: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
         let properties = file.map_or_else(|| Ok(local_defaults()), file::read)?;
-        let mut given = properties.given;
+        let (mut given, mut origins) = (properties.given, properties.origins);
+        let overrides = BTreeMap::from_iter(overrides);
+        origins.set_by_option("--override", overrides.keys());
         given.extend(overrides);
         name_node_both_ways(&mut given);
         if !joins(&given) {
@@ -83,11 +86,12 @@ impl ServerConfig {
                 given.entry(name.to_owned()).or_insert(value.to_owned());
             }
         }
-        let mut config = Self::from_given(given)?;
+        let mut config = Self::from_given(given).map_err(|error| error.with_origin(&origins))?;
         if let Some(zookeeper) = &config.zookeeper {
             zookeeper.check_broker_id()?;
         }
         config.warnings.extend(properties.warnings);
+        config.origins = origins;
         Ok(config)
     }
 
@@ -100,6 +104,7 @@ impl ServerConfig {
         let config = Self::from_given(given).expect("only the id changes");
         Self {
             warnings: self.warnings.clone(),
+            origins: self.origins.clone(),
             ..config
         }
     }
@@ -165,6 +170,7 @@ fn local_defaults() -> ServerProperties {
     ServerProperties {
         given: BTreeMap::from_iter(pairs.map(|&(name, value)| (name.into(), value.into()))),
         warnings: Vec::new(),
+        origins: KeyOrigins::default(),
     }
 }
 
@@ -400,6 +406,7 @@ fn build(
     warnings.extend(listener_security::warnings(v, &listeners));
     Ok(ServerConfig {
         warnings,
+        origins: KeyOrigins::default(),
         listener_security: listener_security::read(v, &listeners, inter_broker)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,

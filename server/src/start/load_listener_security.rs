@@ -33,7 +33,10 @@ pub fn load(
         let loaded = ListenerSecurity::load(&live, name);
         loaded.map_err(|error| match is_dynamic {
             true => of_dynamic_settings(config, image, error),
-            false => ServeError::ListenerSecurity { error, is_dynamic },
+            false => ServeError::ListenerSecurity {
+                error: error.with_origin(&config.origins),
+                is_dynamic,
+            },
         })
     };
     names.map(load).collect()

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use controller::config_values::ValidatedConfigValues;
+use security::properties_file::KeyOrigins;
 
 use super::{ConsoleConsumerOptions, ConsumerStartOffset};
 use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
@@ -37,14 +38,16 @@ pub struct ConsumerSettings {
 }
 
 impl ConsumerSettings {
-    /// Returns the settings and the properties that they were read from.
+    /// Returns the settings, the properties that they were read from, and where those are set.
     pub fn new(
         options: &ConsoleConsumerOptions,
-    ) -> ToolResult<(ConsumerSettings, ValidatedConfigValues)> {
-        let mut properties = input_file::properties(options.consumer_config.as_deref())?;
+    ) -> ToolResult<(ConsumerSettings, ValidatedConfigValues, KeyOrigins)> {
+        let (mut properties, mut origins) =
+            input_file::properties_with_origins(options.consumer_config.as_deref())?;
         let in_file = properties.get("group.id").cloned();
         let given = key_values(&options.consumer_property);
         let on_command_line = given.get("group.id").cloned();
+        origins.set_by_option("--consumer-property", given.keys());
         properties.extend(given);
         let groups = [options.group.clone(), in_file, on_command_line];
         let groups = groups.into_iter().flatten();
@@ -86,7 +89,7 @@ impl ConsumerSettings {
             heartbeat_interval: values.millis("heartbeat.interval.ms"),
             rebalance_timeout: values.millis("max.poll.interval.ms"),
         };
-        Ok((settings, values))
+        Ok((settings, values, origins))
     }
 }
 
@@ -155,7 +158,7 @@ mod tests {
         let matches = command.get_matches_from(["console-consumer"].into_iter().chain(words));
         let options =
             ConsoleConsumerOptions::from_arg_matches(&matches).expect("the options are known");
-        let settings = ConsumerSettings::new(&options).map(|(settings, _)| settings);
+        let settings = ConsumerSettings::new(&options).map(|(settings, ..)| settings);
         settings.map_err(|failure| failure.to_string())
     }
 
