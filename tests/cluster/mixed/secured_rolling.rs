@@ -2,7 +2,8 @@
 //! with unchanged files, and become Kafka again, and clients lose no record. At each step, every broker applies an ACL,
 //! a password and a quota that were written through the broker that is new, and their changes through the next one.
 //!
-//! The controller writes all passwords. When broker 1 has been replaced, that is a broker of the other kind.
+//! The controller writes all passwords. When broker 1 has been replaced, that is a broker of the other kind. The test
+//! ends by asserting that each kind has obeyed each of the three as written by the other.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -33,6 +34,9 @@ const RAW_CLIENT: &str = "--entity-type clients --entity-name chiplog-tests";
 const PROBED_TOPIC: &str = "probed-1";
 /// Each look starts a process, and most log in.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// What was written, the kind of the broker that wrote it, and the kind of one that obeyed it.
+type ObeyedChange = (&'static str, BrokerKind, BrokerKind);
 
 struct SecuredCluster {
     cluster: Cluster,
@@ -93,10 +97,10 @@ impl SecuredCluster {
         };
         let (acls, configs) = (Tool::Acls, Tool::Configs);
         let both = "--add --allow-principal User:ANONYMOUS --allow-principal User:copier";
-        as_admin(
-            acls,
-            &format!("{both} --operation All --topic * --group * --transactional-id *"),
-        );
+        // Brokers apply ACLs in the order of their creation, and only that of the topics is waited for.
+        for resources in ["--group * --transactional-id *", "--topic *"] {
+            as_admin(acls, &format!("{both} --operation All {resources}"));
+        }
         as_admin(
             configs,
             "--alter --user-defaults --client-defaults --add-config request_percentage=200",
@@ -130,12 +134,19 @@ impl SecuredCluster {
             .collect()
     }
 
-    /// Creates a password, an ACL and a quota through the first broker, and changes them through the second.
-    fn assert_changes_apply(&self, user: &str, [first, second]: [i32; 2]) {
+    /// Creates a password, an ACL and quotas through the first broker, and changes them through the second.
+    fn assert_changes_apply(&self, user: &str, [first, second]: [i32; 2]) -> Vec<ObeyedChange> {
         let acl =
             format!("--allow-principal User:{user} --operation Describe --topic {PROBED_TOPIC}");
         let topics = |id, password| self.run(id, user, password, "topics --list");
+        let controller = self.cluster.controller();
         self.administer(first, &format!("configs {}", set_password(user, PASSWORD)));
+        // After an election it is unknown which broker has written the password.
+        let password_writer = Some(controller).filter(|id| *id == self.cluster.controller());
+        self.administer(
+            first,
+            "configs --alter --user admin --add-config producer_byte_rate=100",
+        );
         self.administer(first, &format!("acls --add {acl}"));
         self.administer(
             first,
@@ -145,7 +156,20 @@ impl SecuredCluster {
             topics(id, PASSWORD).output.trim() == PROBED_TOPIC
         });
         reach_at_all("the quota counts", |id| self.throttle_time_ms(id) > Some(0));
+        reach_in_steps(PAUSE, "the user's quota counts", SOON, || {
+            (self.admins_throttle_time_ms(second) > 1000).then_some(())
+        });
+        let kind = |id| self.cluster.kind(id);
+        let mut obeyed = vec![("user quota", kind(first), kind(second))];
+        for id in BROKERS {
+            obeyed.extend(["ACL", "client quota"].map(|what| (what, kind(first), kind(id))));
+            obeyed.extend(password_writer.map(|writer| ("password", kind(writer), kind(id))));
+        }
 
+        self.administer(
+            second,
+            "configs --alter --user admin --delete-config producer_byte_rate",
+        );
         self.administer(
             second,
             &format!("configs {}", set_password(user, NEW_PASSWORD)),
@@ -169,6 +193,24 @@ impl SecuredCluster {
         reach_at_all("the quota is gone", |id| {
             self.throttle_time_ms(id) == Some(0)
         });
+        obeyed
+    }
+
+    /// Java's producer writes 30 seconds of the small quota over SASL_SSL, to the topic that a broker leads.
+    fn admins_throttle_time_ms(&self, id: i32) -> u32 {
+        let (bootstrap, file) = (self.bootstrap(id), self.properties("admin", PASSWORD));
+        let command = format!(
+            "--topic probed-{id} --num-records 1 --record-size 3000 --throughput -1 --print-metrics \
+             --producer.config {} --producer-props bootstrap.servers={bootstrap}",
+            file.display()
+        );
+        let metrics = java::run(Tool::ProducerPerfTest, &words(&command)).succeeded();
+        let line = metrics
+            .lines()
+            .find(|it| it.contains("produce-throttle-time-max"));
+        let mut numbers = line.expect("it is printed").split([' ', '.', ',']);
+        // The metric is NaN without a response.
+        numbers.find_map(|it| it.parse().ok()).unwrap_or(0)
     }
 
     /// Writes more than ten seconds of the small quota to the topic that a broker leads. `None` while it does not lead.
@@ -254,6 +296,7 @@ mod long {
         let files = secured.broker_files();
         let mut load = start_load(&secured);
         let ids = [BrokerKind::selected(), Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
+        let mut obeyed = Vec::new();
         for (step, (id, next)) in ids.concat().into_iter().enumerate() {
             let cluster = &mut secured.cluster;
             let figures = load.measure(|| {
@@ -261,12 +304,24 @@ mod long {
                     2 => cluster[id].kill(),
                     _ => _ = cluster[id].stop(),
                 }
+                if id == 1 {
+                    // Otherwise broker 1 could return in time to win the election.
+                    cluster.wait_until_others_say(id, "another broker is the controller", |it| {
+                        it.controller > id
+                    });
+                }
                 cluster.replace(id, next);
                 cluster.wait_until_settled();
             });
             let controller = cluster.kind(cluster.controller());
             println!("broker {id} became {next:?}, under {controller:?}: {figures}");
-            secured.assert_changes_apply(&format!("user-{step}"), [id, id % 3 + 1]);
+            obeyed.extend(secured.assert_changes_apply(&format!("user-{step}"), [id, id % 3 + 1]));
+        }
+        for what in ["ACL", "password", "client quota", "user quota"] {
+            let selected = BrokerKind::selected();
+            for change in [(what, selected, Kafka), (what, Kafka, selected)] {
+                assert!(obeyed.contains(&change), "{change:?} is not in {obeyed:?}");
+            }
         }
         load.finish(&secured.cluster);
         let are_unchanged = secured.broker_files() == files;
