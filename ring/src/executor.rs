@@ -3,6 +3,7 @@
 //! Must not know files or sockets. Everything here belongs to the thread that created the runtime;
 //! other threads only use the notifier (see `cross_thread`).
 
+use crate::allocator;
 use crate::cross_thread::RuntimeNotifier;
 use crate::driver::{self, IoDriver, PollTimeout};
 use crate::io_interface::IoInterface;
@@ -91,6 +92,7 @@ impl Runtime {
             }
         };
         crate::buffer::pool().limit_to(options.buffer_bytes_max, options.buffer_bytes_cached_max);
+        allocator::start_caching();
         Ok(Self {
             core: Box::new(RuntimeState {
                 driver: RefCell::new(driver),
@@ -124,7 +126,12 @@ impl Runtime {
         core.now.set(Instant::now());
         core.main_ready.set(true);
         core.wake_from_outside();
+        let mut release_at = core.now.get();
         loop {
+            if core.now.get() >= release_at {
+                allocator::release_cached();
+                release_at = core.now.get() + allocator::RELEASE_INTERVAL;
+            }
             if core.main_ready.take()
                 && let Poll::Ready(output) = future.as_mut().poll(&mut cx)
             {
@@ -153,6 +160,7 @@ impl Drop for Runtime {
         }
         driver::drain(&core.driver);
         core.notifier.release();
+        allocator::stop_caching();
     }
 }
 

@@ -22,6 +22,7 @@
 compile_error!("ring runs on 64-bit Linux only: it is built on io_uring and epoll");
 
 pub mod affinity;
+mod allocator;
 pub mod buffer;
 mod cross_thread;
 mod descriptor;
@@ -48,6 +49,7 @@ pub mod timer;
 mod uring_setup;
 mod write;
 
+pub use allocator::CachingAllocator;
 pub use disk::{Disk, DiskCallKind, PendingDiskWrite};
 pub use executor::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
 pub use file_map::MappedFile;
@@ -55,4 +57,5 @@ pub use io_interface::IoInterface;
 pub use offload::{
     COMPUTING_THREADS_MAX, LowPriorityThreadPool, compute, offload, offload_concurrent,
 };
+pub use priority::set_idle_policy;
 pub use uring_setup::UringSetupError;

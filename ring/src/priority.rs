@@ -5,7 +5,7 @@ use std::io;
 
 /// Sets the scheduling policy SCHED_IDLE: the thread runs only when its core has nothing else to
 /// do, and is preempted at once. On a busy core it still gets a small share.
-pub(crate) fn set_idle_policy() -> io::Result<()> {
+pub fn set_idle_policy() -> io::Result<()> {
     let parameters = libc::sched_param { sched_priority: 0 };
     // SAFETY: `parameters` is valid while the call runs; 0 is the calling thread.
     match unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &raw const parameters) } {

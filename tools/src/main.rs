@@ -36,6 +36,9 @@ use clap::{Parser, Subcommand};
 use crate::note::note;
 use crate::tool_error::run_tool;
 
+#[global_allocator]
+static ALLOCATOR: ring::CachingAllocator = ring::CachingAllocator;
+
 /// A log server that speaks Apache Kafka's protocol, and its tools.
 #[derive(Parser)]
 #[command(
