@@ -1,22 +1,24 @@
 //! Decides what the client of a request may do, as Kafka's authorizers do: a super user everything, others
-//! what the ACLs allow (`controller::acls`). `audit_log` writes the decisions to the log.
+//! what the ACLs allow (`controller::acls`). `shard_acls` remembers allowed checks, and `audit_log` writes the
+//! decisions to the log.
 //!
 //! Invariant: all decisions of a request use the ACLs that its shard had when it began. Without an
 //! authorizer nothing is looked up, allocated or logged.
 
 mod audit_log;
+pub(crate) mod shard_acls;
 
 use std::net::IpAddr;
+use std::rc::Rc;
 
 pub use controller::acls::AclOperation;
-use controller::acls::{
-    AclIndex, AclSubject, AuthorizerKind, CLUSTER_NAME, ResourceType, ResultWithoutAcls,
-};
+use controller::acls::{AclSubject, AuthorizerKind, CLUSTER_NAME, ResourceType, ResultWithoutAcls};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
 use crate::authorizer::audit_log::{AuditedAction, AuditedResults};
+use crate::authorizer::shard_acls::{AclCheck, CachedAcls, ShardAcls};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
 
@@ -70,7 +72,7 @@ struct AuthorizationContext {
     kind: AuthorizerKind,
     default_result: ResultWithoutAcls,
     /// `None` for a super user.
-    acls: Option<AclIndex>,
+    acls: Option<Rc<CachedAcls>>,
 }
 
 impl RequestAuthorizer {
@@ -87,7 +89,7 @@ impl RequestAuthorizer {
                 api: request.api,
                 kind: settings.kind,
                 default_result: settings.default_result,
-                acls: (!is_super_user).then(|| shard.image().acls().clone()),
+                acls: (!is_super_user).then(|| shard.service::<ShardAcls>().of(&shard.acls())),
             }
         }))
     }
@@ -154,7 +156,11 @@ impl RequestAuthorizer {
             return true;
         }
         let is_allowed = context.acls.as_ref().is_some_and(|acls| {
-            acls.allows_write_to_any_topic(context.subject(), context.kind, context.default_result)
+            acls.index.allows_write_to_any_topic(
+                context.subject(),
+                context.kind,
+                context.default_result,
+            )
         });
         match context.kind {
             AuthorizerKind::ZooKeeper => {
@@ -177,10 +183,21 @@ impl RequestAuthorizer {
             return true;
         };
         let (resource_type, name) = resource.type_and_name();
-        let acls = context.acls.as_ref();
-        let decision =
-            acls.map(|acls| acls.decide(context.subject(), operation, resource_type, name));
+        let (acls, subject) = (context.acls.as_ref(), context.subject());
+        let check = AclCheck {
+            subject,
+            operation,
+            resource_type,
+            name,
+        };
+        if !audit_log::logs_allowed() && acls.is_some_and(|acls| acls.has_allowed(check)) {
+            return true;
+        }
+        let decision = acls.map(|acls| acls.index.decide(subject, operation, resource_type, name));
         let is_allowed = decision.is_none_or(|it| it.is_allowed(context.default_result));
+        if is_allowed && let Some(acls) = acls {
+            acls.remember_allowed(check);
+        }
         let action = AuditedAction {
             operation,
             resource_type,

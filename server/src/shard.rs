@@ -15,12 +15,13 @@ pub(crate) mod task_lock;
 pub(crate) mod task_queue;
 
 use std::any::type_name;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use controller::MetadataImage;
+use controller::acls::AclIndex;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::LocalNotify;
@@ -229,6 +230,11 @@ impl Shard {
     /// The current metadata on this shard.
     pub fn image(&self) -> Arc<MetadataImage> {
         self.image.borrow().clone()
+    }
+
+    /// The ACLs of the current metadata, without a change of the image's reference count, which all shards share.
+    pub fn acls(&self) -> Ref<'_, AclIndex> {
+        Ref::map(self.image.borrow(), |image| image.acls())
     }
 
     /// The current configuration, including dynamic settings.

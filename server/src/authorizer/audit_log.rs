@@ -39,6 +39,11 @@ pub(super) struct AuditedAction<'a> {
     pub decision: Option<AclDecision<'a>>,
 }
 
+/// Whether a check that is allowed may get a line.
+pub(super) fn logs_allowed() -> bool {
+    tracing::enabled!(target: AUTHORIZER, Level::DEBUG)
+}
+
 pub(super) fn log(
     context: &AuthorizationContext,
     action: &AuditedAction<'_>,

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use crate::authorizer::shard_acls::ShardAcls;
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination::ShardCoordinators;
 use crate::handle::records::fetch::follower_session::FollowerSessionCache;
@@ -49,6 +50,7 @@ pub fn of_shard(
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
     services! {
         ConnectionRegistry = ConnectionRegistry::default();
+        ShardAcls = ShardAcls::default();
         ShardCoordinators = ShardCoordinators::default();
         DelayedFetches = DelayedFetches::default();
         ReplicaFetcherManager = ReplicaFetcherManager::default();
