@@ -34,6 +34,9 @@ use crate::metadata::store::{
 
 /// The number of records in a batch written at startup.
 const START_BATCH_RECORDS_MAX: usize = 1000;
+/// Changes of this size are applied on a computing thread. On the shard they would delay its requests, and leave
+/// holes in its heap that slow all later ones down.
+const COMPUTED_RECORDS_MIN: usize = 256;
 
 /// The metadata log with its image and snapshots.
 pub struct KraftMetadataLog {
@@ -163,15 +166,19 @@ impl MetadataStore for KraftMetadataLog {
         records: &'a [MetadataRecord],
     ) -> MetadataStoreFuture<'a, Result<MetadataWriteOutcome, ApiError>> {
         Box::pin(async move {
+            let loader = self.loader.borrow().clone();
+            let loader = match records.len() < COMPUTED_RECORDS_MIN {
+                true => with_records(loader, records),
+                false => {
+                    let records = records.to_vec();
+                    ring::compute(move || with_records(loader, &records)).await
+                }
+            };
             let batch = in_batches(records, self.epoch, usize::MAX);
             let bytes = batch.len() as u64;
             self.append(batch).await?;
             self.snapshots.committed(bytes, clock::now_ms());
-            let mut loader = self.loader.borrow_mut();
-            for record in records {
-                let applied = loader.apply(record);
-                applied.expect("a record that was decided on the image applies to it");
-            }
+            self.loader.replace(loader);
             Ok(MetadataWriteOutcome::Stored)
         })
     }
@@ -230,6 +237,14 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         }
         Ok(MetadataWriteOutcome::Stored)
     }
+}
+
+fn with_records(mut loader: MetadataLoader, records: &[MetadataRecord]) -> MetadataLoader {
+    for record in records {
+        let applied = loader.apply(record);
+        applied.expect("a record that was decided on the image applies to it");
+    }
+    loader
 }
 
 fn reject_write(error: AppendError) -> ApiError {
