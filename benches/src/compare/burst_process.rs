@@ -1,6 +1,7 @@
 //! Repeats bursts of logins in a process of its own, while another client is measured.
 //!
-//! It has the lowest priority, so that its computations do not delay that client. As a thread it would still do so,
+//! It simulates clients on other machines, so it gets only the time that the broker and that client leave. With
+//! `nice` alone it would keep a core while the shards share another one. As a thread it would delay that client
 //! when it waits for a core while it holds a lock of the address space.
 
 use std::io;
@@ -11,12 +12,9 @@ use std::thread;
 
 use benches::{BenchError, IoContext, Result, login_burst};
 use clap::Args;
-use rustix::process::setpriority_process;
 
 use crate::compared_server::ListenerAccess;
 use crate::secured_server;
-
-const LOWEST_PRIORITY: i32 = 19;
 
 /// The options of `bench-compare login-bursts`.
 #[derive(Args)]
@@ -59,7 +57,7 @@ pub fn during_bursts<T>(
 
 /// Repeats bursts until the standard input is closed, and prints their mean seconds.
 pub fn run(options: LoginBurstOptions) -> Result<()> {
-    setpriority_process(None, LOWEST_PRIORITY).context("lowering the priority")?;
+    ring::set_idle_policy().context("lowering the priority")?;
     let broker = secured_server::endpoint(&ListenerAccess {
         address: options.broker,
         properties: options.command_config,
