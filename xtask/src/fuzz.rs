@@ -29,7 +29,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         _ => return Err(XtaskError::new(USAGE)),
     };
     let missing = "cargo-fuzz on a nightly compiler is missing: install them with\n  \
-                   rustup toolchain install nightly && cargo install cargo-fuzz";
+                   rustup toolchain install nightly && cargo install --locked cargo-fuzz";
     require(&["cargo", "+nightly", "fuzz", "--version"], missing)?;
     let mut ran = 0;
     for folder in FOLDERS {

@@ -16,12 +16,12 @@ use rustls::{
 use super::record_cipher::{OVERHEAD_BYTES, PLAINTEXT_BYTES_MAX, RecordCipher};
 use super::{PeerRole, TlsFailure, complete_record_bytes};
 
-/// The message KeyUpdate, which asks for none in return.
+/// The message KeyUpdate, which requests none in return.
 const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
 /// The longest handshake message, as in the handshake.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024;
 /// The number of consecutive records without data that a peer may send, besides one for each record of data that
-/// was sent to it. Java asks for a key update after each record that it reads beyond the limit of a key, and
+/// was sent to it. Java requests a key update after each record that it reads beyond the limit of a key, and
 /// Kafka's client sends all of these before its next request.
 const RECORDS_WITHOUT_DATA_MAX: u64 = 128;
 /// The levels of an alert.
@@ -150,7 +150,7 @@ impl TlsRecordLayer {
         self.is_closed_by_peer
     }
 
-    /// The other side.
+    /// Whether the peer is the client or the server.
     pub fn peer(&self) -> PeerRole {
         match self.schedule {
             KeySchedule::Server(_) => PeerRole::Client,

@@ -16,7 +16,7 @@ const AGE_MAX_MS: i64 = 15 * 60 * 1000;
 /// The number of old notifications that one write deletes.
 const DELETED_TOGETHER_MAX: usize = 250;
 
-/// How far the notifications of a parent had come when they were listed.
+/// The position of a parent's notifications when they were listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotificationPosition {
     pub session: ZkSessionId,

@@ -85,14 +85,14 @@ fn openssl_updates_its_keys_with_each_cipher() {
         "TLS_CHACHA20_POLY1305_SHA256",
     ] {
         let options = ["-tls1_3", "-ciphersuites", suite, "-record_padding", "512"];
-        // The first key share is of a group that chiplog does not have, so it asks for a second hello.
+        // The first key share is of a group that chiplog does not have, so it requests a second hello.
         let groups = ["-groups", "X448:X25519"];
         let mut client = OpenSslClient::connect(port, &[&options[..], &groups].concat());
         client.ping();
         if node.target() == Target::Chiplog {
             assert_eq!(client.count("messages", &[">>>", "ClientHello"]), 2);
         }
-        // The capital letter asks for an update in return.
+        // The capital letter requests an update in return.
         for (command, received) in [("k\n", 0), ("K\n", 1), ("k\n", 1), ("K\n", 2)] {
             client.command(command, "KEYUPDATE");
             client.ping();
@@ -131,7 +131,7 @@ mod long {
 
     use super::*;
 
-    /// Java asks for a key update after each record beyond the limit of a key, which is usually 128 GiB.
+    /// Java requests a key update after each record beyond the limit of a key, which is usually 128 GiB.
     /// Kafka's client sends all of them before its next request.
     #[test]
     fn javas_consumer_stays_connected_when_a_key_reaches_its_limit() {
