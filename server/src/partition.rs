@@ -2,7 +2,7 @@
 //! it.
 //!
 //! The steps of a produce with acks=all, after `shard_requests/append_records`:
-//! 1. `check_min_isr` rejects it unless enough replicas are in sync.
+//! 1. `admit_acks_all` rejects it unless enough replicas are in sync.
 //! 2. `append_as_leader` validates the batches and queues them.
 //! 3. `write_appends` writes them; with `flush.messages` they then wait for `flush_log`.
 //! 4. The append waits in `pending_appends`, while `waiting_fetches` wakes the followers' fetches.
@@ -11,10 +11,10 @@
 //! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is held across
 //! an await; at most one write and one flush are in flight.
 
+mod admit_acks_all;
 mod advance_high_watermark;
 pub(crate) mod append_as_follower;
 mod append_as_leader;
-mod check_min_isr;
 mod compaction;
 pub(crate) mod delete_records;
 pub(crate) mod fetch_session_changes;
@@ -60,8 +60,8 @@ use ring::event::LocalNotify;
 use crate::config::topic_log::{DownConversionSettings, TopicSettings};
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::unflushed_writes::UnflushedWrites;
+use admit_acks_all::LastAppendRejection;
 use append_as_leader::AppendBacklog;
-use check_min_isr::LastAppendRejection;
 use delete_records::DeleteRecordsPurgatory;
 use log_ownership::PartitionLogSlot;
 use pending_appends::UnacknowledgedAppends;

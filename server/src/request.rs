@@ -15,7 +15,7 @@ use ring::event::OneshotSender;
 use ring::net::OutgoingChunk;
 use security::principal::KafkaPrincipal;
 
-use crate::quota::request_quotas::RequestQuotas;
+use crate::quota::request_quotas::QuotasOfRequest;
 use crate::shard::Shard;
 use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
 
@@ -66,7 +66,7 @@ pub struct ApiRequest {
     /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
     /// Counts the request, and sets the throttle time of its response.
-    pub quotas: RequestQuotas,
+    pub quotas: QuotasOfRequest,
     /// The permit of a large request, held until its response is sent.
     pub permit: Cell<Option<MemoryPermit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.

@@ -2,9 +2,9 @@
 //! request, and `partition/result_collector` collects the results on each shard.
 
 pub(crate) mod append_records;
-pub(crate) mod delayed_fetches;
 pub(crate) mod delete_records;
 pub(crate) mod fetch_records;
+pub(crate) mod fetch_wakeups;
 pub(crate) mod fetch_watchers;
 pub(crate) mod follower_fetch_sessions;
 pub(crate) mod isr_changes;

@@ -22,7 +22,7 @@ use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::zk;
 
 /// The time allowed to complete requests in progress.
@@ -51,7 +51,7 @@ async fn drain_shard(shard: &Rc<Shard>) {
     let connections = ConnectionRegistry::of(shard);
     shard.stop();
     connections.close_idle(REASON);
-    shard.service::<DelayedFetches>().end();
+    shard.service::<FetchWakeups>().end();
     coordination::end_all(shard);
     let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {

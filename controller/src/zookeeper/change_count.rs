@@ -10,7 +10,7 @@ use super::content::{InvalidZnodeContent, ZnodeContent, from_json, to_json};
 pub struct MetadataChangeCount(pub i64);
 
 #[derive(Deserialize, Serialize)]
-struct ChangeCountJson {
+struct MetadataChangeCountJson {
     #[serde(skip_deserializing)]
     version: i32,
     count: i64,
@@ -25,11 +25,11 @@ impl MetadataChangeCount {
 
 impl ZnodeContent for MetadataChangeCount {
     fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
-        from_json(data).map(|json: ChangeCountJson| Self(json.count))
+        from_json(data).map(|json: MetadataChangeCountJson| Self(json.count))
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        to_json(&ChangeCountJson {
+        to_json(&MetadataChangeCountJson {
             version: 1,
             count: self.0,
         })

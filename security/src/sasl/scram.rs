@@ -18,7 +18,7 @@ use std::fmt;
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 
 pub(super) use self::client::{ScramClient, ScramClientCredentials};
-pub(super) use self::server::{PendingScramLookup, ScramChallenge};
+pub(super) use self::server::{PendingScramLookup, ScramAwaitingClientFinal};
 use crate::principal::KafkaPrincipal;
 use crate::random::random_bytes;
 

@@ -6,7 +6,7 @@ use protocol::scram_formatter::ScramMechanism;
 
 use super::error::{AuthenticationFailure, SaslSettingsError};
 use super::plain::PlainUsers;
-use super::scram::{PendingScramLookup, ScramChallenge};
+use super::scram::{PendingScramLookup, ScramAwaitingClientFinal};
 use super::server_settings::{EnabledMechanism, MechanismVerifierSettings, SaslServerSettings};
 use crate::oauth::{OAuthServer, OAuthStep, OAuthTokenValidator};
 use crate::principal::KafkaPrincipal;
@@ -33,7 +33,7 @@ enum MechanismVerifier {
 pub(super) enum ServerExchange {
     Plain(Arc<PlainUsers>),
     ScramFirst(ScramMechanism),
-    ScramFinal(Box<ScramChallenge>),
+    ScramFinal(Box<ScramAwaitingClientFinal>),
     OAuthBearer(Box<OAuthServer>),
     /// Fails, whatever the message is.
     Rejecting(AuthenticationFailure),

@@ -9,7 +9,7 @@ use std::hash::Hash;
 
 use protocol::wire::{ElementIter, Elements};
 
-use super::duplicates::{DuplicateFinder, ElementOccurrence};
+use super::duplicates::{DuplicateElementFinder, ElementOccurrence};
 use super::partition_walker::yield_between_steps;
 use crate::shard::STEPS_MAX;
 
@@ -99,7 +99,7 @@ impl RepeatedElementBitmap {
             twice: vec![0; words],
             again: vec![0; words],
         };
-        let mut names = DuplicateFinder::new(elements.len());
+        let mut names = DuplicateElementFinder::new(elements.len());
         for n in 0..elements.len() {
             let place = each.bytes_left();
             let name = key(each.next().expect("there are more elements"));

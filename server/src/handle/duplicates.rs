@@ -20,17 +20,17 @@ pub enum ElementOccurrence {
 pub const REPEATS_BYTES_MAX: usize = 1024 * 1024;
 
 /// A hash table of the frame positions of the elements seen so far.
-pub struct DuplicateFinder {
+pub struct DuplicateElementFinder {
     /// The position of an element plus one; 0 is free.
     slots: Vec<u32>,
     hasher: RandomState,
 }
 
-impl DuplicateFinder {
+impl DuplicateElementFinder {
     /// A table for up to `count` elements.
-    pub fn new(count: usize) -> DuplicateFinder {
+    pub fn new(count: usize) -> DuplicateElementFinder {
         let slots = (count + count / 3 + 1).next_power_of_two();
-        DuplicateFinder {
+        DuplicateElementFinder {
             slots: vec![0; slots],
             hasher: RandomState::new(),
         }
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn duplicates_are_found_in_a_full_table() {
         let words: Vec<String> = (0..1000).map(|n| format!("{}", n % 700)).collect();
-        let mut names = DuplicateFinder::new(words.len());
+        let mut names = DuplicateElementFinder::new(words.len());
         for (place, word) in words.iter().enumerate() {
             let seen = names.add(place as u32, &word.as_str(), |at| &*words[at as usize]);
             let expected = match place {

@@ -43,7 +43,7 @@ const MODULES: &[(&str, &str)] = &[
     ("replication", "server::inter_broker"),
     ("replication", "server::partition::advance_high_watermark"),
     ("replication", "server::partition::append_as_follower"),
-    ("replication", "server::partition::check_min_isr"),
+    ("replication", "server::partition::admit_acks_all"),
     ("replication", "server::partition::follower_next_step"),
     ("replication", "server::partition::truncate_log"),
     ("ring", "server::listeners"),

@@ -19,7 +19,7 @@ use crate::entropy::random_u64;
 use crate::metadata::publish::publish;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
 use crate::node::Node;
-use crate::quota::request_quotas::RequestQuotas;
+use crate::quota::request_quotas::QuotasOfRequest;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_lock::TaskLock;
@@ -67,7 +67,7 @@ impl<T> MetadataChangeShardRequest<T> {
 
 impl<R: TopicMutationResult + 'static> MetadataChangeShardRequest<Vec<R>> {
     /// The same change of topics, within the `controller_mutation_rate` of the request that makes it.
-    pub fn limited_by(self, quotas: &RequestQuotas) -> Self {
+    pub fn limited_by(self, quotas: &QuotasOfRequest) -> Self {
         let Some(counter) = quotas.mutations() else {
             return self;
         };

@@ -9,7 +9,7 @@ use protocol::api::ApiKey;
 
 use super::bucket::QuotaLimit;
 use super::client_quotas::ClientQuotas;
-use super::request_quotas::RequestQuotas;
+use super::request_quotas::QuotasOfRequest;
 use super::shard_quotas::ShardQuotas;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
@@ -59,9 +59,9 @@ pub struct QuotaRequestInfo<'a> {
 impl ConnectionThrottle {
     /// Returns the quotas of a request. The bytes of a produce request are counted at once.
     #[inline]
-    pub fn begin(&self, shard: &ShardQuotas, request: &QuotaRequestInfo<'_>) -> RequestQuotas {
+    pub fn begin(&self, shard: &ShardQuotas, request: &QuotaRequestInfo<'_>) -> QuotasOfRequest {
         match shard.is_empty() && self.0.get().is_none() {
-            true => RequestQuotas::default(),
+            true => QuotasOfRequest::default(),
             false => self.begin_at(shard, request, ring::timer::now()),
         }
     }
@@ -71,14 +71,14 @@ impl ConnectionThrottle {
         shard: &ShardQuotas,
         request: &QuotaRequestInfo<'_>,
         now: Instant,
-    ) -> RequestQuotas {
+    ) -> QuotasOfRequest {
         let state = self.0.get_or_init(Rc::default);
         state.is_serial.set(false);
         match state.client(shard, request.user, request.client_id, now) {
             Some(client) if !client.is_unlimited() => {
-                RequestQuotas::begin(state.clone(), client, request, now)
+                QuotasOfRequest::begin(state.clone(), client, request, now)
             }
-            _ => RequestQuotas::default(),
+            _ => QuotasOfRequest::default(),
         }
     }
 

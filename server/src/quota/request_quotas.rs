@@ -27,7 +27,7 @@ const RESERVATIONS_AHEAD_MAX: Duration = Duration::from_secs(10);
 
 /// The quotas of a request. The default is none.
 #[derive(Clone, Default)]
-pub struct RequestQuotas(Option<Rc<CountedRequest>>);
+pub struct QuotasOfRequest(Option<Rc<CountedRequest>>);
 
 struct CountedRequest {
     connection: Rc<ThrottleState>,
@@ -49,13 +49,13 @@ pub enum FetchAdmission {
     Withhold,
 }
 
-impl RequestQuotas {
+impl QuotasOfRequest {
     pub(super) fn begin(
         connection: Rc<ThrottleState>,
         client: Rc<ClientQuotas>,
         begun: &QuotaRequestInfo<'_>,
         now: Instant,
-    ) -> RequestQuotas {
+    ) -> QuotasOfRequest {
         let mutations = client.mutations.as_ref();
         let request = CountedRequest {
             mutations: mutations
@@ -81,7 +81,7 @@ impl RequestQuotas {
                 || request.mutations.is_some()
                 || time.is_some_and(|time| time.quota.is_nearly_exceeded(now)),
         );
-        RequestQuotas(Some(Rc::new(request)))
+        QuotasOfRequest(Some(Rc::new(request)))
     }
 
     /// Marks a fetch as that of an authorized follower, which has its own throttles.

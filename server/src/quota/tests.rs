@@ -18,7 +18,7 @@ use protocol::wire::Encoder;
 use super::address_rates::AddressRates;
 use super::connection_throttle::{ConnectionThrottle, QuotaRequestInfo, THROTTLE_TIME_MAX};
 use super::mutation_quota::MutationCounter;
-use super::request_quotas::{FetchAdmission, RequestQuotas};
+use super::request_quotas::{FetchAdmission, QuotasOfRequest};
 use super::shard_quotas::ShardQuotas;
 use crate::config::QuotaWindows;
 
@@ -83,7 +83,7 @@ impl Shards {
 }
 
 impl QuotaClient {
-    fn begin(&self, (api, version): (ApiKey, i16), bytes: usize, now: Instant) -> RequestQuotas {
+    fn begin(&self, (api, version): (ApiKey, i16), bytes: usize, now: Instant) -> QuotasOfRequest {
         let request = QuotaRequestInfo {
             user: self.user,
             client_id: self.id,
@@ -134,7 +134,7 @@ impl QuotaClient {
 }
 
 /// Returns the throttle time of a response with this error code.
-fn respond(request: &RequestQuotas, error_code: i16, now: Instant) -> i32 {
+fn respond(request: &QuotasOfRequest, error_code: i16, now: Instant) -> i32 {
     let mut response = Encoder::new();
     response.throttle_time_ms(0);
     response.error_code(error_code);

@@ -22,7 +22,7 @@ use crate::partition::follower_next_step::end_of;
 use crate::partition::{Partition, PartitionKey, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers};
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
@@ -131,7 +131,7 @@ pub(super) fn watch_for(
     let owner_shard = shard.clone();
     FetchWatcher::new(needed, move || {
         owner_shard.post_to(fetch_id.connection_shard, move |there| {
-            there.service::<DelayedFetches>().wake(fetch_id.number)
+            there.service::<FetchWakeups>().wake(fetch_id.number)
         });
     })
 }

@@ -18,7 +18,7 @@ use crate::metadata::store::MetadataStore;
 use crate::node::Node;
 use crate::shard::ShardId;
 use crate::shard::services::{ShardService, ShardServiceRegistry};
-use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::FetchWatchers;
 use crate::shard_requests::follower_fetch_sessions::ShardFetchSessions;
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
@@ -52,7 +52,7 @@ pub fn of_shard(
         ConnectionRegistry = ConnectionRegistry::default();
         ShardAcls = ShardAcls::default();
         ShardCoordinators = ShardCoordinators::default();
-        DelayedFetches = DelayedFetches::default();
+        FetchWakeups = FetchWakeups::default();
         ReplicaFetcherManager = ReplicaFetcherManager::default();
         ProposedIsrChanges = ProposedIsrChanges::default();
         LogDirMoves = LogDirMoves::default();

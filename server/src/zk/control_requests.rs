@@ -9,8 +9,8 @@
 
 mod apply_leader_and_isr;
 mod apply_stop_replica;
-mod assign_topic_ids;
 mod hosted_topics;
+mod move_logs_to_new_topic_id;
 mod new_topic_settings;
 mod stray_logs;
 #[cfg(test)]
@@ -56,21 +56,21 @@ pub struct ControlRequestQueue {
 
 /// Assigns roles to partitions (LeaderAndIsr). Returns an error code for each partition, in the
 /// order of the request, or with one for the whole request.
-pub struct LeaderAndIsrShardRequest {
+pub struct QueueLeaderAndIsrShardRequest {
     pub epochs: ControlRequestEpochs,
     pub topics: Arc<[AssignedTopic]>,
 }
 
-/// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`LeaderAndIsrShardRequest`].
-pub struct StopReplicaShardRequest {
+/// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`QueueLeaderAndIsrShardRequest`].
+pub struct QueueStopReplicaShardRequest {
     pub epochs: ControlRequestEpochs,
     pub partitions: Arc<[PartitionToStop]>,
 }
 
 /// Replaces the live brokers and changes topics in the image (UpdateMetadata).
-pub struct UpdateMetadataShardRequest(pub UpdateMetadataRequest<'static>);
+pub struct QueueUpdateMetadataShardRequest(pub UpdateMetadataRequest<'static>);
 
-impl ShardRequest for LeaderAndIsrShardRequest {
+impl ShardRequest for QueueLeaderAndIsrShardRequest {
     type Response = Result<Vec<ErrorCode>, ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
@@ -84,7 +84,7 @@ impl ShardRequest for LeaderAndIsrShardRequest {
     }
 }
 
-impl ShardRequest for StopReplicaShardRequest {
+impl ShardRequest for QueueStopReplicaShardRequest {
     type Response = Result<Vec<ErrorCode>, ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
@@ -95,12 +95,12 @@ impl ShardRequest for StopReplicaShardRequest {
     }
 }
 
-impl ShardRequest for UpdateMetadataShardRequest {
+impl ShardRequest for QueueUpdateMetadataShardRequest {
     type Response = Result<(), ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         ControlRequestQueue::run(shard, done, async move |queue, shard| {
-            let UpdateMetadataShardRequest(request) = self;
+            let QueueUpdateMetadataShardRequest(request) = self;
             queue.admit(&shard, ControlRequestEpochs::from(&request))?;
             let (controller, me) = (request.controller_id, shard.node.broker_id);
             if let Some(member) = shard.node.zk_broker() {

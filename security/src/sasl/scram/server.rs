@@ -20,7 +20,7 @@ pub struct PendingScramLookup {
 }
 
 /// The state until the client's final message.
-pub struct ScramChallenge {
+pub struct ScramAwaitingClientFinal {
     request: PendingScramLookup,
     nonce: String,
     server_first: String,
@@ -47,7 +47,7 @@ impl PendingScramLookup {
         })
     }
 
-    pub fn challenge(self, credential: Option<ScramCredential>) -> ScramChallenge {
+    pub fn challenge(self, credential: Option<ScramCredential>) -> ScramAwaitingClientFinal {
         self.challenge_with_nonce(credential, &random_text())
     }
 
@@ -55,7 +55,7 @@ impl PendingScramLookup {
         self,
         credential: Option<ScramCredential>,
         server_nonce: &str,
-    ) -> ScramChallenge {
+    ) -> ScramAwaitingClientFinal {
         let credential = match credential {
             Some(found) if found.iterations >= ITERATIONS_MIN => Ok(found),
             Some(_) => Err("the stored credential has fewer than 4096 iterations"),
@@ -69,7 +69,7 @@ impl PendingScramLookup {
         };
         let nonce = format!("{}{server_nonce}", self.client_nonce);
         let server_first = format!("r={nonce},s={},i={iterations}", base64::encode(salt));
-        ScramChallenge {
+        ScramAwaitingClientFinal {
             request: self,
             nonce,
             server_first,
@@ -78,7 +78,7 @@ impl PendingScramLookup {
     }
 }
 
-impl ScramChallenge {
+impl ScramAwaitingClientFinal {
     /// The server's first message.
     pub fn message(&self) -> Vec<u8> {
         self.server_first.clone().into_bytes()
@@ -146,7 +146,7 @@ mod tests {
         base64::decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap()
     }
 
-    fn challenge(iterations: u32) -> ScramChallenge {
+    fn challenge(iterations: u32) -> ScramAwaitingClientFinal {
         let first = format!("n,,n=user,r={CLIENT_NONCE}");
         let request = PendingScramLookup::parse(MECHANISM, first.as_bytes()).unwrap();
         let credential = ScramCredential {
@@ -160,7 +160,7 @@ mod tests {
     }
 
     /// Verifies a correct proof of a final message, with `extra` bytes after the proof.
-    fn verify(challenge: ScramChallenge, last: &str, extra: &[u8]) -> Result<(), String> {
+    fn verify(challenge: ScramAwaitingClientFinal, last: &str, extra: &[u8]) -> Result<(), String> {
         let signed = [&*challenge.request.bare, &challenge.server_first, last].join(",");
         let signature = MECHANISM.hmac(&MECHANISM.keys(&SALTED).stored_key, &[signed.as_bytes()]);
         let mut proof = xor(&MECHANISM.hmac(&SALTED, &[b"Client Key"]), &signature);

@@ -13,7 +13,7 @@ use protocol::messages::leader_and_isr::{
 
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::control_requests::LeaderAndIsrShardRequest;
+use crate::zk::control_requests::QueueLeaderAndIsrShardRequest;
 
 /// The first version whose response names topics by id.
 const BY_ID_SINCE: i16 = 5;
@@ -25,7 +25,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     });
     let (epochs, topics) = decoded.await?;
     let topics: Arc<[AssignedTopic]> = topics.into();
-    let assignment = LeaderAndIsrShardRequest {
+    let assignment = QueueLeaderAndIsrShardRequest {
         epochs,
         topics: topics.clone(),
     };

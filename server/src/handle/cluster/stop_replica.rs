@@ -12,7 +12,7 @@ use protocol::messages::stop_replica::{
 
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::control_requests::StopReplicaShardRequest;
+use crate::zk::control_requests::QueueStopReplicaShardRequest;
 
 /// Handles a StopReplica request. If the whole request is rejected, no partition is named.
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
@@ -22,7 +22,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     });
     let (epochs, partitions) = decoded.await?;
     let partitions: Arc<[PartitionToStop]> = partitions.into();
-    let stop = StopReplicaShardRequest {
+    let stop = QueueStopReplicaShardRequest {
         epochs,
         partitions: partitions.clone(),
     };

@@ -7,14 +7,14 @@ use protocol::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataR
 
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::control_requests::UpdateMetadataShardRequest;
+use crate::zk::control_requests::QueueUpdateMetadataShardRequest;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = UpdateMetadataRequest::decode(decoder, version)?;
         Ok(body.into_owned())
     });
-    let update = UpdateMetadataShardRequest(decoded.await?);
+    let update = QueueUpdateMetadataShardRequest(decoded.await?);
     let updated = shard.send_request(METADATA_SHARD, update).await;
     let response = UpdateMetadataResponse {
         error_code: updated.err().unwrap_or(ErrorCode::None).code(),

@@ -11,7 +11,7 @@ use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse}
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::internal_topic;
-use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
+use crate::handle::duplicates::{DuplicateElementFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
@@ -67,7 +67,7 @@ async fn find_all(
     let response = FindCoordinatorResponse::default();
     response.begin(&mut encoder, version, keys.len());
     let begins_at = encoder.len();
-    let mut names = (keys.len() > STEPS_MAX).then(|| DuplicateFinder::new(keys.len()));
+    let mut names = (keys.len() > STEPS_MAX).then(|| DuplicateElementFinder::new(keys.len()));
     let (mut each, mut described) = (keys.iter(), 0);
     for n in 0..keys.len() {
         let place = each.bytes_left();

@@ -32,11 +32,11 @@ use crate::handle::records::fetch::session::{
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::delayed_fetches::DelayedFetches;
 use crate::shard_requests::fetch_records::{
     ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
     FirstBatchLimit, LogReadResult, PartitionToRead, available_bytes,
 };
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers};
 use crate::shard_requests::leader_throttle::count_sent;
 use crate::shard_requests::readable_replicas::ReadableReplicas;
@@ -231,7 +231,7 @@ async fn read_until_enough(
     partitions: &[RequestedFetchPartition],
 ) -> Vec<LogReadResult> {
     let fixed = authorization::rejections(shard, authorizer, partitions);
-    let waits = shard.service::<DelayedFetches>();
+    let waits = shard.service::<FetchWakeups>();
     let may_wait = !limits.wait.is_zero()
         && waits.may_wait()
         && limits.min_bytes > 0

@@ -17,7 +17,7 @@ use protocol::wire::Encoder;
 
 use super::list_offsets_v0::list_segment_offsets;
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
+use crate::handle::duplicates::{DuplicateElementFinder, ElementOccurrence};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
@@ -146,13 +146,13 @@ impl DuplicatePartitions {
 async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicatePartitions {
     let mut duplicates = DuplicatePartitions::default();
     let mut topics = body.topics.iter();
-    let mut names = DuplicateFinder::new(body.topics.len());
+    let mut names = DuplicateElementFinder::new(body.topics.len());
     let count: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count < 2 {
         return duplicates;
     }
     let mut keys: Vec<(u32, i32)> = Vec::with_capacity(count);
-    let mut partitions = DuplicateFinder::new(count);
+    let mut partitions = DuplicateElementFinder::new(count);
     loop {
         let topic_place = topics.bytes_left();
         let Some(topic) = topics.next() else {

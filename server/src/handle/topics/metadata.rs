@@ -23,7 +23,7 @@ use protocol::wire::{Elements, Encoder};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
-use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
+use crate::handle::duplicates::{DuplicateElementFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
 use crate::logging::rate_limit::LogLineLimiter;
@@ -266,7 +266,7 @@ impl TopicMetadataWriter<'_> {
         key_at: impl Fn(u32) -> K,
         put: impl Fn(&mut Self, MetadataRequestTopic<'t>),
     ) {
-        let mut names = DuplicateFinder::new(topics.len());
+        let mut names = DuplicateElementFinder::new(topics.len());
         let mut each = topics.iter();
         for n in 0..topics.len() {
             let place = each.bytes_left();

@@ -4,7 +4,7 @@ use engine::append::AppendError;
 use protocol::ids::{ProducerEpoch, ProducerId};
 
 use super::*;
-use crate::partition::check_min_isr::REMEMBERED_FOR;
+use crate::partition::admit_acks_all::REMEMBERED_FOR;
 
 async fn send(partition: &Rc<Partition>, base_sequence: i32) -> ErrorCode {
     let batch = batch(BatchOptions {

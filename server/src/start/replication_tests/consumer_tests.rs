@@ -7,7 +7,7 @@ use protocol::wire::Records;
 use super::*;
 use crate::inter_broker::broker_connection::{BrokerConnection as Link, PendingResponse};
 use crate::inter_broker::endpoint::endpoint_of;
-use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 
 const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",
@@ -243,7 +243,7 @@ fn a_consumer_that_waits_at_a_follower_gets_records_and_hears_of_elections() {
             ..CONSUMER
         };
         let begin_wait = async |offset| {
-            let waits = pair.two.shard.service::<DelayedFetches>();
+            let waits = pair.two.shard.service::<FetchWakeups>();
             let fetch = pair.two.send_request(waiting, offset).await;
             until(|| waits.count() == 1).await;
             fetch

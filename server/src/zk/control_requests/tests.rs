@@ -193,7 +193,7 @@ impl Broker {
     }
 
     async fn send(&self, request: &LeaderAndIsrRequest<'_>) -> Result<Vec<i16>, ErrorCode> {
-        let assignment = LeaderAndIsrShardRequest {
+        let assignment = QueueLeaderAndIsrShardRequest {
             epochs: ControlRequestEpochs::from(request),
             topics: assigned_topics(request).into(),
         };
@@ -215,7 +215,7 @@ impl Broker {
             }],
             ..Default::default()
         };
-        let stop = StopReplicaShardRequest {
+        let stop = QueueStopReplicaShardRequest {
             epochs: ControlRequestEpochs::from(&request),
             partitions: stopped_partitions(&request).into(),
         };
@@ -246,7 +246,7 @@ impl Broker {
         };
         let updated = self
             .shard
-            .send_request(METADATA_SHARD, UpdateMetadataShardRequest(request))
+            .send_request(METADATA_SHARD, QueueUpdateMetadataShardRequest(request))
             .await;
         assert_eq!(updated, Ok(()));
     }

@@ -24,8 +24,8 @@ use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::delayed_fetches::DelayedFetches;
 use crate::shard_requests::fetch_records::{FetchAttempt, LogReadResult, PartitionToRead};
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::DelayedFetchId;
 use crate::shard_requests::follower_fetch_sessions::{
     FollowerFetchShardRequest, FollowerFetchShardResponse, FollowerSessionKey, SessionReadResult,
@@ -221,7 +221,7 @@ async fn read_until_enough(
     mut changes: FollowerSessionChanges,
     changed: &mut FollowerResponsePartitions,
 ) {
-    let waits = shard.service::<DelayedFetches>();
+    let waits = shard.service::<FetchWakeups>();
     let waiting = waits.register();
     let ticket = DelayedFetchId {
         connection_shard: shard.id,

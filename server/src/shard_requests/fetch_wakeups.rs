@@ -1,4 +1,4 @@
-//! The fetches of one shard's connections that wait for more bytes or for their deadline.
+//! Wakes the fetches of one shard's connections that wait for more bytes or for their deadline.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -8,7 +8,7 @@ use ring::event::LocalNotify;
 
 /// Waiting fetches by number, on the shard of their connections.
 #[derive(Default)]
-pub struct DelayedFetches {
+pub struct FetchWakeups {
     waiting: RefCell<HashMap<u64, Rc<LocalNotify>>>,
     next: Cell<u64>,
     ended: Cell<bool>,
@@ -16,14 +16,14 @@ pub struct DelayedFetches {
 
 /// A waiting fetch; it is removed on drop.
 pub struct DelayedFetch<'a> {
-    waits: &'a DelayedFetches,
+    waits: &'a FetchWakeups,
     /// The number of the fetch, for a [`shard_requests::fetch_watchers::DelayedFetchId`].
     pub number: u64,
     /// Notified when bytes have arrived.
     pub woken: Rc<LocalNotify>,
 }
 
-impl DelayedFetches {
+impl FetchWakeups {
     pub fn register(&self) -> DelayedFetch<'_> {
         let number = self.next.get();
         self.next.set(number + 1);

@@ -28,7 +28,7 @@ impl ControlRequestQueue {
             self.topics.remove(topic, before.partition);
             let key = PartitionKey { topic_id, ..before };
             if let Some((log, high_watermark)) = released {
-                let opened = ReopenLogShardRequest {
+                let opened = ReopenWithTopicIdShardRequest {
                     topic: topic.clone(),
                     key,
                     log,
@@ -59,14 +59,14 @@ impl ShardRequest for TakeLogShardRequest {
 }
 
 /// Opens a log under its new id.
-struct ReopenLogShardRequest {
+struct ReopenWithTopicIdShardRequest {
     topic: Arc<str>,
     key: PartitionKey,
     log: Log,
     high_watermark: Offset,
 }
 
-impl ShardRequest for ReopenLogShardRequest {
+impl ShardRequest for ReopenWithTopicIdShardRequest {
     type Response = ();
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
