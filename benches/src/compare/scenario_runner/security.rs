@@ -15,6 +15,8 @@ use crate::secured_server::{self, LIMITED_USER, SecuredServer};
 use crate::workloads::{self, NamedMetrics, cost};
 
 const QUOTA_BYTES_PER_S: f64 = 10e6;
+/// A quota that has no effect.
+const UNREACHED_BYTES_PER_S: f64 = 1e12;
 const QUOTA_CLIENTS: usize = 3;
 /// An idle user may send ten seconds of its quota at once. That is over before the measurement begins.
 const QUOTA_SETTLE_SECONDS: f64 = 15.0;
@@ -101,41 +103,60 @@ fn tls(options: &ComparisonOptions, secured: &SecuredServer, topic: &str) -> Res
     ])
 }
 
-/// The other user is measured alone before and after, which shows how much its percentile varies without a cause.
+/// The other user is also measured beside the same rate without a quota, which shows what writing those bytes causes.
 fn quota(options: &ComparisonOptions, secured: &SecuredServer, name: &str) -> Result<NamedMetrics> {
     let (server, seconds) = (&secured.server, options.quota_seconds);
-    let mut admin = server.admin()?;
-    admin.set_user_quota(LIMITED_USER, "producer_byte_rate", QUOTA_BYTES_PER_S)?;
-    let topics = ["before", "beside", "limited", "after"].map(|part| format!("{name}-{part}"));
-    let before = other_client(options, secured, &topics[0], seconds / 2.0)?;
-    let paced = ProduceBenchOptions {
-        warmup: QUOTA_SETTLE_SECONDS,
-        ..workloads::load(SmallPaced, options, seconds)
+    let set_quota = |rate| {
+        server
+            .admin()?
+            .set_user_quota(LIMITED_USER, "producer_byte_rate", rate)
     };
-    let unlimited = ProduceBenchOptions {
+    let beside_other_user = |part: &str, load: ProduceBenchOptions| -> Result<_> {
+        let topics = ["three", "other"].map(|user| format!("{name}-{part}-{user}"));
+        let paced = ProduceBenchOptions {
+            warmup: load.warmup,
+            duration: load.duration,
+            ..workloads::load(SmallPaced, options, seconds)
+        };
+        let (three, other) = thread::scope(|scope| {
+            let three = scope.spawn(|| server.produce_by(&secured.limited_user, &topics[0], load));
+            let other = server.produce_by(&secured.tls_and_scram, &topics[1], paced);
+            (three.join().expect("a load thread panicked"), other)
+        });
+        let reports = (three?, other?);
+        topics.iter().try_for_each(|it| server.delete(it))?;
+        rustix::fs::sync();
+        Ok(reports)
+    };
+    let alone = other_client(options, secured, &format!("{name}-alone"), seconds / 2.0)?;
+    let unpaced = ProduceBenchOptions {
         connections: QUOTA_CLIENTS,
         request_bytes: QUOTA_REQUEST_BYTES,
         warmup: QUOTA_SETTLE_SECONDS,
         duration: Some(seconds),
         ..ProduceBenchOptions::default()
     };
-    let (limited, beside) = thread::scope(|scope| {
-        let limited = || server.produce_by(&secured.limited_user, &topics[2], unlimited);
-        let limited = scope.spawn(limited);
-        let beside = server.produce_by(&secured.tls_and_scram, &topics[1], paced);
-        (limited.join().expect("a load thread panicked"), beside)
-    });
-    let (limited, beside) = (limited?, beside?);
-    topics[1..3].iter().try_for_each(|it| server.delete(it))?;
-    rustix::fs::sync();
-    let after = other_client(options, secured, &topics[3], seconds / 2.0)?;
+    let self_paced = ProduceBenchOptions {
+        rate: Some((QUOTA_BYTES_PER_S / unpaced.record_size as f64) as u64),
+        linger_ms: 1e3 * (QUOTA_CLIENTS * QUOTA_REQUEST_BYTES) as f64 / QUOTA_BYTES_PER_S,
+        warmup: 1.0,
+        duration: Some(seconds / 2.0),
+        ..unpaced.clone()
+    };
+    set_quota(QUOTA_BYTES_PER_S)?;
+    let (limited, beside) = beside_other_user("limited", unpaced)?;
+    set_quota(UNREACHED_BYTES_PER_S)?;
+    let (_, beside_self_paced) = beside_other_user("paced", self_paced)?;
     // A quota counts whole requests.
     let mb_per_second = limited.wire_bytes as f64 / 1e6 / limited.seconds;
     Ok(vec![
         ("three clients with a quota of 10, MB/s", mb_per_second),
-        ("another user's p99 alone, ms", p99_ms(&before)),
+        ("another user's p99 alone, ms", p99_ms(&alone)),
         ("another user's p99 beside them, ms", p99_ms(&beside)),
-        ("another user's p99 alone again, ms", p99_ms(&after)),
+        (
+            "its p99 beside 10 MB/s without a quota, ms",
+            p99_ms(&beside_self_paced),
+        ),
     ])
 }
 
