@@ -2,7 +2,7 @@
 //!
 //! glibc keeps seven freed blocks of each size up to 1 KiB for a thread. A shard has more requests in progress
 //! than that, and larger ones, so most allocations would search the heap. That gets slower as the heap gets
-//! more holes: by a tenth of a small request's time after 10,000 ACLs were created.
+//! more holes, for example after 10,000 ACLs were created.
 //!
 //! Invariant: every block comes from the system's allocator, with the layout of its size class if it has one.
 //! Any thread can therefore free it, or keep it.

@@ -240,8 +240,10 @@ fn raise_file_limit() {
     const RESERVED_DESCRIPTORS: u64 = 16_384;
     match ring::file_limit::raise() {
         Ok(files) => {
-            // If this fails, the table grows while clients connect.
-            let _ = ring::file_limit::reserve_descriptors(files.min(RESERVED_DESCRIPTORS));
+            let reserved = ring::file_limit::reserve_descriptors(files.min(RESERVED_DESCRIPTORS));
+            if let Err(error) = reserved {
+                tracing::info!(%error, "could not reserve descriptors; accepting may pause briefly");
+            }
             let segments = (files / 4).clamp(OPEN_SEGMENTS_MIN, OPEN_SEGMENTS_MAX);
             engine::set_open_segments_max(segments as usize);
             tracing::debug!(
