@@ -46,6 +46,16 @@ pub fn memory_kib(name: &str) -> u64 {
     kib.trim_end_matches(" kB").parse().unwrap_or(0)
 }
 
+/// The time since the boot in which the host of a virtual machine did not run its cores; 0 if it cannot be read.
+pub fn steal_seconds() -> f64 {
+    /// The position in the first line of /proc/stat, and its unit.
+    const STEAL_COLUMN: usize = 8;
+    const TICKS_PER_S: f64 = 100.0;
+    let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+    let ticks = stat.split_ascii_whitespace().nth(STEAL_COLUMN);
+    ticks.and_then(|it| it.parse().ok()).unwrap_or(0.0) / TICKS_PER_S
+}
+
 fn field(text: &str, name: &str) -> String {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     let value = line.and_then(|line| Some(line.split_once(':')?.1.trim()));

@@ -9,6 +9,7 @@ use benches::{IoContext, Result, login_burst};
 use super::ScenarioRunner;
 use crate::burst_process::during_bursts;
 use crate::compared_server::ComparedServer;
+use crate::machine;
 use crate::options::BenchScenario::{Acls, LoginBurst, ProduceMax, Quota, SmallPaced, Tls};
 use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
 use crate::secured_server::{self, LIMITED_USER, SecuredServer};
@@ -128,7 +129,8 @@ fn quota(options: &ComparisonOptions, secured: &SecuredServer, name: &str) -> Re
         rustix::fs::sync();
         Ok(reports)
     };
-    let alone = other_client(options, secured, &format!("{name}-alone"), seconds / 2.0)?;
+    let stolen_before = machine::steal_seconds();
+    let alone = other_client(options, secured, &format!("{name}-alone"), seconds)?;
     let unpaced = ProduceBenchOptions {
         connections: QUOTA_CLIENTS,
         request_bytes: QUOTA_REQUEST_BYTES,
@@ -140,7 +142,6 @@ fn quota(options: &ComparisonOptions, secured: &SecuredServer, name: &str) -> Re
         rate: Some((QUOTA_BYTES_PER_S / unpaced.record_size as f64) as u64),
         linger_ms: 1e3 * (QUOTA_CLIENTS * QUOTA_REQUEST_BYTES) as f64 / QUOTA_BYTES_PER_S,
         warmup: 1.0,
-        duration: Some(seconds / 2.0),
         ..unpaced.clone()
     };
     set_quota(QUOTA_BYTES_PER_S)?;
@@ -156,6 +157,10 @@ fn quota(options: &ComparisonOptions, secured: &SecuredServer, name: &str) -> Re
         (
             "its p99 beside 10 MB/s without a quota, ms",
             p99_ms(&beside_self_paced),
+        ),
+        (
+            "steal time of the machine, s",
+            machine::steal_seconds() - stolen_before,
         ),
     ])
 }
