@@ -15,7 +15,7 @@ pub struct AcknowledgedOffsets {
 
 /// Two batches have the same offset.
 #[derive(Debug, PartialEq, Eq)]
-pub struct OffsetOverlap {
+pub struct OverlappingAckedOffsetsError {
     /// The first offset of the later batch.
     pub base: i64,
     /// The minimum offset that it could have.
@@ -32,10 +32,10 @@ impl AcknowledgedOffsets {
     }
 
     /// Adds a batch with the offsets `base .. base + count`.
-    pub fn place(&mut self, base: i64, count: u32) -> Result<(), OffsetOverlap> {
+    pub fn place(&mut self, base: i64, count: u32) -> Result<(), OverlappingAckedOffsetsError> {
         let end = base + i64::from(count);
         let overlap = |base, expected_at_least| {
-            Err(OffsetOverlap {
+            Err(OverlappingAckedOffsetsError {
                 base,
                 expected_at_least,
             })
@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(offsets.gap(), Some((10, 12)));
         assert_eq!(
             offsets.place(5, 1),
-            Err(OffsetOverlap {
+            Err(OverlappingAckedOffsetsError {
                 base: 5,
                 expected_at_least: 10
             })

@@ -18,14 +18,14 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use protocol::wire::{EncodeError, Encoder};
-use security::connector::{ClientConnector, ClientStream};
+use protocol::wire::{EncodeError, WireEncoder};
+use security::connector::{BlockingClientStream, ClientSecurityConnector};
 
 use crate::clock::Nanos;
 use crate::endpoint::{BrokerConnector, SOCKET_TIMEOUT};
 use crate::frames::{self, DecodeFn, VersionedApi};
-use crate::{BenchError, IoContext, Result};
-pub use access::{TopicAcl, TopicAclPermission};
+use crate::{BenchError, IoErrorContextExt, Result};
+pub use access::{BenchAclPermissionType, BenchTopicAcl};
 pub use leaders::{LiveBrokersView, PartitionLeaderStatus, PartitionName};
 pub use topics::BenchTopicSpec;
 
@@ -42,7 +42,7 @@ const API_VERSIONS_VERSION: i16 = 3;
 
 /// A connection to a broker of the cluster.
 pub struct BenchAdminClient {
-    stream: ClientStream,
+    stream: BlockingClientStream,
     broker: BrokerConnector,
     versions: Vec<ApiVersion>,
     correlation: i32,
@@ -50,7 +50,7 @@ pub struct BenchAdminClient {
 
 /// A topic with the leaders of its partitions.
 #[derive(Clone, Debug)]
-pub struct BenchTopic {
+pub struct BenchTopicWithLeaders {
     /// The name by which requests refer to the topic.
     pub name: String,
     /// The id; zero if the broker has none.
@@ -68,7 +68,7 @@ pub enum BenchOffsetSpec {
     Latest,
 }
 
-impl BenchTopic {
+impl BenchTopicWithLeaders {
     /// The leaders with their partitions.
     pub fn by_leader(&self) -> Vec<(&BrokerConnector, Vec<usize>)> {
         let mut groups: Vec<(&BrokerConnector, Vec<usize>)> = Vec::new();
@@ -87,7 +87,7 @@ impl BenchTopic {
 
 impl BenchAdminClient {
     /// Connects to the first reachable broker of a comma-separated list of `host:port`.
-    pub fn connect(bootstrap: &str, connector: &ClientConnector) -> Result<Self> {
+    pub fn connect(bootstrap: &str, connector: &ClientSecurityConnector) -> Result<Self> {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
         let names = bootstrap.split(',').map(str::trim);
         for name in names.filter(|name| !name.is_empty()) {
@@ -139,11 +139,11 @@ impl BenchAdminClient {
     }
 
     /// Waits until all partitions of a topic have leaders, and returns the topic.
-    pub fn topic(&mut self, name: &str) -> Result<BenchTopic> {
+    pub fn topic(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {
         retry(Nanos::now(), || self.topic_now(name))
     }
 
-    fn topic_now(&mut self, name: &str) -> Result<BenchTopic> {
+    fn topic_now(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {
         let api = self.negotiate(ApiKey::Metadata, 1..=12)?;
         let request = MetadataRequest {
             topics: Some(vec![MetadataRequestTopic {
@@ -179,7 +179,7 @@ impl BenchAdminClient {
             .collect::<Option<Vec<BrokerConnector>>>();
         let leaders = leaders
             .ok_or_else(|| BenchError::Broken(format!("a partition of {name} is named twice")))?;
-        Ok(BenchTopic {
+        Ok(BenchTopicWithLeaders {
             name: name.to_owned(),
             id: topic.topic_id,
             leaders,
@@ -187,7 +187,7 @@ impl BenchAdminClient {
     }
 
     /// The offsets of all partitions of a topic; waits until all leaders respond.
-    pub fn offsets(topic: &BenchTopic, end: BenchOffsetSpec) -> Result<Vec<i64>> {
+    pub fn offsets(topic: &BenchTopicWithLeaders, end: BenchOffsetSpec) -> Result<Vec<i64>> {
         let begun = Nanos::now();
         let mut offsets = vec![-1; topic.leaders.len()];
         for (leader, partitions) in topic.by_leader() {
@@ -201,7 +201,7 @@ impl BenchAdminClient {
 
     fn offsets_now(
         &mut self,
-        topic: &BenchTopic,
+        topic: &BenchTopicWithLeaders,
         partitions: &[usize],
         end: BenchOffsetSpec,
         offsets: &mut [i64],
@@ -272,8 +272,8 @@ impl BenchAdminClient {
     fn send(
         &mut self,
         api: VersionedApi,
-        body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
-    ) -> Result<ResponseFrame> {
+        body: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>,
+    ) -> Result<UndecodedAdminResponse> {
         self.correlation += 1;
         let (address, correlation) = (self.broker.address, self.correlation);
         let request = api.write_request(correlation, body)?;
@@ -288,7 +288,7 @@ impl BenchAdminClient {
         stream.send_frame(&request.bytes).context(doing())?;
         let bytes = stream.receive_frame(RESPONSE_BYTES_MAX, &|_| false);
         let bytes = bytes.context(doing())?;
-        Ok(ResponseFrame {
+        Ok(UndecodedAdminResponse {
             bytes,
             api,
             correlation,
@@ -297,13 +297,13 @@ impl BenchAdminClient {
 }
 
 /// A response that is not decoded yet; the decoded message borrows from it.
-struct ResponseFrame {
+struct UndecodedAdminResponse {
     bytes: Vec<u8>,
     api: VersionedApi,
     correlation: i32,
 }
 
-impl ResponseFrame {
+impl UndecodedAdminResponse {
     fn decode<'a, T>(&'a self, body: DecodeFn<'a, T>) -> Result<T> {
         self.api.read_response(&self.bytes, self.correlation, body)
     }

@@ -28,7 +28,7 @@ const RECORDS_MAX: usize = 1_000_000;
 
 /// The properties of a template's records.
 #[derive(Clone, Copy, Debug)]
-pub struct BatchTemplateSpec {
+pub struct BenchBatchTemplateOptions {
     /// The size of a value in bytes.
     pub record_bytes: usize,
     /// The fraction of a value that is random, from 0 to 1.
@@ -49,18 +49,18 @@ pub struct BatchTemplateSpec {
 const KEY_STEP: u64 = 2_654_435_761;
 
 /// The records that all batches of a run share.
-pub struct BatchTemplate {
-    shape: BatchTemplateSpec,
+pub struct BenchRecordBatchTemplate {
+    shape: BenchBatchTemplateOptions,
     values: Vec<Vec<u8>>,
     /// The end of each record, relative to the first one's start; `ends[0]` is 0.
     ends: Vec<usize>,
     /// Indexed by the number of records minus one.
-    sizes: Vec<OnceLock<PrecomputedBatch>>,
+    sizes: Vec<OnceLock<BenchPrecomputedRecordBatch>>,
     plain: Arc<[u8]>,
 }
 
 /// Precomputed values for batches with a certain number of records.
-struct PrecomputedBatch {
+struct BenchPrecomputedRecordBatch {
     header: [u8; BATCH_OVERHEAD],
     records: Arc<[u8]>,
     records_bytes: usize,
@@ -71,28 +71,28 @@ struct PrecomputedBatch {
 
 /// The state of a producer, which is not idempotent by default.
 #[derive(Default)]
-pub(crate) struct ProducerSequencer {
+pub(crate) struct BenchProducerSequenceState {
     identity: Option<(i64, i16)>,
     sequences: Vec<i32>,
     records_keyed: u64,
 }
 
 /// A batch to send: its header, and a prefix of shared records.
-pub(crate) struct OutgoingBatch {
+pub(crate) struct BenchOutgoingRecordBatch {
     pub header: [u8; BATCH_OVERHEAD],
     /// The shared bytes, of which the batch contains the first `records_bytes`.
     pub records: Arc<[u8]>,
     pub records_bytes: usize,
 }
 
-impl OutgoingBatch {
+impl BenchOutgoingRecordBatch {
     /// The size of the batch in bytes.
     pub fn bytes(&self) -> usize {
         BATCH_OVERHEAD + self.records_bytes
     }
 }
 
-impl ProducerSequencer {
+impl BenchProducerSequenceState {
     /// An idempotent producer with sequence number 0 in each partition.
     pub fn idempotent(producer_id: i64, epoch: i16, partitions: usize) -> Self {
         Self {
@@ -113,9 +113,9 @@ impl ProducerSequencer {
     }
 }
 
-impl BatchTemplate {
+impl BenchRecordBatchTemplate {
     /// Builds the records of the largest batch.
-    pub fn new(shape: BatchTemplateSpec) -> Self {
+    pub fn new(shape: BenchBatchTemplateOptions) -> Self {
         let mut noise = PayloadRng::new(shape.seed);
         let mut values = Vec::new();
         let mut ends = vec![0];
@@ -164,9 +164,9 @@ impl BatchTemplate {
     pub(crate) fn batch(
         &self,
         records: u32,
-        sender: &mut ProducerSequencer,
+        sender: &mut BenchProducerSequenceState,
         partition: usize,
-    ) -> OutgoingBatch {
+    ) -> BenchOutgoingRecordBatch {
         if self.shape.keys > 0 {
             return self.keyed_batch(records, sender, partition);
         }
@@ -179,7 +179,7 @@ impl BatchTemplate {
             None => crc32c_append(crc32c(covered), &sized.records[..sized.records_bytes]),
         };
         header[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
-        OutgoingBatch {
+        BenchOutgoingRecordBatch {
             header,
             records: sized.records.clone(),
             records_bytes: sized.records_bytes,
@@ -191,10 +191,10 @@ impl BatchTemplate {
     pub(crate) fn stamped_batch(
         &self,
         records: u32,
-        sender: &mut ProducerSequencer,
+        sender: &mut BenchProducerSequenceState,
         partition: usize,
         stamp: impl Fn(u64) -> Nanos,
-    ) -> OutgoingBatch {
+    ) -> BenchOutgoingRecordBatch {
         self.patched_batch(records, sender, partition, |bytes, record, value_at| {
             bytes[value_at..][..8].copy_from_slice(&stamp(record).0.to_be_bytes());
         })
@@ -204,9 +204,9 @@ impl BatchTemplate {
     fn keyed_batch(
         &self,
         records: u32,
-        sender: &mut ProducerSequencer,
+        sender: &mut BenchProducerSequenceState,
         partition: usize,
-    ) -> OutgoingBatch {
+    ) -> BenchOutgoingRecordBatch {
         let first = sender.records_keyed;
         sender.records_keyed += u64::from(records);
         let length_bytes = varint_bytes(self.shape.record_bytes);
@@ -222,10 +222,10 @@ impl BatchTemplate {
     fn patched_batch(
         &self,
         records: u32,
-        sender: &mut ProducerSequencer,
+        sender: &mut BenchProducerSequenceState,
         partition: usize,
         change: impl Fn(&mut [u8], u64, usize),
-    ) -> OutgoingBatch {
+    ) -> BenchOutgoingRecordBatch {
         let mut header = self.sized(records).header;
         patch(&mut header, sender.next(partition, records));
         let records_bytes = self.ends[records as usize];
@@ -237,18 +237,18 @@ impl BatchTemplate {
         }
         let crc = crc32c_append(crc32c(&header[CRC_COVERS_FROM..]), &bytes);
         header[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
-        OutgoingBatch {
+        BenchOutgoingRecordBatch {
             header,
             records: bytes.into(),
             records_bytes,
         }
     }
 
-    fn sized(&self, records: u32) -> &PrecomputedBatch {
+    fn sized(&self, records: u32) -> &BenchPrecomputedRecordBatch {
         self.sizes[records as usize - 1].get_or_init(|| self.size(records as usize))
     }
 
-    fn size(&self, records: usize) -> PrecomputedBatch {
+    fn size(&self, records: usize) -> BenchPrecomputedRecordBatch {
         let shape = &self.shape;
         let batch = build(&self.values[..records], shape.keys, shape.compression);
         let (header, payload) = batch.split_at(BATCH_OVERHEAD);
@@ -261,7 +261,7 @@ impl BatchTemplate {
             _ => payload.into(),
         };
         let header_bits = (payload.len() >= COMBINE_FROM_BYTES).then(|| header_bits(payload.len()));
-        PrecomputedBatch {
+        BenchPrecomputedRecordBatch {
             header: header.try_into().expect("a header has a fixed size"),
             records: shared,
             records_bytes: payload.len(),
@@ -322,8 +322,8 @@ mod tests {
     use super::*;
     use protocol::batch::BatchView;
 
-    fn template(record_bytes: usize, compression: Compression) -> BatchTemplate {
-        BatchTemplate::new(BatchTemplateSpec {
+    fn template(record_bytes: usize, compression: Compression) -> BenchRecordBatchTemplate {
+        BenchRecordBatchTemplate::new(BenchBatchTemplateOptions {
             record_bytes,
             random_ratio: 0.5,
             seed: 1,
@@ -334,7 +334,7 @@ mod tests {
         })
     }
 
-    fn whole(batch: &OutgoingBatch) -> Vec<u8> {
+    fn whole(batch: &BenchOutgoingRecordBatch) -> Vec<u8> {
         [&batch.header[..], &batch.records[..batch.records_bytes]].concat()
     }
 
@@ -342,7 +342,7 @@ mod tests {
     fn batches_of_every_size_are_valid() {
         for record_bytes in [0, 10, 100, 1000] {
             let template = template(record_bytes, Compression::None);
-            let mut sender = ProducerSequencer::idempotent(77, 3, 2);
+            let mut sender = BenchProducerSequenceState::idempotent(77, 3, 2);
             let mut sequence = 0;
             for records in 1..=template.records_max() {
                 let batch = template.batch(records, &mut sender, 1);
@@ -362,7 +362,8 @@ mod tests {
         for compression in Compression::ALL {
             let template = template(100, compression);
             for records in [1, 2, template.records_max()] {
-                let bytes = whole(&template.batch(records, &mut ProducerSequencer::default(), 0));
+                let bytes =
+                    whole(&template.batch(records, &mut BenchProducerSequenceState::default(), 0));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 assert_eq!(view.compression(), Ok(compression));
@@ -375,7 +376,8 @@ mod tests {
     fn values_begin_with_timestamps() {
         let template = template(100, Compression::None);
         let stamp = |record| Nanos(1_000_000 + record);
-        let batch = template.stamped_batch(70, &mut ProducerSequencer::default(), 0, stamp);
+        let batch =
+            template.stamped_batch(70, &mut BenchProducerSequenceState::default(), 0, stamp);
         let bytes = whole(&batch);
         let view = BatchView::first_of(&bytes).expect("a batch");
         view.validate_relaxed().expect("valid");
@@ -389,12 +391,12 @@ mod tests {
     #[test]
     fn keyed_batches_are_valid() {
         for record_bytes in [8, 63, 64, 1000] {
-            let template = BatchTemplate::new(BatchTemplateSpec {
+            let template = BenchRecordBatchTemplate::new(BenchBatchTemplateOptions {
                 record_bytes,
                 keys: 50,
                 ..template(record_bytes, Compression::None).shape
             });
-            let mut sender = ProducerSequencer::default();
+            let mut sender = BenchProducerSequenceState::default();
             let mut seen = std::collections::HashMap::new();
             for _ in 0..25 {
                 let bytes = whole(&template.batch(8, &mut sender, 0));

@@ -4,16 +4,16 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use security::connector::{ClientConnector, is_security_key};
+use security::connector::{ClientSecurityConnector, is_security_key};
 use security::properties_file::PropertiesFile;
 
-use crate::{BenchError, IoContext, Result};
+use crate::{BenchError, IoErrorContextExt, Result};
 
 /// Loads the stores and credentials that the file names, and warns about its other properties on standard error.
 /// Without a file connections are plain.
-pub fn connector(path: Option<&Path>) -> Result<ClientConnector> {
+pub fn connector(path: Option<&Path>) -> Result<ClientSecurityConnector> {
     let Some(path) = path else {
-        return Ok(ClientConnector::default());
+        return Ok(ClientSecurityConnector::default());
     };
     let name = path.display();
     let unusable = |cause: String| BenchError::Unusable(format!("{name}: {cause}"));
@@ -21,7 +21,7 @@ pub fn connector(path: Option<&Path>) -> Result<ClientConnector> {
     let file = PropertiesFile::parse(&bytes, is_security_key).map_err(unusable)?;
     let origins = file.origins(path);
     let properties = file.values;
-    let connector = ClientConnector::from_properties(&|key| properties.get(key).cloned());
+    let connector = ClientSecurityConnector::from_properties(&|key| properties.get(key).cloned());
     let connector = connector.map_err(|error| {
         let located = origins.locate(&error.to_string(), "");
         located.map_or_else(|| unusable(error.to_string()), BenchError::Unusable)

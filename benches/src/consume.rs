@@ -15,17 +15,17 @@ use std::thread;
 use protocol::api::ApiKey;
 
 pub use options::ConsumeBenchOptions;
-pub use report::ConsumeReport;
+pub use report::ConsumeBenchReport;
 
 use crate::admin_client::{BenchAdminClient, BenchOffsetSpec};
 use crate::clock::Nanos;
-use crate::measurement_window::MeasurementWindow;
+use crate::measurement_window::BenchMeasurementWindow;
 use crate::{BenchError, Result, client_properties};
-use load::{ConsumeRunContext, ConsumeThreadStats, ConsumerThread};
-use request::{BenchFetchSettings, ConsumerFetchSession, ConsumerPosition};
+use load::{ConsumeBenchSharedState, ConsumeBenchThread, ConsumeBenchThreadStats};
+use request::{BenchFetchSettings, ConsumeBenchFetchSession, ConsumeBenchPartitionPosition};
 
 /// Runs `bench consume`.
-pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
+pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeBenchReport> {
     options.check()?;
     let connector = client_properties::connector(options.command_config.as_deref())?;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
@@ -46,8 +46,8 @@ pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
         min_bytes: options.min_bytes,
         check_crc: options.check_crc,
     };
-    let window = MeasurementWindow::new(Nanos::now(), options.broker_pid.clone());
-    let mut total = ConsumeThreadStats::default();
+    let window = BenchMeasurementWindow::new(Nanos::now(), options.broker_pid.clone());
+    let mut total = ConsumeBenchThreadStats::default();
     for _ in 0..options.passes {
         total.merge(&pass(&options, &wire, &window, &from, &to)?);
     }
@@ -60,21 +60,26 @@ pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
         )));
     }
     let costs = window.close(total.last_at, records, bytes)?;
-    Ok(ConsumeReport::new(&options, &wire.topic, &total, costs))
+    Ok(ConsumeBenchReport::new(
+        &options,
+        &wire.topic,
+        &total,
+        costs,
+    ))
 }
 
 /// Reads all records once.
 fn pass(
     options: &ConsumeBenchOptions,
     wire: &BenchFetchSettings,
-    window: &MeasurementWindow,
+    window: &BenchMeasurementWindow,
     from: &[i64],
     to: &[i64],
-) -> Result<ConsumeThreadStats> {
+) -> Result<ConsumeBenchThreadStats> {
     let so_far = AtomicU64::new(0);
     let enough = AtomicU64::new(options.records.unwrap_or(u64::MAX));
     let timeout = Nanos::from_seconds(options.timeout);
-    let plan = ConsumeRunContext {
+    let plan = ConsumeBenchSharedState {
         wire: wire.clone(),
         window,
         timeout,
@@ -88,7 +93,7 @@ fn pass(
             .into_iter()
             .map(|load| scope.spawn(move || load.run(|_, _| Ok(()))))
             .collect();
-        let mut total = ConsumeThreadStats::default();
+        let mut total = ConsumeBenchThreadStats::default();
         for thread in threads {
             total.merge(&thread.join().expect("a load thread panicked")?);
         }
@@ -98,27 +103,29 @@ fn pass(
 
 fn loads<'a>(
     options: &ConsumeBenchOptions,
-    plan: &'a ConsumeRunContext<'a>,
+    plan: &'a ConsumeBenchSharedState<'a>,
     from: &[i64],
     to: &[i64],
-) -> Result<Vec<ConsumerThread<'a>>> {
+) -> Result<Vec<ConsumeBenchThread<'a>>> {
     let consumers = options.connections;
     let threads = options.threads.min(consumers);
-    let mut loads: Vec<ConsumerThread> = (0..threads)
-        .map(|_| ConsumerThread::new(plan))
+    let mut loads: Vec<ConsumeBenchThread> = (0..threads)
+        .map(|_| ConsumeBenchThread::new(plan))
         .collect::<Result<_>>()?;
     for consumer in 0..consumers {
         for (leader, partitions) in plan.wire.topic.by_leader() {
             let own = partitions
                 .into_iter()
                 .filter(|it| it % consumers == consumer);
-            let cursor = |partition: usize| ConsumerPosition {
+            let cursor = |partition: usize| ConsumeBenchPartitionPosition {
                 partition,
                 next: from[partition],
                 end: to[partition],
             };
-            let cursors: Vec<ConsumerPosition> = own.map(cursor).collect();
-            let session = options.fetch_session.then(ConsumerFetchSession::default);
+            let cursors: Vec<ConsumeBenchPartitionPosition> = own.map(cursor).collect();
+            let session = options
+                .fetch_session
+                .then(ConsumeBenchFetchSession::default);
             if !cursors.is_empty() {
                 loads[consumer % threads].add(leader, cursors, session)?;
             }

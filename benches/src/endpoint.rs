@@ -6,10 +6,10 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
-use security::connector::{ClientConnector, ClientStream, host_of};
+use security::connector::{BlockingClientStream, ClientSecurityConnector, host_of};
 
 use crate::frames::CLIENT_ID;
-use crate::{BenchError, IoContext, Result};
+use crate::{BenchError, IoErrorContextExt, Result};
 
 /// The timeout of connecting, and of each read and write while a socket is blocking.
 pub(crate) const SOCKET_TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,12 +21,12 @@ pub struct BrokerConnector {
     pub address: SocketAddr,
     /// The name that the broker's certificate must have.
     host: Arc<str>,
-    connector: ClientConnector,
+    connector: ClientSecurityConnector,
 }
 
 impl BrokerConnector {
     /// Resolves `host:port`.
-    pub fn resolve(name: &str, connector: &ClientConnector) -> Result<Self> {
+    pub fn resolve(name: &str, connector: &ClientSecurityConnector) -> Result<Self> {
         let addresses = name
             .to_socket_addrs()
             .context(format!("resolving {name}"))?;
@@ -45,14 +45,14 @@ impl BrokerConnector {
     }
 
     /// Connects, and completes the TLS handshake and the login. The socket is blocking.
-    pub(crate) fn connect(&self) -> io::Result<ClientStream> {
+    pub(crate) fn connect(&self) -> io::Result<BlockingClientStream> {
         let socket = self.socket()?;
         self.connector
             .establish(socket, &self.host, CLIENT_ID, &|_| false)
     }
 
     /// Prepares handshake and login on a connected socket, and leaves them to the caller. The socket is not blocking.
-    pub(crate) fn begin_setup(&self, socket: TcpStream) -> io::Result<ClientStream> {
+    pub(crate) fn begin_setup(&self, socket: TcpStream) -> io::Result<BlockingClientStream> {
         socket.set_nonblocking(true)?;
         self.connector.begin(socket, &self.host, CLIENT_ID)
     }
@@ -72,7 +72,7 @@ impl From<SocketAddr> for BrokerConnector {
         Self {
             address,
             host: address.ip().to_string().into(),
-            connector: ClientConnector::default(),
+            connector: ClientSecurityConnector::default(),
         }
     }
 }

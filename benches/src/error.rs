@@ -90,12 +90,12 @@ impl BenchError {
 }
 
 /// Adds the operation to an error of the operating system.
-pub trait IoContext<T> {
+pub trait IoErrorContextExt<T> {
     /// `doing` begins the message, such as "creating /tmp/data".
     fn context(self, doing: impl Into<String>) -> Result<T>;
 }
 
-impl<T, E: Into<io::Error>> IoContext<T> for Result<T, E> {
+impl<T, E: Into<io::Error>> IoErrorContextExt<T> for Result<T, E> {
     fn context(self, doing: impl Into<String>) -> Result<T> {
         let doing = doing.into();
         self.map_err(|source| BenchError::io(doing, source.into()))

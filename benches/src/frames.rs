@@ -2,14 +2,14 @@
 
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
+use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEncoder};
 
 use crate::{BenchError, Result};
 
 pub const CLIENT_ID: &str = "chiplog-bench";
 
 /// The `decode` function of a message, which takes its version.
-pub type DecodeFn<'a, T> = fn(&mut Decoder<'a>, i16) -> Result<T, DecodeError>;
+pub type DecodeFn<'a, T> = fn(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>;
 
 /// An API in the version that a request and its response use.
 #[derive(Clone, Copy)]
@@ -27,7 +27,7 @@ impl VersionedApi {
     pub fn write_request(
         self,
         correlation: i32,
-        body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
+        body: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>,
     ) -> Result<EncodedFrame> {
         let Self { key, version } = self;
         let header = RequestHeader {
@@ -51,11 +51,11 @@ impl VersionedApi {
         self,
         frame: &'a [u8],
         correlation: i32,
-        body: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
+        body: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
     ) -> Result<T> {
         let Self { key, version } = self;
         let wrap = |source| self.decode_error(source);
-        let mut decoder = Decoder::new(frame);
+        let mut decoder = WireDecoder::new(frame);
         let header_version = key.spec().response_header_version(version);
         let header = ResponseHeader::decode(&mut decoder, header_version).map_err(wrap)?;
         if header.correlation_id != correlation {
@@ -76,9 +76,9 @@ impl VersionedApi {
 /// The output of `content` after its length, in a buffer that begins with `capacity` bytes.
 pub fn with_length(
     capacity: usize,
-    content: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
+    content: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>,
 ) -> Result<EncodedFrame, EncodeError> {
-    let mut encoder = Encoder::with_capacity(capacity);
+    let mut encoder = WireEncoder::with_capacity(capacity);
     encoder.i32(0);
     content(&mut encoder)?;
     let length = encoder.wire_len() - 4;

@@ -26,4 +26,4 @@ pub mod produce;
 mod schedule;
 pub mod thread_cpu;
 
-pub use error::{BenchError, IoContext, Result};
+pub use error::{BenchError, IoErrorContextExt, Result};

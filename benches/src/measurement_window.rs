@@ -7,32 +7,32 @@ use std::io;
 use std::sync::OnceLock;
 
 use crate::clock::Nanos;
-use crate::process_cost::{ProcessResourceUsage, WorkCost};
-use crate::{BenchError, IoContext, Result};
+use crate::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
+use crate::{BenchError, IoErrorContextExt, Result};
 
 /// The start of the measurement, and the costs of the processes at that time.
-pub struct MeasurementWindow {
+pub struct BenchMeasurementWindow {
     opens_at: Nanos,
     broker_pids: Vec<u32>,
-    opened: OnceLock<Result<WindowStartSnapshot, io::ErrorKind>>,
+    opened: OnceLock<Result<ResourceUsageAtMeasurementStart, io::ErrorKind>>,
 }
 
 #[derive(Clone, Copy)]
-struct WindowStartSnapshot {
+struct ResourceUsageAtMeasurementStart {
     at: Nanos,
     brokers: ProcessResourceUsage,
     own: ProcessResourceUsage,
 }
 
 /// The costs of the measured part.
-pub struct WindowCosts {
+pub struct BenchBrokerAndClientUsage {
     pub seconds: f64,
     /// The cost of all brokers whose process ids were given.
-    pub broker: Option<WorkCost>,
-    pub generator: WorkCost,
+    pub broker: Option<BenchCpuAndMemoryCost>,
+    pub generator: BenchCpuAndMemoryCost,
 }
 
-impl MeasurementWindow {
+impl BenchMeasurementWindow {
     pub fn new(opens_at: Nanos, broker_pids: Vec<u32>) -> Self {
         Self {
             opens_at,
@@ -56,7 +56,12 @@ impl MeasurementWindow {
     }
 
     /// Ends the measurement at `until`, with the number of processed records.
-    pub fn close(&self, until: Nanos, records: u64, payload_bytes: u64) -> Result<WindowCosts> {
+    pub fn close(
+        &self,
+        until: Nanos,
+        records: u64,
+        payload_bytes: u64,
+    ) -> Result<BenchBrokerAndClientUsage> {
         let doing = || format!("reading the cost of processes {:?}", self.broker_pids);
         if records == 0 {
             let said = "nothing was counted: the topic is empty or the run too short";
@@ -69,17 +74,18 @@ impl MeasurementWindow {
             None => after,
         };
         let seconds = until.since(before.at).seconds();
-        let cost =
-            |before, after| WorkCost::between(before, after, seconds, records, payload_bytes);
-        Ok(WindowCosts {
+        let cost = |before, after| {
+            BenchCpuAndMemoryCost::between(before, after, seconds, records, payload_bytes)
+        };
+        Ok(BenchBrokerAndClientUsage {
             seconds,
             broker: (!self.broker_pids.is_empty()).then(|| cost(before.brokers, after.brokers)),
             generator: cost(before.own, after.own),
         })
     }
 
-    fn read(&self, at: Nanos) -> io::Result<WindowStartSnapshot> {
-        Ok(WindowStartSnapshot {
+    fn read(&self, at: Nanos) -> io::Result<ResourceUsageAtMeasurementStart> {
+        Ok(ResourceUsageAtMeasurementStart {
             at,
             brokers: ProcessResourceUsage::of_all(&self.broker_pids)?,
             own: ProcessResourceUsage::of_self()?,

@@ -67,7 +67,7 @@ impl ProcessResourceUsage {
 
 /// The resource usage for an amount of work.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct WorkCost {
+pub struct BenchCpuAndMemoryCost {
     /// CPU-seconds in the measured time.
     pub cpu_seconds: f64,
     /// CPU-seconds per 10^9 payload bytes.
@@ -82,7 +82,7 @@ pub struct WorkCost {
     pub rss_mib: f64,
 }
 
-impl WorkCost {
+impl BenchCpuAndMemoryCost {
     /// The usage between two readings, `seconds` apart, for `records` with `payload_bytes`.
     pub fn between(
         before: ProcessResourceUsage,
@@ -103,7 +103,7 @@ impl WorkCost {
     }
 }
 
-impl fmt::Display for WorkCost {
+impl fmt::Display for BenchCpuAndMemoryCost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

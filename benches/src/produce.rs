@@ -18,41 +18,48 @@ use protocol::api::ApiKey;
 use protocol::batch::BATCH_OVERHEAD;
 
 pub use options::ProduceBenchOptions;
-pub use report::ProduceReport;
-pub use slices::SlicedProducer;
+pub use report::ProduceBenchReport;
+pub use slices::PausableProduceBenchRun;
 
 use crate::acknowledged_offsets::AcknowledgedOffsets;
-use crate::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopic, BenchTopicSpec};
-use crate::batch_template::{BatchTemplate, BatchTemplateSpec, ProducerSequencer};
+use crate::admin_client::{
+    BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, BenchTopicWithLeaders,
+};
+use crate::batch_template::{
+    BenchBatchTemplateOptions, BenchProducerSequenceState, BenchRecordBatchTemplate,
+};
 use crate::clock::Nanos;
 use crate::connection::BenchConnection;
 use crate::consume::tail;
 use crate::endpoint::BrokerConnector;
 use crate::latency::LatencyHistogram;
-use crate::measurement_window::MeasurementWindow;
+use crate::measurement_window::BenchMeasurementWindow;
 use crate::schedule::{OpenLoopSchedule, share_of};
-use crate::{BenchError, IoContext, Result, client_properties};
-use feed::{LeaderPartitionCursor, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
-use load::{BenchProducer, ProduceRunContext, ProduceThreadStats, ProducerThread};
+use crate::{BenchError, IoErrorContextExt, Result, client_properties};
+use feed::{
+    FixedRateBenchRecordSource, LeaderPartitionCursor, ProduceBenchRecordSource,
+    ProduceBenchRequestLimits, UnthrottledBenchRecordSource,
+};
+use load::{BenchProducer, ProduceBenchSharedState, ProduceBenchThread, ProduceBenchThreadStats};
 use request::BenchProduceSettings;
 
 /// The time between the start of the threads and the first record.
 const START_AFTER: Nanos = Nanos(20_000_000);
 
 /// The topic of a run, and what its threads share.
-struct ProduceSetup {
-    topic: BenchTopic,
+struct PreparedProduceBenchRun {
+    topic: BenchTopicWithLeaders,
     first_offsets: Vec<i64>,
-    plan: ProduceRunContext,
+    plan: ProduceBenchSharedState,
 }
 
 /// A producer with its connections to all leaders.
-type ConnectedProducer = (ProducerSequencer, Vec<BenchConnection>);
+type ConnectedProducer = (BenchProducerSequenceState, Vec<BenchConnection>);
 
 /// Runs `bench produce`.
-pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport> {
+pub fn run(options: ProduceBenchOptions) -> Result<ProduceBenchReport> {
     let (setup, producers) = set_up(&options)?;
-    let ProduceSetup {
+    let PreparedProduceBenchRun {
         topic,
         first_offsets,
         plan,
@@ -64,11 +71,13 @@ pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport> {
         .window
         .close(tally.last_ack, tally.records, payload_bytes);
     check_offsets(&options, &setup, &tally)?;
-    let report = ProduceReport::new(&options, topic, &tally, costs?, end_to_end.as_ref());
+    let report = ProduceBenchReport::new(&options, topic, &tally, costs?, end_to_end.as_ref());
     Ok(report)
 }
 
-fn set_up(options: &ProduceBenchOptions) -> Result<(ProduceSetup, Vec<ConnectedProducer>)> {
+fn set_up(
+    options: &ProduceBenchOptions,
+) -> Result<(PreparedProduceBenchRun, Vec<ConnectedProducer>)> {
     options.check()?;
     let connector = client_properties::connector(options.command_config.as_deref())?;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
@@ -83,7 +92,7 @@ fn set_up(options: &ProduceBenchOptions) -> Result<(ProduceSetup, Vec<ConnectedP
     let connections = connections(options, &topic)?;
     let begin = Nanos::now().plus(START_AFTER);
     let plan = plan(options, wire, template, begin, &first_offsets)?;
-    let setup = ProduceSetup {
+    let setup = PreparedProduceBenchRun {
         topic,
         first_offsets,
         plan,
@@ -91,7 +100,10 @@ fn set_up(options: &ProduceBenchOptions) -> Result<(ProduceSetup, Vec<ConnectedP
     Ok((setup, senders.into_iter().zip(connections).collect()))
 }
 
-fn find_topic(cluster: &mut BenchAdminClient, options: &ProduceBenchOptions) -> Result<BenchTopic> {
+fn find_topic(
+    cluster: &mut BenchAdminClient,
+    options: &ProduceBenchOptions,
+) -> Result<BenchTopicWithLeaders> {
     if options.create_topic {
         cluster.controller()?.create_topic(&BenchTopicSpec {
             name: options.topic.clone(),
@@ -108,14 +120,14 @@ fn senders(
     cluster: &mut BenchAdminClient,
     options: &ProduceBenchOptions,
     partitions: usize,
-) -> Result<Vec<ProducerSequencer>> {
+) -> Result<Vec<BenchProducerSequenceState>> {
     let mut senders = Vec::with_capacity(options.connections);
     for _ in 0..options.connections {
         senders.push(match options.idempotent {
-            false => ProducerSequencer::default(),
+            false => BenchProducerSequenceState::default(),
             true => {
                 let (producer_id, epoch) = cluster.producer_id()?;
-                ProducerSequencer::idempotent(producer_id, epoch, partitions)
+                BenchProducerSequenceState::idempotent(producer_id, epoch, partitions)
             }
         });
     }
@@ -125,7 +137,7 @@ fn senders(
 fn wire(
     cluster: &BenchAdminClient,
     options: &ProduceBenchOptions,
-    topic: &BenchTopic,
+    topic: &BenchTopicWithLeaders,
 ) -> Result<BenchProduceSettings> {
     Ok(BenchProduceSettings {
         topic: topic.name.clone(),
@@ -137,8 +149,8 @@ fn wire(
     })
 }
 
-fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate> {
-    let template = BatchTemplate::new(BatchTemplateSpec {
+fn template(options: &ProduceBenchOptions) -> Result<BenchRecordBatchTemplate> {
+    let template = BenchRecordBatchTemplate::new(BenchBatchTemplateOptions {
         record_bytes: options.record_size,
         random_ratio: options.random_ratio,
         seed: options.seed,
@@ -155,20 +167,20 @@ fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate> {
 fn plan(
     options: &ProduceBenchOptions,
     wire: BenchProduceSettings,
-    template: BatchTemplate,
+    template: BenchRecordBatchTemplate,
     begin: Nanos,
     first_offsets: &[i64],
-) -> Result<ProduceRunContext> {
+) -> Result<ProduceBenchSharedState> {
     let (warmup, duration) = options.spans();
     let opens_at = begin.plus(warmup);
-    let limits = ProduceRequestLimits {
+    let limits = ProduceBenchRequestLimits {
         batch_records_max: template.records_max(),
         batches_max: options.unless_one_record(usize::MAX),
         request_bytes_max: options.request_bytes,
         batch_overhead_bytes: BATCH_OVERHEAD,
         record_bytes_max: template.record_bytes_max(),
     };
-    Ok(ProduceRunContext {
+    Ok(ProduceBenchSharedState {
         wire,
         template,
         limits,
@@ -179,7 +191,7 @@ fn plan(
             .collect(),
         begin,
         stop_at: duration.map_or(Nanos(u64::MAX), |duration| opens_at.plus(duration)),
-        window: MeasurementWindow::new(opens_at, options.broker_pid.clone()),
+        window: BenchMeasurementWindow::new(opens_at, options.broker_pid.clone()),
         timeout: Nanos::from_seconds(options.timeout),
     })
 }
@@ -188,7 +200,7 @@ fn plan(
 /// many connections can fill the broker's backlog.
 fn connections(
     options: &ProduceBenchOptions,
-    topic: &BenchTopic,
+    topic: &BenchTopicWithLeaders,
 ) -> Result<Vec<Vec<BenchConnection>>> {
     let leaders = topic.by_leader();
     let open = |(leader, _): &(&BrokerConnector, _)| {
@@ -202,13 +214,13 @@ fn connections(
 /// Distributes the producers over the threads.
 fn loads<'a>(
     options: &ProduceBenchOptions,
-    plan: &'a ProduceRunContext,
-    topic: &BenchTopic,
+    plan: &'a ProduceBenchSharedState,
+    topic: &BenchTopicWithLeaders,
     producers: Vec<ConnectedProducer>,
-) -> Result<Vec<ProducerThread<'a>>> {
+) -> Result<Vec<ProduceBenchThread<'a>>> {
     let threads = options.threads.min(options.connections);
-    let mut loads: Vec<ProducerThread> = (0..threads)
-        .map(|_| ProducerThread::new(plan))
+    let mut loads: Vec<ProduceBenchThread> = (0..threads)
+        .map(|_| ProduceBenchThread::new(plan))
         .collect::<Result<_>>()?;
     let partitions_by_leader = topic.by_leader();
     for (at, (sender, connections)) in producers.into_iter().enumerate() {
@@ -224,11 +236,18 @@ fn loads<'a>(
 }
 
 /// The records of producer `at`.
-fn feed(options: &ProduceBenchOptions, at: usize, partitions: usize, begin: Nanos) -> RecordFeed {
+fn feed(
+    options: &ProduceBenchOptions,
+    at: usize,
+    partitions: usize,
+    begin: Nanos,
+) -> ProduceBenchRecordSource {
     let (producer, producers) = (at as u64, options.connections as u64);
     let records = options.records.unwrap_or(u64::MAX);
     let Some(rate) = options.rate else {
-        return RecordFeed::Flood(UnthrottledFeed::new(share_of(records, producer, producers)));
+        return ProduceBenchRecordSource::Flood(UnthrottledBenchRecordSource::new(share_of(
+            records, producer, producers,
+        )));
     };
     let (warmup, duration) = options.spans();
     let scheduled = duration.map_or(u64::MAX, |duration| {
@@ -236,18 +255,19 @@ fn feed(options: &ProduceBenchOptions, at: usize, partitions: usize, begin: Nano
     });
     let schedule = OpenLoopSchedule::new(begin, rate, records.min(scheduled), producer, producers);
     let linger = Nanos::from_millis(options.linger_ms);
-    let paced = PacedFeed::new(schedule, options.partitioner, linger, partitions, at);
-    RecordFeed::Paced(paced)
+    let paced =
+        FixedRateBenchRecordSource::new(schedule, options.partitioner, linger, partitions, at);
+    ProduceBenchRecordSource::Paced(paced)
 }
 
 /// Runs all threads, and the consumer if there is one, and combines their results.
 fn run_all(
     options: &ProduceBenchOptions,
-    plan: &ProduceRunContext,
-    topic: &BenchTopic,
+    plan: &ProduceBenchSharedState,
+    topic: &BenchTopicWithLeaders,
     first_offsets: &[i64],
-    loads: Vec<ProducerThread<'_>>,
-) -> Result<(ProduceThreadStats, Option<LatencyHistogram>)> {
+    loads: Vec<ProduceBenchThread<'_>>,
+) -> Result<(ProduceBenchThreadStats, Option<LatencyHistogram>)> {
     let expected = AtomicU64::new(u64::MAX);
     let opens_at = plan.window.opens_at();
     thread::scope(|scope| {
@@ -258,7 +278,7 @@ fn run_all(
             .into_iter()
             .map(|load| scope.spawn(move || load.run()))
             .collect();
-        let mut total = ProduceThreadStats::default();
+        let mut total = ProduceBenchThreadStats::default();
         let mut failure = None;
         for thread in threads {
             match thread.join().expect("a load thread panicked") {
@@ -280,10 +300,10 @@ fn run_all(
 /// Checks that the acknowledged offsets have no gaps, and that the logs contain all records.
 fn check_offsets(
     options: &ProduceBenchOptions,
-    setup: &ProduceSetup,
-    tally: &ProduceThreadStats,
+    setup: &PreparedProduceBenchRun,
+    tally: &ProduceBenchThreadStats,
 ) -> Result<()> {
-    let ProduceSetup {
+    let PreparedProduceBenchRun {
         topic,
         first_offsets,
         plan,

@@ -6,7 +6,7 @@ mod fake_broker;
 use std::net::TcpListener;
 use std::thread;
 
-use benches::batch_template::{BatchTemplate, BatchTemplateSpec};
+use benches::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
 use benches::floor::{receive, sendfile};
 use benches::{BenchError, consume, produce};
 use fake_broker::{FakeBroker, Fault};
@@ -173,7 +173,7 @@ fn the_receive_loop_writes_all_frames() {
 #[test]
 fn the_sendfile_loop_sends_the_prepared_files() {
     let dir = tempfile::tempdir().expect("directory");
-    let template = BatchTemplate::new(BatchTemplateSpec {
+    let template = BenchRecordBatchTemplate::new(BenchBatchTemplateOptions {
         record_bytes: 100,
         random_ratio: 1.0,
         seed: 1,

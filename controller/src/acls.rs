@@ -14,8 +14,10 @@ mod radix_tree;
 mod tests;
 
 pub use binding::{AccessControlEntry, AclBinding, ResourcePattern, host_text};
-pub use change::{AclAction, AclChange};
-pub use decide::{ANY_TOPIC_PROBE, AclDecision, AclSubject, AuthorizerKind, ResultWithoutAcls};
+pub use change::{AclCreateOrDelete, AclCreateOrDeleteBatch};
+pub use decide::{
+    ANY_TOPIC_PROBE, AclDecision, AclSubject, KraftOrZkAuthorizerKind, ResultWithoutAcls,
+};
 pub use elements::{AclOperation, AclPermissionType, PatternType, ResourceType};
 pub use filter::{AclFilter, PatternTypeFilter, ResourcePatternFilter};
 pub use index::AclIndex;

@@ -27,7 +27,7 @@ const PRODUCER_IDS_FROM: i64 = 1 << 62;
 
 /// A partition found in the node's log directories.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalLogPartition {
+pub struct PartitionFoundInLogDir {
     /// The name of the topic.
     pub topic: String,
     /// The id of the topic, if it is known.
@@ -44,7 +44,7 @@ pub struct LocalLogPartition {
 
 /// The records to write, and messages for the operator.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct LogAdoption {
+pub struct ZkLogDirTopicImportResult {
     /// The records to commit.
     pub records: Vec<MetadataRecord>,
     /// One message for each topic that was adopted or removed.
@@ -55,19 +55,20 @@ pub struct LogAdoption {
 pub fn adopt(
     image: &MetadataImage,
     node: BrokerId,
-    found: &[LocalLogPartition],
+    found: &[PartitionFoundInLogDir],
     internal: &InternalTopicSettings,
     draw: &mut dyn RandomSource,
-) -> LogAdoption {
-    let mut adoption = LogAdoption::default();
-    let mut topics: BTreeMap<&str, Vec<&LocalLogPartition>> = BTreeMap::new();
+) -> ZkLogDirTopicImportResult {
+    let mut adoption = ZkLogDirTopicImportResult::default();
+    let mut topics: BTreeMap<&str, Vec<&PartitionFoundInLogDir>> = BTreeMap::new();
     for replica in found {
         topics.entry(&replica.topic).or_default().push(replica);
     }
     let mut removed = BTreeSet::new();
     for topic in image.topics() {
         let still = topics.get(&*topic.name);
-        let same = |replica: &&LocalLogPartition| replica.topic_id.is_none_or(|id| id == topic.id);
+        let same =
+            |replica: &&PartitionFoundInLogDir| replica.topic_id.is_none_or(|id| id == topic.id);
         if !still.is_some_and(|replicas| replicas.iter().all(same)) {
             let topic_id = topic.id;
             removed.insert(topic_id);
@@ -94,10 +95,10 @@ pub fn adopt(
 
 fn new_topic(
     name: &str,
-    replicas: &[&LocalLogPartition],
+    replicas: &[&PartitionFoundInLogDir],
     internal: &InternalTopicSettings,
     draw: &mut dyn RandomSource,
-    adoption: &mut LogAdoption,
+    adoption: &mut ZkLogDirTopicImportResult,
 ) -> Uuid {
     let known = replicas.iter().find_map(|replica| replica.topic_id);
     let topic_id = known.unwrap_or_else(|| draw_uuid(draw));
@@ -135,8 +136,8 @@ fn partitions(
     image: &MetadataImage,
     node: BrokerId,
     topic_id: Uuid,
-    replicas: &[&LocalLogPartition],
-    adoption: &mut LogAdoption,
+    replicas: &[&PartitionFoundInLogDir],
+    adoption: &mut ZkLogDirTopicImportResult,
 ) {
     let last = replicas.iter().map(|replica| replica.partition.0).max();
     for index in 0..=last.unwrap_or(-1) {
@@ -185,8 +186,8 @@ mod tests {
 
     const NODE: BrokerId = BrokerId(0);
 
-    fn found(topic: &str, id: u8, partition: i32, epoch: i32) -> LocalLogPartition {
-        LocalLogPartition {
+    fn found(topic: &str, id: u8, partition: i32, epoch: i32) -> PartitionFoundInLogDir {
+        PartitionFoundInLogDir {
             topic: topic.into(),
             topic_id: (id > 0).then_some(Uuid([id; 16])),
             partition: PartitionIndex(partition),
@@ -196,7 +197,7 @@ mod tests {
         }
     }
 
-    fn adopted(image: &mut MetadataImage, found: &[LocalLogPartition]) -> Vec<String> {
+    fn adopted(image: &mut MetadataImage, found: &[PartitionFoundInLogDir]) -> Vec<String> {
         let internal = InternalTopicSettings {
             offsets_partitions: 50,
             offsets_replication_factor: 1,

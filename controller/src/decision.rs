@@ -9,14 +9,14 @@ use crate::topics::CommitOrValidate;
 /// Records to commit as one atomic batch, and the response that is valid once they are committed.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
-pub struct MetadataDecision<T> {
+pub struct MetadataRecordsAndResponse<T> {
     /// In the order in which they are applied; empty if nothing changes.
     pub records: Vec<MetadataRecord>,
     /// The response for the client, sent after the records are committed and applied.
     pub outcome: T,
 }
 
-impl<T> MetadataDecision<T> {
+impl<T> MetadataRecordsAndResponse<T> {
     /// Without the records if the request is only validated.
     pub(crate) fn in_mode(
         mode: CommitOrValidate,

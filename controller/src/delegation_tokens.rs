@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use protocol::error::ErrorCode;
 use protocol::ids::TimestampMs;
 
-use crate::decision::{ApiError, MetadataDecision};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::{METADATA_VERSION, MetadataImage};
 use crate::record::{DelegationTokenRecord, MetadataRecord, RemoveDelegationTokenRecord};
 
@@ -30,7 +30,7 @@ const RECORDS_SINCE: i16 = 14;
 
 /// The settings `delegation.token.max.lifetime.ms` and `delegation.token.expiry.time.ms`.
 #[derive(Clone, Copy, Debug)]
-pub struct TokenLifetimes {
+pub struct DelegationTokenLifetimeConfig {
     /// The time from a token's creation after which it cannot be renewed.
     pub total_ms_max: i64,
     /// The time for which a token is valid without renewal.
@@ -53,7 +53,7 @@ pub struct NewDelegationToken {
 
 /// A request that changes when a token expires. The periods begin now.
 #[derive(Clone, Copy, Debug)]
-pub enum TokenExpiryChange {
+pub enum DelegationTokenRenewOrExpire {
     /// RenewDelegationToken. A negative period is the default.
     Renew {
         /// The time from now until the expiry.
@@ -69,10 +69,10 @@ pub enum TokenExpiryChange {
 /// Creates a token. The error has a message for the log if a limit is reached.
 pub fn create(
     image: &MetadataImage,
-    lifetimes: TokenLifetimes,
+    lifetimes: DelegationTokenLifetimeConfig,
     new: &NewDelegationToken,
     now: TimestampMs,
-) -> Result<MetadataDecision<DelegationToken>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<DelegationToken>, ApiError> {
     check_supported(image)?;
     check_limits(image, new)?;
     let lifetime_ms = match new.lifetime_ms_max {
@@ -88,7 +88,7 @@ pub fn create(
         expiration_timestamp: now.0.saturating_add(lifetime_ms.min(lifetimes.renewal_ms)),
         token_id: new.id.clone().into(),
     };
-    Ok(MetadataDecision {
+    Ok(MetadataRecordsAndResponse {
         records: vec![MetadataRecord::DelegationToken(token.clone())],
         outcome: token,
     })
@@ -97,11 +97,11 @@ pub fn create(
 /// Renews or expires a token for `principal`. The outcome is the time at which it expires.
 pub fn change_expiry(
     image: &MetadataImage,
-    lifetimes: TokenLifetimes,
+    lifetimes: DelegationTokenLifetimeConfig,
     (token_id, principal): (&str, &str),
-    change: TokenExpiryChange,
+    change: DelegationTokenRenewOrExpire,
     now: TimestampMs,
-) -> Result<MetadataDecision<TimestampMs>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<TimestampMs>, ApiError> {
     check_supported(image)?;
     let token = image.delegation_token(token_id);
     let token = token.ok_or(ApiError::silent(ErrorCode::DelegationTokenNotFound))?;
@@ -110,29 +110,30 @@ pub fn change_expiry(
         true => Err(ApiError::silent(ErrorCode::DelegationTokenExpired)),
         false => Ok(()),
     };
-    if is_kraft && matches!(change, TokenExpiryChange::Renew { .. }) {
+    if is_kraft && matches!(change, DelegationTokenRenewOrExpire::Renew { .. }) {
         check_expiry()?;
     }
     if token.owner != principal && !token.renewers.iter().any(|it| it == principal) {
         return Err(ApiError::silent(ErrorCode::DelegationTokenOwnerMismatch));
     }
     let period_ms = match change {
-        TokenExpiryChange::Expire { period_ms: ..0 } => {
-            return Ok(MetadataDecision {
+        DelegationTokenRenewOrExpire::Expire { period_ms: ..0 } => {
+            return Ok(MetadataRecordsAndResponse {
                 records: vec![removal(token_id)],
                 outcome: now,
             });
         }
-        TokenExpiryChange::Renew { period_ms: ..0 } => lifetimes.renewal_ms,
-        TokenExpiryChange::Renew { period_ms: 0 } if is_kraft => lifetimes.renewal_ms,
-        TokenExpiryChange::Renew { period_ms } if is_kraft => period_ms.min(lifetimes.renewal_ms),
-        TokenExpiryChange::Renew { period_ms } | TokenExpiryChange::Expire { period_ms } => {
-            period_ms
+        DelegationTokenRenewOrExpire::Renew { period_ms: ..0 } => lifetimes.renewal_ms,
+        DelegationTokenRenewOrExpire::Renew { period_ms: 0 } if is_kraft => lifetimes.renewal_ms,
+        DelegationTokenRenewOrExpire::Renew { period_ms } if is_kraft => {
+            period_ms.min(lifetimes.renewal_ms)
         }
+        DelegationTokenRenewOrExpire::Renew { period_ms }
+        | DelegationTokenRenewOrExpire::Expire { period_ms } => period_ms,
     };
     check_expiry()?;
     let expiration_timestamp = now.0.saturating_add(period_ms).min(token.max_timestamp);
-    Ok(MetadataDecision {
+    Ok(MetadataRecordsAndResponse {
         records: vec![MetadataRecord::DelegationToken(DelegationToken {
             expiration_timestamp,
             ..token.clone()
@@ -142,12 +143,15 @@ pub fn change_expiry(
 }
 
 /// Removes up to 1,000 expired tokens. The outcome is their number.
-pub fn remove_expired(image: &MetadataImage, now: TimestampMs) -> MetadataDecision<usize> {
+pub fn remove_expired(
+    image: &MetadataImage,
+    now: TimestampMs,
+) -> MetadataRecordsAndResponse<usize> {
     let expired = image.delegation_tokens().filter(|it| is_expired(it, now));
     let records = expired.take(REMOVED_TOGETHER_MAX);
     let records: Vec<_> = records.map(|token| removal(&token.token_id)).collect();
     let outcome = records.len();
-    MetadataDecision { records, outcome }
+    MetadataRecordsAndResponse { records, outcome }
 }
 
 /// The last moment at which a token is valid.
@@ -204,12 +208,12 @@ fn check_limits(image: &MetadataImage, new: &NewDelegationToken) -> Result<(), A
 
 #[cfg(test)]
 mod tests {
-    use super::TokenExpiryChange::{Expire, Renew};
+    use super::DelegationTokenRenewOrExpire::{Expire, Renew};
     use super::*;
     use crate::record::feature_record;
     use crate::testing::apply;
 
-    const LIFETIMES: TokenLifetimes = TokenLifetimes {
+    const LIFETIMES: DelegationTokenLifetimeConfig = DelegationTokenLifetimeConfig {
         total_ms_max: 700,
         renewal_ms: 100,
     };

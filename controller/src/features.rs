@@ -4,7 +4,7 @@
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
 use crate::record::feature_record;
 use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
@@ -71,7 +71,7 @@ pub fn update(
     me: BrokerId,
     updates: &[FeatureUpdate],
     mode: CommitOrValidate,
-) -> MetadataDecision<FeatureUpdateResults> {
+) -> MetadataRecordsAndResponse<FeatureUpdateResults> {
     let mut records = Vec::new();
     let mut messages = ErrorMessageBudget::default();
     let mut outcome: FeatureUpdateResults = updates
@@ -85,7 +85,7 @@ pub fn update(
         })
         .collect();
     outcome.sort_by(|one, other| one.0.cmp(&other.0));
-    MetadataDecision::in_mode(mode, records, outcome)
+    MetadataRecordsAndResponse::in_mode(mode, records, outcome)
 }
 
 fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<(), ApiError> {
@@ -167,7 +167,7 @@ fn check_metadata_version(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::image::MetadataLoader;
+    use crate::image::TransactionalMetadataImageReplayer;
     use crate::standalone_bootstrap::first_records;
     use crate::testing::apply;
 
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn kraft_version_is_never_a_metadata_record() {
-        let mut loader = MetadataLoader::new(MetadataImage::new("c"));
+        let mut loader = TransactionalMetadataImageReplayer::new(MetadataImage::new("c"));
         let written_earlier = feature_record(KRAFT_VERSION, 1);
         loader.apply(&written_earlier).unwrap();
         let is_accepted = |image: &MetadataImage, level, upgrade_type| {

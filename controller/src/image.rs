@@ -2,17 +2,17 @@
 //!
 //! An image is a value: readers hold a clone, and the writer applies records to its own copy and
 //! publishes a clone of it. A clone copies a few reference counts. Applying a record copies one
-//! chunk of the affected table, and of a topic only that topic (`shared_map`). Comparing two images
+//! chunk of the affected table, and of a topic only that topic (`copy_on_write_map`). Comparing two images
 //! costs as much as what changed between them (`differences`).
 //!
 //! Invariant: both topic tables contain the same topics.
 
 mod brokers;
+mod copy_on_write_map;
 mod delta;
 mod loader;
 mod preserved_records;
 mod replay;
-mod shared_map;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -27,10 +27,10 @@ pub use brokers::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED,
     RegisteredBroker, SupportedFeature,
 };
+pub use copy_on_write_map::{CopyOnWriteSortedMap, MapEntryBeforeAndAfter};
 pub use delta::MetadataDelta;
-pub use loader::MetadataLoader;
-pub use replay::ImageReplayError;
-pub use shared_map::{SharedMap, SharedMapDifference};
+pub use loader::TransactionalMetadataImageReplayer;
+pub use replay::MetadataRecordReplayError;
 pub(crate) use snapshot::{broker_record, partition_record};
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage};
 
@@ -77,15 +77,15 @@ pub const KRAFT_VERSION: &str = "kraft.version";
 pub struct MetadataImage {
     cluster_id: Arc<str>,
     features: Arc<BTreeMap<String, i16>>,
-    brokers: Arc<SharedMap<BrokerId, Arc<RegisteredBroker>>>,
+    brokers: Arc<CopyOnWriteSortedMap<BrokerId, Arc<RegisteredBroker>>>,
     controllers: Arc<BTreeMap<i32, RegisterControllerRecord<'static>>>,
     topics: Arc<topics::TopicsImage>,
-    configs: Arc<SharedMap<(ConfigResourceType, String), Arc<ConfigOverrides>>>,
+    configs: Arc<CopyOnWriteSortedMap<(ConfigResourceType, String), Arc<ConfigOverrides>>>,
     next_producer_id: Option<ProducerId>,
     migration_state: i8,
     acls: AclIndex,
-    delegation_tokens: Arc<SharedMap<String, Arc<DelegationToken>>>,
-    preserved: Arc<preserved_records::SecurityAndQuotaRecords>,
+    delegation_tokens: Arc<CopyOnWriteSortedMap<String, Arc<DelegationToken>>>,
+    preserved: Arc<preserved_records::ScramAndQuotaMetadataRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
 }
 

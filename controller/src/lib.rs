@@ -47,6 +47,6 @@ pub mod zookeeper;
 #[cfg(test)]
 mod testing;
 
-pub use decision::{ApiError, ErrorMessageBudget, MetadataDecision, RandomSource};
+pub use decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse, RandomSource};
 pub use image::MetadataImage;
 pub use record::MetadataRecord;

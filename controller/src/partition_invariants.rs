@@ -7,7 +7,7 @@ use std::fmt::Debug;
 
 use protocol::ids::BrokerId;
 
-use crate::standalone_partition_change::TargetPartitionState;
+use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 use crate::zookeeper::PartitionState;
 
 pub(crate) trait HasLeaderAndIsr: Debug {
@@ -20,7 +20,7 @@ impl HasLeaderAndIsr for PartitionState {
     }
 }
 
-impl HasLeaderAndIsr for TargetPartitionState {
+impl HasLeaderAndIsr for TargetReplicasLeaderAndIsr {
     fn leader_and_isr(&self) -> (Option<BrokerId>, &[BrokerId]) {
         (self.leader, &self.isr)
     }

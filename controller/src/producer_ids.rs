@@ -6,7 +6,7 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use crate::decision::{ApiError, MetadataDecision};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, ProducerIdsRecord};
 
@@ -18,7 +18,7 @@ pub fn next_block(
     image: &MetadataImage,
     broker: BrokerId,
     epoch: BrokerEpoch,
-) -> Result<MetadataDecision<Range<i64>>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<Range<i64>>, ApiError> {
     let first = image.next_producer_id().0;
     let Some(next) = first.checked_add(BLOCK_SIZE) else {
         return Err(ApiError::new(
@@ -32,7 +32,7 @@ pub fn next_block(
         broker_epoch: epoch.0,
         next_producer_id: next,
     });
-    Ok(MetadataDecision {
+    Ok(MetadataRecordsAndResponse {
         records: vec![record],
         outcome: first..next,
     })

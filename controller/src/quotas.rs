@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::error::ErrorCode;
 
 use crate::config_key::ConfigType;
-use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::{ClientQuotaRecord, EntityData, MetadataRecord};
 use crate::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX, too_large};
@@ -60,7 +60,7 @@ pub fn alter(
     image: &MetadataImage,
     alterations: &[ClientQuotaAlteration],
     mode: CommitOrValidate,
-) -> Result<MetadataDecision<QuotaAlterationResults>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<QuotaAlterationResults>, ApiError> {
     let mut records = Vec::new();
     let mut outcome = QuotaAlterationResults::new();
     let mut seen = BTreeMap::new();
@@ -80,7 +80,7 @@ pub fn alter(
             return Err(too_large());
         }
     }
-    Ok(MetadataDecision::in_mode(mode, records, outcome))
+    Ok(MetadataRecordsAndResponse::in_mode(mode, records, outcome))
 }
 
 fn alter_one(
@@ -280,7 +280,7 @@ mod tests {
             entity: entity(whom),
             ops: vec![(key.to_owned(), value)],
         };
-        let MetadataDecision { records, outcome } =
+        let MetadataRecordsAndResponse { records, outcome } =
             alter(image, &[alteration], CommitOrValidate::Commit).unwrap();
         apply(image, &records);
         outcome[0].1.clone().map(|()| records.len())

@@ -5,7 +5,7 @@
 //! read the log. Invariant: `decode(encode(record)) == record`.
 
 use protocol::records::any::AnyMetadataRecord;
-use protocol::wire::{DecodeError, Decoder, Encoder};
+use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
 
@@ -14,7 +14,7 @@ const FRAME_VERSION: u32 = 1;
 
 /// The reason why a record cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MetadataDecodeError {
+pub enum MetadataRecordDecodeError {
     /// An unknown frame version.
     #[error("frame version {0} is not known, only {FRAME_VERSION} is")]
     FrameVersion(u32),
@@ -41,7 +41,7 @@ pub enum MetadataDecodeError {
 /// If a field is set that the record's version does not have, which is a bug.
 pub fn encode(record: &MetadataRecord) -> Vec<u8> {
     let (key, version) = (record.key(), version(record));
-    let mut out = Encoder::new();
+    let mut out = WireEncoder::new();
     out.unsigned_varint(FRAME_VERSION);
     out.unsigned_varint(key.unsigned_abs().into());
     out.unsigned_varint(version.unsigned_abs().into());
@@ -51,22 +51,23 @@ pub fn encode(record: &MetadataRecord) -> Vec<u8> {
 }
 
 /// Decodes the value of a log record.
-pub fn decode(value: &[u8]) -> Result<MetadataRecord, MetadataDecodeError> {
-    let mut input = Decoder::new(value);
-    let damaged = |kind| move |source| MetadataDecodeError::Body { kind, source };
+pub fn decode(value: &[u8]) -> Result<MetadataRecord, MetadataRecordDecodeError> {
+    let mut input = WireDecoder::new(value);
+    let damaged = |kind| move |source| MetadataRecordDecodeError::Body { kind, source };
     let frame = input.unsigned_varint();
     let (key, version) = (input.unsigned_varint(), input.unsigned_varint());
     input.status().map_err(damaged(-1))?;
     if frame != FRAME_VERSION {
-        return Err(MetadataDecodeError::FrameVersion(frame));
+        return Err(MetadataRecordDecodeError::FrameVersion(frame));
     }
-    let small =
-        |number: u32| i16::try_from(number).map_err(|_| MetadataDecodeError::TooLarge(number));
+    let small = |number: u32| {
+        i16::try_from(number).map_err(|_| MetadataRecordDecodeError::TooLarge(number))
+    };
     let (key, version) = (small(key)?, small(version)?);
     let body =
         AnyMetadataRecord::decode(key, &mut input, version).map_err(|source| match source {
-            DecodeError::UnknownKey(kind) => MetadataDecodeError::Kind(kind),
-            source => MetadataDecodeError::Body { kind: key, source },
+            DecodeError::UnknownKey(kind) => MetadataRecordDecodeError::Kind(kind),
+            source => MetadataRecordDecodeError::Body { kind: key, source },
         })?;
     input.expect_end().map_err(damaged(key))?;
     Ok(body.into_owned())

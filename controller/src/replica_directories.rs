@@ -5,7 +5,7 @@
 
 use protocol::ids::{BrokerId, Uuid};
 
-use crate::decision::MetadataDecision;
+use crate::decision::MetadataRecordsAndResponse;
 use crate::image::{METADATA_VERSION, MetadataImage, PartitionImage};
 use crate::record::{MetadataRecord, PartitionChangeRecord};
 use crate::standalone_partition_change::TopicIdPartition;
@@ -45,10 +45,10 @@ pub fn assign(
     image: &MetadataImage,
     broker: BrokerId,
     assigned: &[AssignedDirectory],
-) -> MetadataDecision<()> {
+) -> MetadataRecordsAndResponse<()> {
     let assigned = assigned.iter().filter(|_| are_recorded(image));
     let change = |one: &AssignedDirectory| assign_one(image, broker, *one);
-    MetadataDecision {
+    MetadataRecordsAndResponse {
         records: assigned.filter_map(change).collect(),
         outcome: (),
     }

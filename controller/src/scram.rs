@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use protocol::error::ErrorCode;
 use protocol::scram_formatter::ScramMechanism;
 
-use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use crate::topics::{RECORDS_PER_REQUEST_MAX, too_large};
@@ -129,7 +129,7 @@ fn check_name(user: &str, mechanism: i8) -> Result<ScramMechanism, ScramAlterati
 pub type ScramResultsByUser = Vec<(usize, Result<(), ApiError>)>;
 
 /// The combined result of a user's alterations so far.
-struct ScramUserResult {
+struct ScramUserAlterationResult {
     first_at: usize,
     /// One bit for each mechanism in the request.
     mechanisms: u8,
@@ -141,14 +141,16 @@ struct ScramUserResult {
 pub fn alter(
     image: &MetadataImage,
     alterations: &[ScramAlteration],
-) -> Result<MetadataDecision<ScramResultsByUser>, ApiError> {
-    let mut users: BTreeMap<&str, ScramUserResult> = BTreeMap::new();
+) -> Result<MetadataRecordsAndResponse<ScramResultsByUser>, ApiError> {
+    let mut users: BTreeMap<&str, ScramUserAlterationResult> = BTreeMap::new();
     for (at, alteration) in alterations.iter().enumerate() {
-        let user = users.entry(alteration.user()).or_insert(ScramUserResult {
-            first_at: at,
-            mechanisms: 0,
-            result: Ok(()),
-        });
+        let user = users
+            .entry(alteration.user())
+            .or_insert(ScramUserAlterationResult {
+                first_at: at,
+                mechanisms: 0,
+                result: Ok(()),
+            });
         let mechanism = alteration.mechanism_bit();
         let result = match check(image, alteration) {
             Ok(()) | Err(NOT_FOUND) if user.mechanisms & mechanism != 0 => Err(DUPLICATE),
@@ -171,7 +173,7 @@ pub fn alter(
         (user.first_at, messages.admit(result))
     });
     let outcome = results.collect();
-    Ok(MetadataDecision { records, outcome })
+    Ok(MetadataRecordsAndResponse { records, outcome })
 }
 
 /// The error with the highest rank is returned for a user. Kafka checks first for invalid requests,
@@ -256,7 +258,7 @@ mod tests {
         image: &mut MetadataImage,
         alterations: &[ScramAlteration],
     ) -> Vec<(String, Option<ErrorCode>)> {
-        let MetadataDecision { records, outcome } = alter(image, alterations).unwrap();
+        let MetadataRecordsAndResponse { records, outcome } = alter(image, alterations).unwrap();
         apply(image, &records);
         let code = |result: Result<(), ApiError>| result.err().map(|rejection| rejection.code);
         let user_at = |at: usize| {

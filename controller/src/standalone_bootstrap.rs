@@ -19,7 +19,7 @@ pub const METADATA_VERSION_LEVEL_MIN: i16 = 1;
 
 /// What a node registers with.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeRegistration {
+pub struct StandaloneBrokerRegistration {
     /// `broker.id` or `node.id`.
     pub id: BrokerId,
     /// Greater than every earlier epoch; KRaft uses the offset of the record.
@@ -52,7 +52,7 @@ pub fn first_records(image: &MetadataImage) -> Vec<MetadataRecord> {
 }
 
 /// The registration of a starting node, which is fenced until it is ready.
-pub fn register(registration: &NodeRegistration) -> MetadataRecord {
+pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
     let endpoints = registration.endpoints.iter().map(|it| it.record());
     let features = SUPPORTED.map(|(name, min, max)| BrokerFeature {
         name: name.into(),
@@ -75,7 +75,7 @@ pub fn register(registration: &NodeRegistration) -> MetadataRecord {
 
 /// The stages of a registered node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NodeLifecycleStage {
+pub enum RegisteredBrokerState {
     /// Accepts requests.
     Ready,
     /// Is in controlled shutdown.
@@ -85,11 +85,11 @@ pub enum NodeLifecycleStage {
 }
 
 /// The record that moves a node to another stage.
-pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: NodeLifecycleStage) -> MetadataRecord {
+pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: RegisteredBrokerState) -> MetadataRecord {
     let (fenced, in_controlled_shutdown) = match stage {
-        NodeLifecycleStage::Ready => (-1, 0),
-        NodeLifecycleStage::ShuttingDown => (0, 1),
-        NodeLifecycleStage::Stopped => (1, 0),
+        RegisteredBrokerState::Ready => (-1, 0),
+        RegisteredBrokerState::ShuttingDown => (0, 1),
+        RegisteredBrokerState::Stopped => (1, 0),
     };
     MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
         broker_id: id.0,

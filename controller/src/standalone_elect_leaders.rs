@@ -4,10 +4,10 @@
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{LeaderRecoveryState, MetadataImage};
 use crate::record::MetadataRecord;
-use crate::standalone_partition_change::TargetPartitionState;
+use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 use crate::topics::within_limit;
 
 /// The type of an election.
@@ -30,7 +30,7 @@ pub fn elect(
     image: &MetadataImage,
     election: ElectLeadersType,
     requested: &PartitionsToElect,
-) -> Result<MetadataDecision<ElectLeadersResults>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<ElectLeadersResults>, ApiError> {
     let mut records = Vec::new();
     let mut results = ElectLeadersResults::new();
     let Some(requested) = requested else {
@@ -77,7 +77,7 @@ fn elect_one(
     if !is_needed {
         return Err(ApiError::silent(ErrorCode::ElectionNotNeeded));
     }
-    let mut target = TargetPartitionState::unchanged(partition);
+    let mut target = TargetReplicasLeaderAndIsr::unchanged(partition);
     let in_sync = |id: &BrokerId| partition.isr.contains(id);
     let replicas = partition.replicas.iter().copied();
     let mut active = replicas.filter(|id| image.is_active(*id));
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
     use crate::image::PartitionImage;
     use crate::record::{PartitionRecord, TopicRecord};
-    use crate::standalone_bootstrap::{NodeLifecycleStage, advance};
+    use crate::standalone_bootstrap::{RegisteredBrokerState, advance};
     use crate::testing::{apply, image_with};
     use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Uuid};
 
@@ -122,7 +122,7 @@ mod tests {
             &[advance(
                 BrokerId(2),
                 BrokerEpoch(2),
-                NodeLifecycleStage::Stopped,
+                RegisteredBrokerState::Stopped,
             )],
         );
         let name = "t".into();

@@ -22,7 +22,7 @@ pub struct TopicIdPartition {
 
 /// The new state of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TargetPartitionState {
+pub(crate) struct TargetReplicasLeaderAndIsr {
     /// All replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
     pub isr: Vec<BrokerId>,
@@ -34,9 +34,9 @@ pub(crate) struct TargetPartitionState {
     pub recovery: LeaderRecoveryState,
 }
 
-impl TargetPartitionState {
-    pub fn unchanged(partition: &PartitionImage) -> TargetPartitionState {
-        TargetPartitionState {
+impl TargetReplicasLeaderAndIsr {
+    pub fn unchanged(partition: &PartitionImage) -> TargetReplicasLeaderAndIsr {
+        TargetReplicasLeaderAndIsr {
             replicas: partition.replicas.clone(),
             isr: partition.isr.clone(),
             removing: partition.removing.clone(),
@@ -167,7 +167,7 @@ mod tests {
             ..Default::default()
         });
         let now = image.topic("t").unwrap().partition(index).unwrap();
-        let mut target = TargetPartitionState::unchanged(now);
+        let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
         target.leader = Some(BrokerId(1));
         target.record(&image, topic, index, now);
     }

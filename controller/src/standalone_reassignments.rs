@@ -4,10 +4,10 @@
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{MetadataImage, PartitionImage};
 use crate::record::MetadataRecord;
-use crate::standalone_partition_change::TargetPartitionState;
+use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 use crate::topics::{check_assignment, within_limit};
 
 /// The index of a partition and its new replicas; `None` cancels the reassignment in progress.
@@ -20,7 +20,7 @@ pub type ReassignmentResults = Vec<(String, Vec<(i32, Result<(), ApiError>)>)>;
 pub fn reassign(
     image: &MetadataImage,
     topics: &[(String, Vec<ReassignmentTarget>)],
-) -> Result<MetadataDecision<ReassignmentResults>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<ReassignmentResults>, ApiError> {
     let mut records = Vec::new();
     let mut outcome = ReassignmentResults::new();
     let mut messages = ErrorMessageBudget::default();
@@ -62,7 +62,7 @@ fn reassign_one(
 
 /// The state during a reassignment. Replicas to remove come last and stay until the others are in
 /// sync.
-fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetPartitionState {
+fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderAndIsr {
     let without = |all: &[BrokerId], some: &[BrokerId]| {
         let mut rest = all.to_vec();
         rest.retain(|id| !some.contains(id));
@@ -71,11 +71,11 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetPartitionState 
     };
     let removing = without(&now.replicas, replicas);
     let adding = without(replicas, &now.replicas);
-    TargetPartitionState {
+    TargetReplicasLeaderAndIsr {
         replicas: replicas.iter().chain(&removing).copied().collect(),
         removing,
         adding,
-        ..TargetPartitionState::unchanged(now)
+        ..TargetReplicasLeaderAndIsr::unchanged(now)
     }
 }
 
@@ -84,11 +84,11 @@ fn reverted(
     now: &PartitionImage,
     name: &str,
     index: i32,
-) -> Result<TargetPartitionState, ApiError> {
+) -> Result<TargetReplicasLeaderAndIsr, ApiError> {
     if !now.is_reassigning() {
         return Err(ApiError::silent(ErrorCode::NoReassignmentInProgress));
     }
-    let mut target = TargetPartitionState::unchanged(now);
+    let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
     target.replicas.retain(|id| !now.adding.contains(id));
     target.isr.retain(|id| !now.adding.contains(id));
     if target.isr.is_empty() {
@@ -104,7 +104,7 @@ fn reverted(
 }
 
 /// Completes the reassignment if all remaining replicas are in sync.
-fn complete(target: &mut TargetPartitionState) {
+fn complete(target: &mut TargetReplicasLeaderAndIsr) {
     let stays = |id: &BrokerId| !target.removing.contains(id);
     let replicas: Vec<_> = target.replicas.iter().copied().filter(stays).collect();
     let isr: Vec<_> = target.isr.iter().copied().filter(stays).collect();
@@ -179,7 +179,7 @@ mod tests {
         replicas: Option<&[i32]>,
     ) -> Result<usize, ErrorCode> {
         let requested = [("t".to_owned(), vec![(0, replicas.map(ids))])];
-        let MetadataDecision { records, outcome } = reassign(image, &requested).unwrap();
+        let MetadataRecordsAndResponse { records, outcome } = reassign(image, &requested).unwrap();
         apply(image, &records);
         let result = outcome[0].1[0].1.clone();
         result

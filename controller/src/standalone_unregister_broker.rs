@@ -3,16 +3,16 @@
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use crate::decision::{ApiError, MetadataDecision};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, UnregisterBrokerRecord};
-use crate::standalone_partition_change::TargetPartitionState;
+use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 
 /// Removes `broker` from the metadata and from every ISR, and elects other leaders.
 pub fn unregister(
     image: &MetadataImage,
     broker: BrokerId,
-) -> Result<MetadataDecision<()>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<()>, ApiError> {
     let Some(registered) = image.broker(broker) else {
         let text = format!("Broker ID {broker} is not currently registered");
         return Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, text));
@@ -20,7 +20,7 @@ pub fn unregister(
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, now) in &topic.partitions {
-            let mut target = TargetPartitionState::unchanged(now);
+            let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
             target.isr.retain(|id| *id != broker);
             if target.isr.is_empty() {
                 // The last replica in sync stays in the ISR: no other has all records.
@@ -39,7 +39,7 @@ pub fn unregister(
         broker_id: broker.0,
         broker_epoch: registered.epoch.0,
     }));
-    Ok(MetadataDecision {
+    Ok(MetadataRecordsAndResponse {
         records,
         outcome: (),
     })

@@ -9,7 +9,7 @@ use crate::config_source::BrokerConfigSources;
 use crate::image::{AdvertisedEndpoint, ConfigOverrides, METADATA_VERSION, MetadataImage};
 use crate::record::{FeatureLevelRecord, MetadataRecord};
 use crate::standalone_bootstrap::{
-    METADATA_VERSION_LEVEL, NodeLifecycleStage, NodeRegistration, advance, register,
+    METADATA_VERSION_LEVEL, RegisteredBrokerState, StandaloneBrokerRegistration, advance, register,
 };
 use crate::topics::create::{NewTopic, NewTopicDefaults};
 
@@ -36,7 +36,7 @@ pub fn member_image(racks: &[Option<&str>]) -> MetadataImage {
             port: 9092,
             security_protocol: 0,
         };
-        let registration = NodeRegistration {
+        let registration = StandaloneBrokerRegistration {
             id: BrokerId(id),
             epoch,
             incarnation: Uuid([1; 16]),
@@ -48,7 +48,7 @@ pub fn member_image(racks: &[Option<&str>]) -> MetadataImage {
             &mut image,
             &[
                 register(&registration),
-                advance(BrokerId(id), epoch, NodeLifecycleStage::Ready),
+                advance(BrokerId(id), epoch, RegisteredBrokerState::Ready),
             ],
         );
     }

@@ -14,11 +14,11 @@ use std::collections::BTreeSet;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
-use crate::decision::{ApiError, MetadataDecision};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::partition_invariants::assert_valid;
 use crate::record::{MetadataRecord, PartitionRecord, raw_ids};
-use crate::standalone_partition_change::TargetPartitionState;
+use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 
 /// The maximum number of records of a request; larger requests are rejected.
 pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
@@ -44,7 +44,7 @@ fn new_partition(
     // With ZooKeeper, a topic may be assigned to brokers that are all down.
     if !image.is_of_zookeeper() {
         let isr = isr.to_vec();
-        let state = TargetPartitionState {
+        let state = TargetReplicasLeaderAndIsr {
             isr,
             leader,
             ..Default::default()
@@ -150,10 +150,10 @@ fn duplicates<T: Ord + Copy>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
 pub(crate) fn within_limit<T>(
     records: Vec<MetadataRecord>,
     outcome: T,
-) -> Result<MetadataDecision<T>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<T>, ApiError> {
     match records.len() > RECORDS_PER_REQUEST_MAX {
         true => Err(too_large()),
-        false => Ok(MetadataDecision { records, outcome }),
+        false => Ok(MetadataRecordsAndResponse { records, outcome }),
     }
 }
 

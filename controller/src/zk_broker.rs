@@ -11,10 +11,12 @@ mod substitute_topic_id;
 mod update_metadata_records;
 mod zookeeper_identity;
 
-pub use assigned_partitions::{AssignedPartition, AssignedTopic, assigned_topics};
+pub use assigned_partitions::{
+    ReceivedLeaderAndIsrPartition, ReceivedLeaderAndIsrTopic, assigned_topics,
+};
 pub use epoch_fence::{ControlRequestEpochFence, ControlRequestEpochs};
-pub use log_loss_rules::{LogAtStartup, LogIntegrityAtStartup, is_older_copy};
+pub use log_loss_rules::{LogIntegrityAtStartup, ReplicaLogStateAtStartup, is_older_copy};
 pub use partitions_to_stop::{PartitionToStop, stopped_partitions};
 pub use substitute_topic_id::{substitute_id, wire_topic_id};
 pub use update_metadata_records::{assigned_records, epoch_records, published_records};
-pub use zookeeper_identity::{LastSeenZkState, ZkStateMismatch};
+pub use zookeeper_identity::{LastSeenZkClusterAndCounter, WrongOrStaleZooKeeperError};

@@ -3,7 +3,7 @@
 //! ZooKeeper; those for KRaft are in [`crate::standalone_partition_change`], [`crate::standalone_elect_leaders`] and
 //! [`crate::standalone_reassignments`].
 //!
-//! A [`ControllerTerm`] lasts from the election of the controller to its resignation. It is given [`ControllerEvent`]s
+//! A [`ActiveZkControllerStateMachine`] lasts from the election of the controller to its resignation. It is given [`ControllerEvent`]s
 //! and returns [`ControllerAction`]s:
 //!
 //! ```text
@@ -42,21 +42,23 @@ mod tests;
 mod valid_transitions;
 
 pub use event::{
-    ControllerAction, ControllerEvent, ControllerRequestId, DeletionSkipReason, IsrProposalRequest,
-    LogEndQuery, ReassignmentsSnapshot, ReplicaLogEnd, RequestedDeletions, StateWriteId,
-    StateWriteOutcome, TopicNameOrId, TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
+    ControllerAction, ControllerEvent, IsrProposalRequest, PartitionZnodeWriteId,
+    PartitionZnodeWriteOutcome, PendingControllerRequestId, ReassignmentZnodeSnapshot,
+    ReplicaLogEnd, ReplicaLogEndOffsetsRequest, RequestedDeletions, TopicDeletionSkipReason,
+    TopicNameOrId, TopicZnodeSnapshot, VersionedPartitionState, ZkTopicPartition,
 };
 pub use isr_proposal::LeaderIsrProposal;
 pub use leader_election::{ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose};
 pub use live_brokers::{LiveBroker, ReplicaOfflineReason};
 pub use partition::{ElectionType, LeaderlessReason};
 pub use request_batch::{
-    BrokerControlRequests, ControlPartitionState, DeletedPartition, LeaderAndIsrEntry,
-    StopReplicaEntry, UpdateMetadataContent,
+    BrokerControlRequests, ControlRequestPartitionState, LeaderAndIsrEntry, StopReplicaEntry,
+    UpdateMetadataContent, UpdateMetadataDeletedPartition,
 };
 pub use term::{
-    ClusterSnapshot, ControllerTerm, ControllerTermSettings, LoggedStateChange, StateChangeCause,
-    StateChangeLogEntry, UncleanElectionReason,
+    ActiveZkControllerStateMachine, LeaderAndIsrChangeCause, LoggedLeaderAndIsrChange,
+    StateChangeLogEntry, UncleanElectionReason, ZkClusterMetadataSnapshot,
+    ZkControllerDecisionSettings,
 };
 pub use valid_transitions::{
     PartitionPhase, PartitionTransitionEffect, ReplicaPhase, ReplicaTransitionEffect,

@@ -1,4 +1,4 @@
-//! The znodes of a Kafka 3.9 cluster with ZooKeeper: their paths ([`Znode`]) and contents
+//! The znodes of a Kafka 3.9 cluster with ZooKeeper: their paths ([`ZnodePath`]) and contents
 //! ([`ZnodeContent`]), read and written as Kafka 3.9.1 does.
 //!
 //! - Unknown fields are ignored, and lost when the znode is written again. Unknown versions are
@@ -38,28 +38,30 @@ mod writes;
 mod znode;
 
 pub use acl_znodes::{AclChangeNotification, ResourceAcls, is_acl_znode_name};
-pub use admin_znodes::{AdminPreferredElections, AdminReassignments, PartitionReassignment};
-pub use adoptable_logs::AdoptableLogs;
+pub use admin_znodes::{
+    PartitionReassignment, PreferredReplicaElectionZnode, ReassignPartitionsZnode,
+};
+pub use adoptable_logs::PartitionLogsUnknownToZk;
 pub(crate) use broker_registration::SECURITY_PROTOCOLS;
 pub use broker_registration::ZkBrokerRegistration;
-pub use change_count::MetadataChangeCount;
+pub use change_count::BrokerZkChangeCounter;
 pub use client_settings::{credential, credential_text, quota_text, quotas};
 pub use cluster_and_producer_ids::{ClusterId, ProducerIdBlock};
-pub use config_entity::{ConfigEntity, ConfigEntityGroup};
-pub use content::{InvalidZnode, InvalidZnodeContent, ZnodeContent, read};
-pub use election_znodes::{ActiveController, ControllerEpoch};
+pub use config_entity::{ConfigEntity, ConfigEntityParentZnode};
+pub use content::{InvalidZnodeError, ZnodeContent, ZnodeContentParseError, read};
+pub use election_znodes::{ControllerEpoch, ControllerZnodeContent};
 pub use entity_settings::EntityConfigs;
-pub use finalized_features::{FeatureStatus, FeaturesFormat, FinalizedFeatures};
+pub use finalized_features::{FeatureZnodeFormatVersion, FeatureZnodeStatus, FinalizedFeatures};
 pub use image_records::{
     broker_record, entities_with_settings, of_client, producer_ids_record, setting_records,
     topic_records,
 };
-pub use log_conditions::{LogCondition, LogConditions};
-pub use log_report::{RecoveryLogReport, ReportedLog};
+pub use log_conditions::{BrokerLogDataLossStatuses, ReplicaLogDataLossStatus};
+pub use log_report::{ZkRebuildLogInventory, ZkRebuildReplicaLogSummary};
 pub use notifications::{
     ConfigChangeNotification, IsrChangeNotification, LogDirFailureNotification,
 };
 pub use partition_state::PartitionState;
 pub use topic_assignment::{ReplicaAssignment, TopicAssignment};
 pub use writes::{SettingChanges, ZkMetadataWrites};
-pub use znode::{NotificationKind, Znode};
+pub use znode::{ZkNotificationKind, ZnodePath};

@@ -42,18 +42,18 @@ use protocol::error::ErrorCode;
 use protocol::ids::{Offset, ProducerId};
 
 use crate::state_machine::{
-    CoordinatorAction, CoordinatorReplayError, CoordinatorRequestId, CoordinatorStateMachine,
-    CoordinatorWriteId, ProducerIdAndEpoch, ReplayedBatchInfo,
+    CoordinatorAction, CoordinatorReplayBatchMetadata, CoordinatorReplayError,
+    CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId, ProducerIdAndEpoch,
 };
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use classic_group::ClassicGroup;
 use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
-use deadlines::{DeadlineQueue, GroupTimerState};
+use deadlines::{DeadlineQueue, GroupTimerDeadline};
 use heartbeat_and_leave::on_session_alarm;
 use large_commit::LargeOffsetCommits;
 use pending_write::PendingGroupWrite;
 use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
-use request::{GroupRequest, GroupResponse};
+use request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 pub use settings::GroupCoordinatorSettings;
 
 /// The state of the coordinator.
@@ -66,7 +66,7 @@ pub struct GroupCoordinator {
     alarms: DeadlineQueue<GroupTimerKey>,
     large_commits: LargeOffsetCommits,
     /// The next check for expired offsets.
-    retention: GroupTimerState,
+    retention: GroupTimerDeadline,
     /// Where a check in progress continues.
     retention_at: Option<delete_and_expire::OffsetRetentionCursor>,
 }
@@ -84,7 +84,7 @@ impl GroupCoordinator {
             writes: InFlightGroupWrites::default(),
             alarms: DeadlineQueue::default(),
             large_commits: LargeOffsetCommits::default(),
-            retention: GroupTimerState::default(),
+            retention: GroupTimerDeadline::default(),
             retention_at: None,
         }
     }
@@ -107,7 +107,12 @@ impl GroupCoordinator {
     }
 
     /// Whether the alarm of a popped entry still exists and is due.
-    fn is_due(&mut self, timer: &GroupTimerKey, entry: ElapsedMs, now: ElapsedMs) -> bool {
+    fn is_due(
+        &mut self,
+        timer: &GroupTimerKey,
+        entry: CoordinatorMonotonicMs,
+        now: CoordinatorMonotonicMs,
+    ) -> bool {
         let alarm = match timer {
             GroupTimerKey::Session(id, member) => {
                 let member = self.groups.get_mut(id).and_then(|it| it.member_mut(member));
@@ -120,7 +125,7 @@ impl GroupCoordinator {
             GroupTimerKey::Join(id) => self.groups.get_mut(id).map(|it| &mut it.join_alarm),
             GroupTimerKey::Sync(id) => self.groups.get_mut(id).map(|it| &mut it.sync_alarm),
             GroupTimerKey::Retention => Some(&mut self.retention),
-            GroupTimerKey::LargeCommit => Some(&mut self.large_commits.alarm),
+            GroupTimerKey::PendingLargeOffsetCommit => Some(&mut self.large_commits.alarm),
         };
         alarm.is_some_and(|alarm| self.alarms.is_due(alarm, entry, now, timer.clone()))
     }
@@ -140,7 +145,7 @@ impl GroupCoordinator {
             GroupTimerKey::Join(id) => on_join_alarm(&id, existing(groups, &id), context),
             GroupTimerKey::Sync(id) => on_sync_alarm(&id, existing(groups, &id), context),
             GroupTimerKey::Retention => self.remove_expired(now, out),
-            GroupTimerKey::LargeCommit => self.next_portion(now, out),
+            GroupTimerKey::PendingLargeOffsetCommit => self.next_portion(now, out),
         }
     }
 }
@@ -157,13 +162,13 @@ fn entry<'a>(groups: &'a mut GroupsById, id: &str) -> Option<(Rc<str>, &'a mut C
 }
 
 impl CoordinatorStateMachine for GroupCoordinator {
-    type Request = GroupRequest;
-    type Response = GroupResponse;
-    type Effect = logged_events::GroupLogEvent;
+    type Request = GroupCoordinatorRequest;
+    type Response = GroupCoordinatorResponse;
+    type Effect = logged_events::GroupRebalanceLogMessage;
 
     fn replay(
         &mut self,
-        origin: &ReplayedBatchInfo,
+        origin: &CoordinatorReplayBatchMetadata,
         offset: Offset,
         key: &[u8],
         value: Option<&[u8]>,
@@ -188,32 +193,40 @@ impl CoordinatorStateMachine for GroupCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        request: GroupRequest,
+        request: GroupCoordinatorRequest,
         out: &mut GroupActions,
     ) {
         let response = match request {
-            GroupRequest::Join(join) => return self.join(now, token, *join, out),
-            GroupRequest::Sync(request) => return self.sync(now, token, *request, out),
-            GroupRequest::Leave(request) => return self.leave(now, token, *request, out),
-            GroupRequest::Commit(commit) => return self.commit(now, token, *commit, out),
-            GroupRequest::TxnCommit(request) => {
+            GroupCoordinatorRequest::Join(join) => return self.join(now, token, *join, out),
+            GroupCoordinatorRequest::Sync(request) => return self.sync(now, token, *request, out),
+            GroupCoordinatorRequest::Leave(request) => {
+                return self.leave(now, token, *request, out);
+            }
+            GroupCoordinatorRequest::Commit(commit) => {
+                return self.commit(now, token, *commit, out);
+            }
+            GroupCoordinatorRequest::TxnCommit(request) => {
                 return self.commit_in_transaction(now, token, &request, out);
             }
-            GroupRequest::Delete(id) => return self.delete(now, token, &id, out),
-            GroupRequest::DeleteOffsets(request) => {
+            GroupCoordinatorRequest::Delete(id) => return self.delete(now, token, &id, out),
+            GroupCoordinatorRequest::DeleteOffsets(request) => {
                 return self.delete_offsets(now, token, &request, out);
             }
-            GroupRequest::Heartbeat(request) => {
-                GroupResponse::Heartbeat(self.heartbeat(now, &request, out))
+            GroupCoordinatorRequest::Heartbeat(request) => {
+                GroupCoordinatorResponse::Heartbeat(self.heartbeat(now, &request, out))
             }
-            GroupRequest::Fetch(request) => GroupResponse::Fetch(self.fetch_offsets(&request)),
-            GroupRequest::List(filter, after) => {
-                GroupResponse::List(self.list(&filter, after.as_deref()))
+            GroupCoordinatorRequest::Fetch(request) => {
+                GroupCoordinatorResponse::Fetch(self.fetch_offsets(&request))
             }
-            GroupRequest::Describe(id) => GroupResponse::Describe(self.describe(&id)),
-            GroupRequest::TopicsDeleted(topics) => {
+            GroupCoordinatorRequest::List(filter, after) => {
+                GroupCoordinatorResponse::List(self.list(&filter, after.as_deref()))
+            }
+            GroupCoordinatorRequest::Describe(id) => {
+                GroupCoordinatorResponse::Describe(self.describe(&id))
+            }
+            GroupCoordinatorRequest::TopicsDeleted(topics) => {
                 self.topics_deleted(now, &topics, out);
-                GroupResponse::TopicsDeleted
+                GroupCoordinatorResponse::TopicsDeleted
             }
         };
         out.push(CoordinatorAction::Response(token, response));
@@ -253,7 +266,7 @@ impl CoordinatorStateMachine for GroupCoordinator {
         }
     }
 
-    fn next_deadline(&self) -> Option<ElapsedMs> {
+    fn next_deadline(&self) -> Option<CoordinatorMonotonicMs> {
         self.alarms.next()
     }
 

@@ -9,7 +9,7 @@ pub const PAGE_SCAN_MAX: usize = 512;
 
 /// One page of a list ordered by id.
 #[derive(Clone, PartialEq, Debug)]
-pub struct ListingPage<T> {
+pub struct GroupOrTxnListingPage<T> {
     /// The matching entries.
     pub listed: Vec<T>,
     /// The next page starts after this id; `None` after the last page.
@@ -21,10 +21,10 @@ pub(crate) fn page_of<K: Borrow<str> + Ord, V, T>(
     all: &BTreeMap<K, V>,
     after: Option<&str>,
     mut list: impl FnMut(&str, &V) -> Option<T>,
-) -> ListingPage<T> {
+) -> GroupOrTxnListingPage<T> {
     let begin = after.map_or(Bound::Unbounded, Bound::Excluded);
     let mut rest = all.range::<str, _>((begin, Bound::Unbounded));
-    let mut page = ListingPage {
+    let mut page = GroupOrTxnListingPage {
         listed: Vec::new(),
         next_after: None,
     };

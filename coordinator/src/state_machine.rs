@@ -12,9 +12,9 @@
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
-use protocol::wire::{DecodeError, EncodeError, Encoder};
+use protocol::wire::{DecodeError, EncodeError, WireEncoder};
 
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 /// Identifies a waiting request. Chosen by the caller and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -36,9 +36,9 @@ pub struct CoordinatorRecord {
 /// A key or value of a record: its version, then the body that `encode` writes in that version.
 pub(crate) fn encoded(
     version: i16,
-    encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
+    encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
 ) -> Vec<u8> {
-    let mut encoder = Encoder::new();
+    let mut encoder = WireEncoder::new();
     encoder.i16(version);
     encode(&mut encoder, version).expect("values from requests fit into a record");
     encoder.finish().bytes
@@ -66,7 +66,7 @@ pub struct CoordinatorAppend {
 
 /// Properties of a replayed batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ReplayedBatchInfo {
+pub struct CoordinatorReplayBatchMetadata {
     /// The producer if the batch is transactional.
     pub producer: Option<ProducerIdAndEpoch>,
     /// The batch's largest timestamp.
@@ -110,7 +110,7 @@ pub trait CoordinatorStateMachine {
     /// Applies one record of the log, in order. Does not change the machine on error.
     fn replay(
         &mut self,
-        origin: &ReplayedBatchInfo,
+        origin: &CoordinatorReplayBatchMetadata,
         offset: Offset,
         key: &[u8],
         value: Option<&[u8]>,
@@ -150,7 +150,7 @@ pub trait CoordinatorStateMachine {
     fn on_time(&mut self, now: CoordinatorTime, out: &mut Vec<CoordinatorAction<Self>>);
 
     /// When `on_time` must be called next.
-    fn next_deadline(&self) -> Option<ElapsedMs>;
+    fn next_deadline(&self) -> Option<CoordinatorMonotonicMs>;
 
     /// Unloads the partition: completes every waiting request with NOT_COORDINATOR.
     fn on_unload(&mut self, out: &mut Vec<CoordinatorAction<Self>>);

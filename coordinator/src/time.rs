@@ -1,6 +1,6 @@
 //! Time for coordinators, by two clocks, since the wall clock may be changed while the node runs.
 //!
-//! Deadlines use [`ElapsedMs`], which is monotonic. Recorded times are wall-clock times of the
+//! Deadlines use [`CoordinatorMonotonicMs`], which is monotonic. Recorded times are wall-clock times of the
 //! event. The age of an event that happened after the log was loaded is measured by the monotonic
 //! clock, so setting the wall clock has no effect on it. An event read from the log only has its
 //! wall-clock time, and is at least as old as the load.
@@ -11,18 +11,18 @@ use protocol::ids::TimestampMs;
 
 /// Milliseconds since the coordinator started to load its log, by the monotonic clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub struct ElapsedMs(pub i64);
+pub struct CoordinatorMonotonicMs(pub i64);
 
-impl Add<i64> for ElapsedMs {
-    type Output = ElapsedMs;
-    fn add(self, ms: i64) -> ElapsedMs {
-        ElapsedMs(self.0.saturating_add(ms))
+impl Add<i64> for CoordinatorMonotonicMs {
+    type Output = CoordinatorMonotonicMs;
+    fn add(self, ms: i64) -> CoordinatorMonotonicMs {
+        CoordinatorMonotonicMs(self.0.saturating_add(ms))
     }
 }
 
-impl Sub for ElapsedMs {
+impl Sub for CoordinatorMonotonicMs {
     type Output = i64;
-    fn sub(self, from: ElapsedMs) -> i64 {
+    fn sub(self, from: CoordinatorMonotonicMs) -> i64 {
         self.0 - from.0
     }
 }
@@ -33,14 +33,14 @@ pub struct CoordinatorTime {
     /// Wall-clock time, which is recorded.
     pub wall: TimestampMs,
     /// Monotonic time, for deadlines.
-    pub elapsed: ElapsedMs,
+    pub elapsed: CoordinatorMonotonicMs,
 }
 
 impl CoordinatorTime {
     /// A timestamp of this moment, to record and to compare with later times.
     #[must_use]
-    pub fn stamp(self) -> PastEventTime {
-        PastEventTime {
+    pub fn stamp(self) -> CoordinatorPastEventTime {
+        CoordinatorPastEventTime {
             wall: self.wall,
             elapsed: Some(self.elapsed),
         }
@@ -58,16 +58,16 @@ impl std::ops::AddAssign<i64> for CoordinatorTime {
 
 /// The time of a past event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PastEventTime {
+pub struct CoordinatorPastEventTime {
     /// Wall-clock time, as recorded.
     pub wall: TimestampMs,
     /// `None` if read from the log.
-    elapsed: Option<ElapsedMs>,
+    elapsed: Option<CoordinatorMonotonicMs>,
 }
 
 /// Whether a duration has passed since an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DurationPassed {
+pub enum CoordinatorExpiryVerdict {
     /// The duration has not passed.
     No,
     /// It has passed by the wall clock, which may be or have been wrong.
@@ -76,11 +76,11 @@ pub enum DurationPassed {
     Yes,
 }
 
-impl PastEventTime {
+impl CoordinatorPastEventTime {
     /// A time read from the log or set by a client.
     #[must_use]
-    pub fn recorded(wall: TimestampMs) -> PastEventTime {
-        PastEventTime {
+    pub fn recorded(wall: TimestampMs) -> CoordinatorPastEventTime {
+        CoordinatorPastEventTime {
             wall,
             elapsed: None,
         }
@@ -88,15 +88,15 @@ impl PastEventTime {
 
     /// Whether `ms` milliseconds have passed since this time.
     #[must_use]
-    pub fn passed(self, ms: i64, now: CoordinatorTime) -> DurationPassed {
+    pub fn passed(self, ms: i64, now: CoordinatorTime) -> CoordinatorExpiryVerdict {
         if now.elapsed - self.elapsed.unwrap_or_default() >= ms {
-            return DurationPassed::Yes;
+            return CoordinatorExpiryVerdict::Yes;
         }
         // A client may have set any time.
         let by_wall_clock = now.wall.0.saturating_sub(self.wall.0) >= ms;
         match self.elapsed.is_none() && by_wall_clock {
-            true => DurationPassed::ByWallClock,
-            false => DurationPassed::No,
+            true => CoordinatorExpiryVerdict::ByWallClock,
+            false => CoordinatorExpiryVerdict::No,
         }
     }
 }
@@ -108,28 +108,40 @@ mod tests {
     fn at(wall: i64, elapsed: i64) -> CoordinatorTime {
         CoordinatorTime {
             wall: TimestampMs(wall),
-            elapsed: ElapsedMs(elapsed),
+            elapsed: CoordinatorMonotonicMs(elapsed),
         }
     }
 
     #[test]
     fn setting_the_wall_clock_affects_only_recorded_times() {
         let here = at(1_000, 10).stamp();
-        let read = PastEventTime::recorded(TimestampMs(1_000));
+        let read = CoordinatorPastEventTime::recorded(TimestampMs(1_000));
         for (now, of_here, of_read) in [
-            (at(1_099, 109), DurationPassed::No, DurationPassed::Yes),
+            (
+                at(1_099, 109),
+                CoordinatorExpiryVerdict::No,
+                CoordinatorExpiryVerdict::Yes,
+            ),
             (
                 at(1_100, 50),
-                DurationPassed::No,
-                DurationPassed::ByWallClock,
+                CoordinatorExpiryVerdict::No,
+                CoordinatorExpiryVerdict::ByWallClock,
             ),
             (
                 at(9_000, 50),
-                DurationPassed::No,
-                DurationPassed::ByWallClock,
+                CoordinatorExpiryVerdict::No,
+                CoordinatorExpiryVerdict::ByWallClock,
             ),
-            (at(-9_000, 99), DurationPassed::No, DurationPassed::No),
-            (at(-9_000, 110), DurationPassed::Yes, DurationPassed::Yes),
+            (
+                at(-9_000, 99),
+                CoordinatorExpiryVerdict::No,
+                CoordinatorExpiryVerdict::No,
+            ),
+            (
+                at(-9_000, 110),
+                CoordinatorExpiryVerdict::Yes,
+                CoordinatorExpiryVerdict::Yes,
+            ),
         ] {
             assert_eq!(here.passed(100, now), of_here, "{now:?}");
             assert_eq!(read.passed(100, now), of_read, "{now:?}");

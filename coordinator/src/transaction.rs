@@ -42,7 +42,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, PartitionIndex};
 use protocol::messages::{describe_transactions, list_transactions};
 
-use crate::page::ListingPage;
+use crate::page::GroupOrTxnListingPage;
 use crate::state_machine::{CoordinatorRequestId, ProducerIdAndEpoch};
 
 /// A partition of any topic, by the topic's name.
@@ -73,8 +73,8 @@ pub struct TxnCoordinatorSettings {
 
 /// Requests to a transaction coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum TxnRequest {
-    /// Assigns a producer id and epoch to a transactional id. Returns [`TxnResponse::Producer`].
+pub enum TxnCoordinatorRequest {
+    /// Assigns a producer id and epoch to a transactional id. Returns [`TxnCoordinatorResponse::Producer`].
     InitProducerId {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
@@ -83,7 +83,7 @@ pub enum TxnRequest {
         /// The producer's current id and epoch, if it continues after an error (KIP-360).
         expected: Option<ProducerIdAndEpoch>,
     },
-    /// Adds partitions to the transaction. Returns [`TxnResponse::Done`].
+    /// Adds partitions to the transaction. Returns [`TxnCoordinatorResponse::Done`].
     AddPartitions {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
@@ -93,7 +93,7 @@ pub enum TxnRequest {
         partitions: BTreeSet<TxnTopicPartition>,
     },
     /// Checks whether partitions are part of the transaction (KIP-890). Returns
-    /// [`TxnResponse::Verified`].
+    /// [`TxnCoordinatorResponse::Verified`].
     VerifyPartitions {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
@@ -102,7 +102,7 @@ pub enum TxnRequest {
         /// The partitions that the producer is about to write to.
         partitions: BTreeSet<TxnTopicPartition>,
     },
-    /// Ends the transaction. Returns [`TxnResponse::Done`] once the decision is recorded; markers
+    /// Ends the transaction. Returns [`TxnCoordinatorResponse::Done`] once the decision is recorded; markers
     /// are written afterwards.
     EndTransaction {
         /// The producer's `transactional.id`.
@@ -112,35 +112,35 @@ pub enum TxnRequest {
         /// Commit or abort.
         result: TransactionResult,
     },
-    /// Describes a transactional id. Returns [`TxnResponse::Described`].
+    /// Describes a transactional id. Returns [`TxnCoordinatorResponse::Described`].
     Describe(Arc<str>),
     /// One page of transactional ids, ordered by id, starting after this one. Returns
-    /// [`TxnResponse::Listed`].
+    /// [`TxnCoordinatorResponse::Listed`].
     List(ListTransactionsFilter, Option<String>),
 }
 
-impl TxnRequest {
+impl TxnCoordinatorRequest {
     /// The error for requests that are invalid in any state, also while the partition is being
     /// loaded.
     #[must_use]
     pub fn rejection(&self, timeout_ms_max: i32) -> Option<ErrorCode> {
         let (id, timeout_ms) = match self {
-            TxnRequest::InitProducerId {
+            TxnCoordinatorRequest::InitProducerId {
                 transactional_id,
                 timeout_ms,
                 ..
             } => (transactional_id, Some(*timeout_ms)),
-            TxnRequest::AddPartitions {
+            TxnCoordinatorRequest::AddPartitions {
                 transactional_id, ..
             }
-            | TxnRequest::VerifyPartitions {
+            | TxnCoordinatorRequest::VerifyPartitions {
                 transactional_id, ..
             }
-            | TxnRequest::EndTransaction {
+            | TxnCoordinatorRequest::EndTransaction {
                 transactional_id, ..
             }
-            | TxnRequest::Describe(transactional_id) => (transactional_id, None),
-            TxnRequest::List(..) => return None,
+            | TxnCoordinatorRequest::Describe(transactional_id) => (transactional_id, None),
+            TxnCoordinatorRequest::List(..) => return None,
         };
         if id.is_empty() {
             return Some(ErrorCode::InvalidRequest);
@@ -152,7 +152,7 @@ impl TxnRequest {
 
 /// Responses of a transaction coordinator.
 #[derive(Clone, PartialEq, Debug)]
-pub enum TxnResponse {
+pub enum TxnCoordinatorResponse {
     /// The request was rejected.
     Rejected(ErrorCode),
     /// The assigned producer id and epoch.
@@ -164,7 +164,7 @@ pub enum TxnResponse {
     /// The description of the id.
     Described(describe_transactions::TransactionState<'static>),
     /// One page of the matching ids.
-    Listed(ListingPage<list_transactions::TransactionState<'static>>),
+    Listed(GroupOrTxnListingPage<list_transactions::TransactionState<'static>>),
 }
 
 /// Actions of a transaction coordinator other than appends.
@@ -181,13 +181,13 @@ pub enum TxnCoordinatorEffect {
 
 /// Identifies one attempt to write markers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct TxnMarkersId(pub u64);
+pub struct TxnMarkerWriteAttemptId(pub u64);
 
 /// The markers of one transaction: one for each partition, written with acks=all.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TxnMarkers {
     /// Passed to [`TransactionCoordinator::on_markers`].
-    pub id: TxnMarkersId,
+    pub id: TxnMarkerWriteAttemptId,
     /// The producer of the transaction.
     pub producer: ProducerIdAndEpoch,
     /// Commit or abort.

@@ -1,5 +1,5 @@
 //! Measures the cost of an append compared with a bare write: CPU seconds per GB of `enqueue`,
-//! `start_write`, `LogWrite::run` and `finish_write`, and of a loop of CRC-32C and `pwritev` with the
+//! `start_write`, `PlannedLogWrite::run` and `finish_write`, and of a loop of CRC-32C and `pwritev` with the
 //! same buffers. Both run alternately in one process.
 //!
 //! `cargo run --release -p chiplog-engine --example append_cost -- <directory> [batch bytes]
@@ -20,7 +20,7 @@ use std::sync::Arc;
 const BYTES_A_ROUND: usize = 1 << 30;
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
-struct AppendWorkload {
+struct AppendBenchmarkWorkload {
     directory: PathBuf,
     batch: Bytes,
     batches_a_write: usize,
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
         "batches of {} bytes, {batches_a_write} a write",
         batch.len()
     );
-    let load = |validation| AppendWorkload {
+    let load = |validation| AppendBenchmarkWorkload {
         directory: directory.clone(),
         batch: batch.clone(),
         batches_a_write,
@@ -95,7 +95,7 @@ fn batch_of(bytes: usize) -> Bytes {
     }
 }
 
-impl AppendWorkload {
+impl AppendBenchmarkWorkload {
     fn writes(&self) -> usize {
         BYTES_A_ROUND / self.batch.len() / self.batches_a_write
     }

@@ -2,7 +2,7 @@
 //!
 //! Blocking: shutdown code and `ring::offload`.
 
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::append::roll::FinalIndexEntries;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
@@ -40,7 +40,7 @@ impl Log {
         FinalIndexEntries::of(&self.segments.active).store_blocking(&self.directory)?;
         self.snapshots
             .take(&self.directory, self.log_end, &self.producers)?;
-        if let Some(flush) = self.start_flush(FlushScope::WholeLog) {
+        if let Some(flush) = self.start_flush(LogFlushScope::WholeLog) {
             let flushed = flush.run_blocking();
             self.finish_flush(flushed)
                 .map_err(|error| io::Error::other(error.to_string()))?;

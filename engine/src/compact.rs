@@ -32,17 +32,17 @@ use std::io;
 #[cfg(test)]
 pub(crate) use key_map::SLOT_BYTES as KEY_BYTES;
 
-pub use dirty_range::{CleanableRange, DirtyRangeCheck};
+pub use dirty_range::{CleanableRange, PlannedCompactionDirtyRangeCheck};
 pub use run::{
     CleanedSegmentGroup, CompactionResources, CompactionStats, CompactionStepResult,
     LogCompactionRun,
 };
-pub use swap::{SegmentSwap, SegmentsSwappedOnDisk};
+pub use swap::{CompletedCleanedSegmentSwap, PlannedCleanedSegmentSwap};
 pub use throttle::{CompactionStopSignal, CompactionThrottler};
 
 /// The consequence of a failed compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CompactionFailureSeverity {
+pub enum CompactionFailureRetryability {
     /// Space, files or memory ran out. The compaction can be repeated later.
     Shortage,
     /// The log is not compacted until the next start.
@@ -51,14 +51,14 @@ pub enum CompactionFailureSeverity {
 
 /// The state of a log's compaction.
 #[derive(Debug, Default)]
-pub(crate) struct LogCleaningStatus {
+pub(crate) struct CleanerCheckpointAndFailedFlag {
     /// Everything below has been compacted: the cleaner checkpoint.
     cleaned_to: Option<Offset>,
     /// Compaction failed and is disabled until the next start.
     failed: bool,
 }
 
-impl LogCleaningStatus {
+impl CleanerCheckpointAndFailedFlag {
     /// The log was truncated to `target`: later records were never compacted.
     pub(crate) fn forget_from(&mut self, target: Offset) {
         self.cleaned_to = self.cleaned_to.map(|offset| offset.min(target));
@@ -87,18 +87,18 @@ impl Log {
 
     /// Decides whether a compaction that failed with `error` can be repeated. If not, it disables
     /// compaction of this log until the next start.
-    pub fn fail_compaction(&mut self, error: &io::Error) -> CompactionFailureSeverity {
+    pub fn fail_compaction(&mut self, error: &io::Error) -> CompactionFailureRetryability {
         let partition = &self.topic_partition;
         if is_transient(error) {
             tracing::warn!(%partition, %error, "compaction failed; retrying later");
-            return CompactionFailureSeverity::Shortage;
+            return CompactionFailureRetryability::Shortage;
         }
         tracing::error!(
             %partition, %error,
             "compaction failed; this log will not be compacted until the next start"
         );
         self.compaction.failed = true;
-        CompactionFailureSeverity::Uncleanable
+        CompactionFailureRetryability::Uncleanable
     }
 }
 

@@ -28,7 +28,7 @@ pub enum BatchValidationLevel {
 
 /// How batches are compressed in the log (`compression.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StoredCompression {
+pub enum TopicCompressionConfig {
     /// As the producer compressed them.
     Producer,
     /// With this codec and level (`compression.gzip.level`, `compression.zstd.level`); other
@@ -87,7 +87,7 @@ pub struct LogConfig {
     /// How much of a client's batch is checked.
     pub validation: BatchValidationLevel,
     /// `compression.type` and the levels.
-    pub compression: StoredCompression,
+    pub compression: TopicCompressionConfig,
     /// `flush.messages`: a flush is due after this many records.
     pub flush_records: i64,
     /// `flush.ms`: a flush is due after this long; the caller measures the time.
@@ -126,7 +126,7 @@ impl Default for LogConfig {
             timestamp_before_ms_max: i64::MAX,
             timestamp_after_ms_max: i64::MAX,
             validation: BatchValidationLevel::Relaxed,
-            compression: StoredCompression::Producer,
+            compression: TopicCompressionConfig::Producer,
             flush_records: i64::MAX,
             flush_interval_ms: i64::MAX,
             file_delete_delay_ms: 60_000,

@@ -20,8 +20,8 @@ pub(crate) mod stray;
 pub(crate) mod zookeeper_checkpoint;
 
 use crate::config::LogConfig;
-use crate::directory::health::DirectoryHealth;
-use crate::directory::lock::{DirectoryLock, DirectoryLockError};
+use crate::directory::health::LogDirectoryHealth;
+use crate::directory::lock::{LogDirectoryLock, LogDirectoryLockError};
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
@@ -52,18 +52,18 @@ pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";
 #[derive(Debug)]
 pub struct LogDirectory {
     path: PathBuf,
-    disk: ring::Disk,
+    disk: ring::FileSystemHandle,
     identity: Mutex<Option<MetaProperties>>,
     clean: bool,
     /// Read when the first log is opened, which also removes the marker.
-    opened: OnceLock<DirectoryCheckpoints>,
-    health: Arc<DirectoryHealth>,
-    _lock: DirectoryLock,
+    opened: OnceLock<LogDirectoryCheckpoints>,
+    health: Arc<LogDirectoryHealth>,
+    _lock: LogDirectoryLock,
 }
 
 /// The checkpoints as found at start-up.
 #[derive(Debug, Default)]
-struct DirectoryCheckpoints {
+struct LogDirectoryCheckpoints {
     recovery_points: HashMap<TopicPartition, Offset>,
     log_starts: HashMap<TopicPartition, Offset>,
     high_watermarks: HashMap<TopicPartition, Offset>,
@@ -119,7 +119,7 @@ pub struct LogLoadOptions<'a> {
 
 /// The result of loading a log directory.
 #[derive(Debug, Default)]
-pub struct DirectoryLoadResult {
+pub struct LogDirectoryLoadResult {
     /// The logs, sorted by partition.
     pub logs: Vec<Log>,
     /// Directories whose log could not be opened, and why.
@@ -141,12 +141,12 @@ impl LogDirectory {
             source,
         };
         disk::make_directories(&path).map_err(io)?;
-        let lock = DirectoryLock::take(&path).map_err(|error| match error {
-            DirectoryLockError::Held(pid) => LogDirectoryError::InUse {
+        let lock = LogDirectoryLock::take(&path).map_err(|error| match error {
+            LogDirectoryLockError::Held(pid) => LogDirectoryError::InUse {
                 path: path.clone(),
                 pid,
             },
-            DirectoryLockError::Io(source) => io(source),
+            LogDirectoryLockError::Io(source) => io(source),
         })?;
         let identity = MetaProperties::read(&path).map_err(io)?;
         let (clean, _) = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io)?;
@@ -155,7 +155,7 @@ impl LogDirectory {
             clean,
             opened: OnceLock::new(),
             health: Arc::default(),
-            disk: ring::Disk::holding(&path),
+            disk: ring::FileSystemHandle::holding(&path),
             path,
             _lock: lock,
         })
@@ -167,13 +167,13 @@ impl LogDirectory {
     }
 
     /// The file system of the directory.
-    pub fn disk(&self) -> ring::Disk {
+    pub fn disk(&self) -> ring::FileSystemHandle {
         self.disk
     }
 
     /// Whether the directory can be used, that is, no failed write or sync has put its files in
     /// doubt.
-    pub fn health(&self) -> &DirectoryHealth {
+    pub fn health(&self) -> &LogDirectoryHealth {
         &self.health
     }
 
@@ -196,7 +196,7 @@ impl LogDirectory {
 
     /// Loads every log but the metadata log, several in parallel. Removes logs marked as deleted;
     /// leaves directories alone that are not partitions.
-    pub fn load_logs(&self, options: &LogLoadOptions<'_>) -> io::Result<DirectoryLoadResult> {
+    pub fn load_logs(&self, options: &LogLoadOptions<'_>) -> io::Result<LogDirectoryLoadResult> {
         self.begin_use()?;
         let (mut partitions, mut broken_links) = (Vec::new(), Vec::new());
         for entry in disk::list(&self.path)? {
@@ -241,10 +241,10 @@ impl LogDirectory {
         &self,
         partitions: &[TopicPartition],
         options: &LogLoadOptions<'_>,
-    ) -> DirectoryLoadResult {
+    ) -> LogDirectoryLoadResult {
         let next = AtomicUsize::new(0);
         let progress = LogLoadProgress::of(partitions.len());
-        let loaded = Mutex::new(DirectoryLoadResult::default());
+        let loaded = Mutex::new(LogDirectoryLoadResult::default());
         let work = || {
             while let Some(tp) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let config = (options.config)(&tp.topic);
@@ -374,13 +374,13 @@ impl LogDirectory {
 
     /// The checkpoints at the time when the first log was opened or created. From then on the
     /// directory does not count as cleanly closed, even after a power loss.
-    fn begin_use(&self) -> io::Result<&DirectoryCheckpoints> {
+    fn begin_use(&self) -> io::Result<&LogDirectoryCheckpoints> {
         if let Some(known) = self.opened.get() {
             return Ok(known);
         }
         let recovery_points = self.read_checkpoint(RECOVERY_POINTS)?;
         let cleaned = self.read_checkpoint(CLEANED)?;
-        let checkpoints = DirectoryCheckpoints {
+        let checkpoints = LogDirectoryCheckpoints {
             in_doubt: recovery_points.is_none() || cleaned.is_none(),
             recovery_points: recovery_points.unwrap_or_default(),
             log_starts: self.read_checkpoint(LOG_STARTS)?.unwrap_or_default(),

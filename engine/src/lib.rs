@@ -2,8 +2,8 @@
 //! leader epochs, producer states, recovery, and log directories.
 //!
 //! Knows nothing of the network, of replicas or of other partitions. A [`log::Log`] belongs to one
-//! core. Operations on files are either plans that own what they need (`LogWrite`, `LogReadPlan`, `LogFlush`,
-//! `OffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
+//! core. Operations on files are either plans that own what they need (`PlannedLogWrite`, `ReadyOrPendingLogRead`, `PlannedLogFlush`,
+//! `ReadyOrPendingOffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
 //!
 //! - An append: `append` (types) → `append/check_batches_and_enqueue` (first checks) → `append/validate_and_convert` (only if
@@ -40,33 +40,35 @@ mod truncate;
 
 pub use append::check_batches_and_enqueue::{AppendCheckOutcome, QueuedAppend};
 pub use append::finish::CompletedAppend;
-pub use append::flush::{CompletedFlush, FlushScope, LogFlush};
+pub use append::flush::{LogFlushResult, LogFlushScope, PlannedLogFlush};
 pub use append::validate_and_convert::UnvalidatedAppend;
-pub use append::write::{CompletedWrite, LogWrite};
+pub use append::write::{LogWriteResult, PlannedLogWrite};
 pub use close::ClosedLogCheckpoint;
-pub use directory::contents::{DirectoryContents, MetadataLogStatus, identity_file};
-pub use directory::health::DirectoryHealth;
+pub use directory::contents::{
+    LogDirectoryContentsSummary, MetadataLogPresenceOnDisk, identity_file,
+};
+pub use directory::health::LogDirectoryHealth;
 pub use directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 pub use directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 pub use directory::replica_checkpoint::ReplicaCompletenessCheckpoint;
 pub use directory::scan_partitions::PartitionOnDisk;
 pub use directory::space::DiskSpace;
-pub use directory::zookeeper_checkpoint::ZooKeeperCheckpoint;
+pub use directory::zookeeper_checkpoint::ZkBrokerChangeCountCheckpoint;
 pub use disk::error::DiskError;
 pub use index::transactions::{AbortedTransaction, PlannedTxnIndexLookup};
 pub use leader_epochs::LeaderEpochEnd;
-pub use metadata_log_files::quorum_state::QuorumState;
-pub use move_log::exchange::{CompletedFutureLogSwap, FutureLogSwap, FutureLogSwapError};
+pub use metadata_log_files::quorum_state::QuorumStateFileContents;
+pub use move_log::exchange::{CompletedFutureLogSwap, FutureLogSwapError, PlannedFutureLogSwap};
 pub use move_log::future_log::{
-    FutureLogChunk, FutureLogCopyError, FutureLogOnDisk, FutureLogRead,
+    FutureLogChunk, FutureLogCopyError, FutureLogOnDisk, PlannedReadForFutureLogCopy,
 };
 pub use open::error::LogOpenError;
 pub use producers::describe::ActiveProducer;
 pub use producers::verification::VerificationGuard;
 pub use read::log_slice::LogSlice;
-pub use read::offset_lookup::{ListOffsetsQuery, OffsetLookup, TimestampAndOffset};
+pub use read::offset_lookup::{ListOffsetsQuery, ReadyOrPendingOffsetLookup, TimestampAndOffset};
 pub use read::segment_offsets::SegmentListView;
-pub use read::{LogReadError, LogReadPlan, LogReadRange, PendingLogRead};
-pub use retention::{ExpiredRange, RetentionCheck, SegmentsPendingDeletion};
+pub use read::{LogReadError, LogReadRange, PendingLogRead, ReadyOrPendingLogRead};
+pub use retention::{ExpiredSegmentRange, PlannedLogRetentionCheck, SegmentsPendingDeletion};
 pub use segment::open_files::set_open_segments_max;
 pub use segment::removal::DelayedFileRemoval;

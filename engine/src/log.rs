@@ -2,23 +2,23 @@
 //!
 //! A [`Log`] is owned by one shard. It is `Send`, so that another thread can load it and
 //! `ring::offload` can borrow it. Operations on files are either plans that own what they need
-//! (`LogWrite`, `LogReadPlan`, `LogFlush`, `OffsetLookup`) or documented as blocking. The steps of an append are
+//! (`PlannedLogWrite`, `ReadyOrPendingLogRead`, `PlannedLogFlush`, `ReadyOrPendingOffsetLookup`) or documented as blocking. The steps of an append are
 //! in `check_batches_and_enqueue`, `assign_offsets_and_plan_write`, `write` and `finish`.
 //!
 //! Invariants: `log_start <= recovery_point <= log_end`; the active segment contains the end of the
 //! log; base offsets of segments increase; at most one write and one flush are in flight.
 
-use crate::append::assign_offsets_and_plan_write::InFlightWrite;
+use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::check_batches_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
 use crate::append::{AppendError, AppendRequest};
-use crate::compact::LogCleaningStatus;
+use crate::compact::CleanerCheckpointAndFailedFlag;
 use crate::config::LogConfig;
-use crate::directory::health::DirectoryHealth;
+use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
 use crate::leader_epochs::{LeaderEpochCache, LeaderEpochEnd};
 use crate::producers::table::ProducerStateTable;
-use crate::read::cursors::ReadCursors;
+use crate::read::cursors::NextLogReadPositionCache;
 use crate::segment::active::ActiveSegment;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
@@ -44,20 +44,20 @@ pub struct Log {
     /// The epochs have changed since the checkpoint was written.
     pub(crate) epochs_dirty: bool,
     pub(crate) producers: ProducerStateTable,
-    pub(crate) snapshots: ProducerSnapshots,
+    pub(crate) snapshots: ProducerSnapshotFileOffsets,
     pub(crate) queue: AppendQueue,
-    pub(crate) in_flight: Option<InFlightWrite>,
+    pub(crate) in_flight: Option<InFlightLogWriteState>,
     /// The last write's buffers, for reuse.
-    pub(crate) spare: InFlightWrite,
+    pub(crate) spare: InFlightLogWriteState,
     pub(crate) flush: UnflushedLogFiles,
-    pub(crate) read_cursors: Arc<ReadCursors>,
-    pub(crate) compaction: LogCleaningStatus,
+    pub(crate) read_cursors: Arc<NextLogReadPositionCache>,
+    pub(crate) compaction: CleanerCheckpointAndFailedFlag,
     /// A timestamp in the future that prevents retention was logged.
     pub(crate) future_reported: Arc<AtomicBool>,
     /// Files that recovery removed from the log.
     pub(crate) removed_files: Option<DelayedFileRemoval>,
     /// Shared by all logs of the directory: when it fails, all of them are offline.
-    pub(crate) health: Arc<DirectoryHealth>,
+    pub(crate) health: Arc<LogDirectoryHealth>,
 }
 
 /// The files with batches, oldest first.
@@ -69,7 +69,7 @@ pub(crate) struct LogSegments {
 
 /// The producer snapshots on disk.
 #[derive(Debug, Default)]
-pub(crate) struct ProducerSnapshots {
+pub(crate) struct ProducerSnapshotFileOffsets {
     pub(crate) offsets: BTreeSet<Offset>,
     /// No further snapshot is needed up to this offset.
     pub(crate) covered: Offset,
@@ -207,7 +207,7 @@ impl Log {
     }
 
     /// The file system of the log. Blocking calls for the log belong on its threads.
-    pub fn disk(&self) -> ring::Disk {
+    pub fn disk(&self) -> ring::FileSystemHandle {
         self.segments.active.file.disk()
     }
 

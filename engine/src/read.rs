@@ -1,7 +1,7 @@
 //! Reads: find the slice of a segment's file for an offset.
 //!
 //! Reads near the end of the log, or where an earlier read ended, are served from memory
-//! ([`LogReadPlan::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
+//! ([`ReadyOrPendingLogRead::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
 //! index returns a position before the batch, and a walk over headers finds the batch. The walk
 //! does not block while the pages are cached, and uses the ring otherwise. A read never returns
 //! more than one segment or records beyond the upper bound.
@@ -15,12 +15,12 @@ mod search;
 pub(crate) mod segment_offsets;
 
 use crate::disk;
-use crate::index::entry::{PositionWithOffsetBounds, floor, relative_to_search};
+use crate::index::entry::{IndexedPositionWithOffsetBounds, floor, relative_to_search};
 use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
-use crate::read::cursors::ReadCursors;
+use crate::read::cursors::NextLogReadPositionCache;
 use crate::read::log_slice::LogSlice;
 use crate::read::search::{BatchSearchResult, find, find_from};
 use crate::segment::active::SegmentSearchStart;
@@ -30,7 +30,7 @@ use crate::segment::sealed::SealedSegment;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
-use ring::{Disk, DiskCallKind};
+use ring::{DiskCallKind, FileSystemHandle};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl LogReadError {
 
 /// A read of a valid range: its slice is known already, or must be searched for in the file.
 #[derive(Debug)]
-pub enum LogReadPlan {
+pub enum ReadyOrPendingLogRead {
     /// The slice was located without file access.
     Ready(LogSlice),
     /// Needs the file.
@@ -95,7 +95,7 @@ pub struct PendingLogRead {
     /// Index of the first segment to search; the number of sealed segments means the active one.
     at: usize,
     active: ActiveSegmentReadView,
-    cursors: Arc<ReadCursors>,
+    cursors: Arc<NextLogReadPositionCache>,
 }
 
 /// The active segment as it was when the read was accepted.
@@ -126,7 +126,7 @@ struct SegmentReadView {
 
 impl Log {
     /// Plans a read, or serves it from memory.
-    pub fn read(&self, from: LogReadRange) -> Result<LogReadPlan, LogReadError> {
+    pub fn read(&self, from: LogReadRange) -> Result<ReadyOrPendingLogRead, LogReadError> {
         let (offset, log_start, log_end) = (from.offset, self.log_start, self.log_end);
         if offset < log_start || offset > log_end {
             return Err(LogReadError::OffsetOutOfRange {
@@ -141,12 +141,14 @@ impl Log {
         };
         if offset >= from.upper_bound {
             let file = self.segments.active.file.clone();
-            return Ok(LogReadPlan::Ready(LogSlice::empty(file)));
+            return Ok(ReadyOrPendingLogRead::Ready(LogSlice::empty(file)));
         }
         if let Some(slice) = self.read_tail(&from).or_else(|| self.continue_read(&from)) {
-            return Ok(LogReadPlan::Ready(slice));
+            return Ok(ReadyOrPendingLogRead::Ready(slice));
         }
-        Ok(LogReadPlan::Pending(Box::new(self.plan_read(from))))
+        Ok(ReadyOrPendingLogRead::Pending(Box::new(
+            self.plan_read(from),
+        )))
     }
 
     fn read_tail(&self, from: &LogReadRange) -> Option<LogSlice> {
@@ -236,7 +238,7 @@ impl Log {
     }
 }
 
-impl LogReadPlan {
+impl ReadyOrPendingLogRead {
     /// Searches the segment's file for the first batch and returns the slice that starts there.
     pub async fn run(self) -> io::Result<LogSlice> {
         match self {
@@ -262,7 +264,7 @@ impl PendingLogRead {
         Ok(LogSlice::empty(self.active.file))
     }
 
-    fn disk(&self) -> Disk {
+    fn disk(&self) -> FileSystemHandle {
         self.active.file.disk()
     }
 
@@ -308,14 +310,18 @@ impl PendingLogRead {
             }
             None => {
                 repair::mark_damaged(&self.active.index_damaged, &self.active.offset_index);
-                PositionWithOffsetBounds::BEGINNING
+                IndexedPositionWithOffsetBounds::BEGINNING
             }
         };
         let walk = BatchHeaderWalk::new(repaired.position, view.end);
         find(&view.file, walk, |b| b.last_offset >= offset).await
     }
 
-    async fn floor(&self, at: usize, offset: Offset) -> io::Result<PositionWithOffsetBounds> {
+    async fn floor(
+        &self,
+        at: usize,
+        offset: Offset,
+    ) -> io::Result<IndexedPositionWithOffsetBounds> {
         match self.sealed.get(at) {
             Some(segment) => segment.floor(offset, self.disk()).await,
             None if offset == self.from.offset => self.resolve(&self.active.start, offset).await,
@@ -355,7 +361,7 @@ impl PendingLogRead {
         &self,
         start: &SegmentSearchStart,
         offset: Offset,
-    ) -> io::Result<PositionWithOffsetBounds> {
+    ) -> io::Result<IndexedPositionWithOffsetBounds> {
         if let SegmentSearchStart::At(floor) = start {
             return Ok(*floor);
         }
@@ -370,7 +376,7 @@ impl PendingLogRead {
         // Without the index the walk starts at the beginning of the segment.
         Ok(known
             .and_then(Result::ok)
-            .unwrap_or(PositionWithOffsetBounds::BEGINNING))
+            .unwrap_or(IndexedPositionWithOffsetBounds::BEGINNING))
     }
 }
 
@@ -396,7 +402,7 @@ fn slice_from(
     view: SegmentReadView,
     first: &BatchLocation,
     limit: Position,
-    cursors: &ReadCursors,
+    cursors: &NextLogReadPositionCache,
 ) -> LogSlice {
     let available_bytes = limit.0.saturating_sub(first.position.0);
     let bytes = wanted_bytes(from, first.bytes, available_bytes);

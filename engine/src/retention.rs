@@ -2,7 +2,7 @@
 //! `retention.bytes`, and those whose records exceed `retention.ms`. In this order, as in Kafka,
 //! and never at or above the high watermark.
 //!
-//! Three steps: [`Log::check_retention`] plans a check, [`RetentionCheck::run_blocking`] examines
+//! Three steps: [`Log::check_retention`] plans a check, [`PlannedLogRetentionCheck::run_blocking`] examines
 //! the files and decides, [`Log::drop_expired`] removes the segments from the log and returns the
 //! pending rename of their files. If the active segment has expired too, the caller closes it first
 //! ([`Log::start_roll`]).
@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A planned check of a log's segments.
 #[derive(Debug)]
-pub struct RetentionCheck {
+pub struct PlannedLogRetentionCheck {
     sealed: Arc<Vec<Arc<SealedSegment>>>,
     active: ActiveSegmentRetentionView,
     log_start: Offset,
@@ -47,7 +47,7 @@ struct ActiveSegmentRetentionView {
 
 /// The segments to delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ExpiredRange {
+pub struct ExpiredSegmentRange {
     /// All segments that end at or before this offset.
     before: Offset,
     with_active: bool,
@@ -64,7 +64,7 @@ pub struct SegmentsPendingDeletion {
     delay_ms: i64,
 }
 
-impl ExpiredRange {
+impl ExpiredSegmentRange {
     /// Whether the active segment has expired: it must be closed before it can be deleted.
     #[must_use]
     pub fn takes_active(&self) -> bool {
@@ -74,12 +74,12 @@ impl ExpiredRange {
 
 impl Log {
     /// Plans a check; `None` while the log is offline.
-    pub fn check_retention(&self, high_watermark: Offset) -> Option<RetentionCheck> {
+    pub fn check_retention(&self, high_watermark: Offset) -> Option<PlannedLogRetentionCheck> {
         if self.is_offline() {
             return None;
         }
         let active = &self.segments.active;
-        Some(RetentionCheck {
+        Some(PlannedLogRetentionCheck {
             sealed: self.segments.sealed.clone(),
             active: ActiveSegmentRetentionView {
                 base_offset: active.base_offset,
@@ -107,7 +107,10 @@ impl Log {
 
     /// Removes the segments from the log and increases its start offset; `None` if there are none.
     /// The active segment stays.
-    pub fn drop_expired(&mut self, expired: ExpiredRange) -> Option<SegmentsPendingDeletion> {
+    pub fn drop_expired(
+        &mut self,
+        expired: ExpiredSegmentRange,
+    ) -> Option<SegmentsPendingDeletion> {
         let before = expired.before.min(self.segments.active.base_offset);
         let ends = (0..).map_while(|at| self.segments.next_base(at));
         let count = ends.take_while(|end| *end <= before).count();
@@ -136,9 +139,9 @@ impl Log {
     }
 }
 
-impl RetentionCheck {
+impl PlannedLogRetentionCheck {
     /// Runs the check; `None` if no segment has expired.
-    pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<ExpiredRange>> {
+    pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<ExpiredSegmentRange>> {
         let mut count = self.while_deletable(0, |at| Ok(self.is_below_start(at)))?;
         if self.config.cleanup.delete {
             count = self.exceeding_size(count)?;
@@ -147,7 +150,7 @@ impl RetentionCheck {
         if count == 0 {
             return Ok(None);
         }
-        Ok(Some(ExpiredRange {
+        Ok(Some(ExpiredSegmentRange {
             before: self.end_of(count - 1),
             with_active: count > self.sealed.len(),
         }))

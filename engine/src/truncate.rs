@@ -11,14 +11,14 @@ use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
-    IndexEntry, OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, count_while, floor,
-    relative, relative_to_search,
+    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, count_while,
+    floor, relative, relative_to_search,
 };
-use crate::index::repair::SegmentBatchReader;
+use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::index::transactions;
 use crate::log::Log;
 use crate::open::load::open_active;
-use crate::producers::load::ProducerReplayParams;
+use crate::producers::load::ProducerStateRebuildParams;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
 use crate::segment::active::{ActiveSegment, SegmentSearchStart};
 use crate::segment::file_name::SegmentFileKind;
@@ -206,7 +206,7 @@ impl Log {
         let log = path(SegmentFileKind::Log);
         let log = disk::open(OpenOptions::new().read(true).write(true), &log)?;
         let mut start = floor(&offsets, bound);
-        let batches = SegmentBatchReader {
+        let batches = SegmentReaderForIndexValidation {
             file: &log,
             base_offset: base,
             end,
@@ -216,7 +216,7 @@ impl Log {
                 index = %path(SegmentFileKind::OffsetIndex).display(),
                 "an index is damaged: an entry does not match its batch"
             );
-            start = PositionWithOffsetBounds::BEGINNING;
+            start = IndexedPositionWithOffsetBounds::BEGINNING;
         }
         let walk = BatchHeaderWalk::new(start.position, end);
         let first_gone = find_blocking(&log, walk, |b| b.last_offset >= target)?;
@@ -254,7 +254,7 @@ impl Log {
         let sealed = self.segments.sealed.iter().map(|s| (s.base_offset, s.end));
         let active = (self.segments.active.base_offset, self.segments.active.end);
         let segments: Vec<_> = sealed.chain([active]).collect();
-        let replay = ProducerReplayParams {
+        let replay = ProducerStateRebuildParams {
             directory: &self.directory,
             segments: &segments,
             log_start: start,

@@ -8,7 +8,7 @@ mod small_segments;
 
 use engine::directory::LogDirectory;
 use engine::log::Log;
-use engine::{FlushScope, TopicPartition};
+use engine::{LogFlushScope, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -66,7 +66,7 @@ fn open_files_of_unflushed_segments_are_limited() {
     assert!(open > PARTITIONS, "unflushed segments stay open");
     for log in &mut logs {
         assert_eq!(segments::segment_count(log), SEGMENTS);
-        assert_eq!(log.flush_due(), Some(FlushScope::SealedSegments));
+        assert_eq!(log.flush_due(), Some(LogFlushScope::SealedSegments));
         flush(&mut runtime, log);
         assert_eq!(log.recovery_point(), Offset(SEGMENTS as i64 - 1));
     }

@@ -16,7 +16,7 @@ use crate::batch::{BatchAttributes, Compression, TimestampType};
 use crate::checksum;
 use crate::compression::{self, DecompressError};
 use crate::ids::{Offset, TimestampMs};
-use crate::wire::Decoder;
+use crate::wire::WireDecoder;
 
 /// The size of an entry's offset and size, which the size field does not count.
 const ENTRY_OVERHEAD: usize = 12;
@@ -87,7 +87,7 @@ pub fn read(
 ) -> Result<(), LegacyRecordError> {
     let mut left = limit;
     let mut content = Vec::new();
-    for entry in LegacyEntryIter::new(set) {
+    for entry in LegacyRecordSetEntryIter::new(set) {
         let entry = entry?;
         match entry.compression()? {
             Compression::None => each(entry.record(entry.offset)),
@@ -111,12 +111,12 @@ pub fn read(
 /// Reads the records in a wrapper. In magic 1 their offsets are relative, and the wrapper has the
 /// offset of the last one.
 fn read_inner(
-    wrapper: &LegacyEntry<'_>,
+    wrapper: &LegacyRecordSetEntry<'_>,
     content: &[u8],
     each: &mut dyn FnMut(LegacyRecord<'_>),
 ) -> Result<(), LegacyRecordError> {
     let mut last = None;
-    for entry in LegacyEntryIter::new(content) {
+    for entry in LegacyRecordSetEntryIter::new(content) {
         let entry = entry?;
         if entry.magic != wrapper.magic {
             return Err(LegacyRecordError::Damaged(
@@ -142,7 +142,7 @@ fn read_inner(
         }
         offset => offset.0.wrapping_sub(last.0),
     };
-    for entry in LegacyEntryIter::new(content) {
+    for entry in LegacyRecordSetEntryIter::new(content) {
         let entry = entry?;
         let mut record = entry.record(Offset(entry.offset.0.wrapping_add(base)));
         if wrapper.timestamp_type() == TimestampType::LogAppendTime {
@@ -156,7 +156,7 @@ fn read_inner(
 
 /// An entry of a set: a record, or a wrapper of records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LegacyEntry<'a> {
+pub struct LegacyRecordSetEntry<'a> {
     /// The offset; a wrapper has that of its last record.
     pub offset: Offset,
     /// 0 or 1.
@@ -171,7 +171,7 @@ pub struct LegacyEntry<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-impl<'a> LegacyEntry<'a> {
+impl<'a> LegacyRecordSetEntry<'a> {
     /// The compression type; a compressed entry is a wrapper.
     pub fn compression(&self) -> Result<Compression, LegacyRecordError> {
         match self.attributes.compression() {
@@ -219,15 +219,15 @@ impl<'a> LegacyEntry<'a> {
 }
 
 /// An iterator over the entries of a set, which checks CRCs but does not decompress wrappers. It
-/// ends after an error; [`LegacyEntryIter::position`] is then the start of the damaged entry.
+/// ends after an error; [`LegacyRecordSetEntryIter::position`] is then the start of the damaged entry.
 #[derive(Clone, Debug)]
-pub struct LegacyEntryIter<'a> {
+pub struct LegacyRecordSetEntryIter<'a> {
     set: &'a [u8],
     position: usize,
     failed: bool,
 }
 
-impl<'a> LegacyEntryIter<'a> {
+impl<'a> LegacyRecordSetEntryIter<'a> {
     /// Creates an iterator over the entries of `set`.
     #[must_use]
     pub const fn new(set: &'a [u8]) -> Self {
@@ -244,8 +244,8 @@ impl<'a> LegacyEntryIter<'a> {
         self.position
     }
 
-    fn read(&mut self) -> Result<LegacyEntry<'a>, LegacyRecordError> {
-        let mut decoder = Decoder::new(&self.set[self.position..]);
+    fn read(&mut self) -> Result<LegacyRecordSetEntry<'a>, LegacyRecordError> {
+        let mut decoder = WireDecoder::new(&self.set[self.position..]);
         let offset = Offset(decoder.i64());
         let size = decoder.i32();
         if decoder.status().is_err() {
@@ -264,8 +264,8 @@ impl<'a> LegacyEntryIter<'a> {
     }
 }
 
-fn parse(offset: Offset, message: &[u8]) -> Result<LegacyEntry<'_>, LegacyRecordError> {
-    let mut decoder = Decoder::new(message);
+fn parse(offset: Offset, message: &[u8]) -> Result<LegacyRecordSetEntry<'_>, LegacyRecordError> {
+    let mut decoder = WireDecoder::new(message);
     let stored = decoder.u32();
     let covered = decoder.rest();
     let magic = decoder.i8();
@@ -281,7 +281,7 @@ fn parse(offset: Offset, message: &[u8]) -> Result<LegacyEntry<'_>, LegacyRecord
     let key = read_bytes(&mut decoder)?;
     let value = read_bytes(&mut decoder)?;
     match decoder.expect_end() {
-        Ok(()) => Ok(LegacyEntry {
+        Ok(()) => Ok(LegacyRecordSetEntry {
             offset,
             magic,
             attributes,
@@ -295,7 +295,7 @@ fn parse(offset: Offset, message: &[u8]) -> Result<LegacyEntry<'_>, LegacyRecord
     }
 }
 
-fn read_bytes<'a>(decoder: &mut Decoder<'a>) -> Result<Option<&'a [u8]>, LegacyRecordError> {
+fn read_bytes<'a>(decoder: &mut WireDecoder<'a>) -> Result<Option<&'a [u8]>, LegacyRecordError> {
     match decoder.i32() {
         -1 => Ok(None),
         len => match usize::try_from(len) {
@@ -305,8 +305,8 @@ fn read_bytes<'a>(decoder: &mut Decoder<'a>) -> Result<Option<&'a [u8]>, LegacyR
     }
 }
 
-impl<'a> Iterator for LegacyEntryIter<'a> {
-    type Item = Result<LegacyEntry<'a>, LegacyRecordError>;
+impl<'a> Iterator for LegacyRecordSetEntryIter<'a> {
+    type Item = Result<LegacyRecordSetEntry<'a>, LegacyRecordError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.failed || self.position == self.set.len() {

@@ -18,7 +18,7 @@ const _: () = assert!(MESSAGE_TIMESTAMP_AT + 8 <= LOG_OVERHEAD + MESSAGE_BYTES_M
 
 /// A complete entry of a log. Its CRC is not checked yet.
 #[derive(Clone, Copy, Debug)]
-pub enum LogEntry<'a> {
+pub enum BatchOrLegacyMessage<'a> {
     /// A batch of format 2.
     Batch(BatchView<'a>),
     /// A message of format 0 or 1, which may be a compressed wrapper of others.
@@ -31,7 +31,7 @@ pub struct LegacyMessageView<'a> {
     bytes: &'a [u8],
 }
 
-impl<'a> LogEntry<'a> {
+impl<'a> BatchOrLegacyMessage<'a> {
     /// The entry at the start of `bytes`.
     pub fn first_of(bytes: &'a [u8]) -> Result<Self, BatchError> {
         match BatchView::first_of(bytes) {
@@ -192,11 +192,13 @@ mod tests {
     #[test]
     fn entries_of_all_formats_have_offsets_and_timestamps() {
         let log = log();
-        let found = LogEntry::all(&log).map(Result::unwrap).map(|entry| {
-            let (first, header) = (entry.first_offset(1 << 20), entry.header());
-            assert_eq!(header.size(), entry.bytes().len());
-            (first.0, header.last_offset().0, header.max_timestamp.0)
-        });
+        let found = BatchOrLegacyMessage::all(&log)
+            .map(Result::unwrap)
+            .map(|entry| {
+                let (first, header) = (entry.first_offset(1 << 20), entry.header());
+                assert_eq!(header.size(), entry.bytes().len());
+                (first.0, header.last_offset().0, header.max_timestamp.0)
+            });
         let expected = [
             (1, 4, -1),
             (6, 11, 111),
@@ -212,22 +214,28 @@ mod tests {
         let log = log();
         for end in 0..log.len() {
             let mut whole = 0;
-            for entry in LogEntry::all(&log[..end]) {
+            for entry in BatchOrLegacyMessage::all(&log[..end]) {
                 match entry {
                     Ok(entry) => whole += entry.bytes().len(),
                     Err(error) => assert!(matches!(error, BatchError::Truncated { .. }), "{end}"),
                 }
             }
-            assert!(LogEntry::first_of(&log[whole..]).unwrap().bytes().len() > end - whole);
+            assert!(
+                BatchOrLegacyMessage::first_of(&log[whole..])
+                    .unwrap()
+                    .bytes()
+                    .len()
+                    > end - whole
+            );
         }
     }
 
     #[test]
     fn damage_of_a_message_is_found() {
         let mut message = messages(LegacyMagic::V1, Compression::None, &[3]);
-        let check = |bytes: &[u8]| match LogEntry::first_of(bytes)? {
-            LogEntry::Message(message) => message.check_crc(),
-            LogEntry::Batch(_) => panic!("it is a message"),
+        let check = |bytes: &[u8]| match BatchOrLegacyMessage::first_of(bytes)? {
+            BatchOrLegacyMessage::Message(message) => message.check_crc(),
+            BatchOrLegacyMessage::Batch(_) => panic!("it is a message"),
         };
         assert_eq!(check(&message), Ok(()));
         message[MESSAGE_TIMESTAMP_AT] ^= 1;

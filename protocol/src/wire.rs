@@ -1,9 +1,9 @@
-//! The primitives of Kafka's wire format: [`Decoder`] reads them from a frame, [`Encoder`] writes
+//! The primitives of Kafka's wire format: [`WireDecoder`] reads them from a frame, [`WireEncoder`] writes
 //! them to one.
 //!
 //! Two rules keep the generated code for messages short:
 //! - **Errors are kept.** After an error the decoder returns zeros and empty values, until the
-//!   caller checks [`Decoder::status`] once at the end of the message. The encoder does the same.
+//!   caller checks [`WireDecoder::status`] once at the end of the message. The encoder does the same.
 //! - **The layout is state.** A message sets once whether its version is flexible (KIP-482), and
 //!   strings, bytes, arrays and tagged fields are encoded accordingly.
 
@@ -14,9 +14,12 @@ mod encode;
 pub(crate) mod owned;
 mod varint;
 
-pub use decode::{Decoder, TaggedFieldsReader};
-pub use elements::{ElementIter, Elements};
-pub use encode::{EncodedFrame, Encoder, FrameSplice, OpenTaggedField, OpenTaggedFields};
+pub use decode::{TaggedFieldsReader, WireDecoder};
+pub use elements::{LazilyDecodedWireArray, WireArrayElementIter};
+pub use encode::{
+    EncodedFrame, ExternalBytesInsertionPoint, UnfinishedTaggedField, UnfinishedTaggedFieldSection,
+    WireEncoder,
+};
 pub use varint::{unsigned_varint_len, varint_len, varlong_len};
 
 use std::borrow::Cow;
@@ -121,7 +124,7 @@ pub enum Records<'a> {
     /// The batches are in memory. Decoding returns this variant.
     Bytes(Cow<'a, [u8]>),
     /// The batches have `len` bytes, which are not in memory. The encoder writes their length and
-    /// reserves their position: see [`FrameSplice`].
+    /// reserves their position: see [`ExternalBytesInsertionPoint`].
     External {
         /// Identifies the bytes for the sender of the frame.
         token: u64,

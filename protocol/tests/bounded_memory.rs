@@ -9,7 +9,7 @@ use protocol::batch::{
 use protocol::legacy_record_set;
 use protocol::messages::header::RequestHeader;
 use protocol::messages::metadata::MetadataRequest;
-use protocol::wire::{DecodeError, Decoder};
+use protocol::wire::{DecodeError, WireDecoder};
 
 /// Calls `work` and returns the maximum of additional live bytes.
 fn peak_of<T>(work: impl FnOnce() -> T) -> (T, usize) {
@@ -37,13 +37,13 @@ fn claimed_array_lengths_are_refused() {
     // Metadata version 12: a compact array of 2^31 - 2 topics without content.
     let frame = [0xff, 0xff, 0xff, 0xff, 0x07];
     let result = assert_bounded("metadata", &frame, || {
-        MetadataRequest::decode(&mut Decoder::new(&frame), 12).map(drop)
+        MetadataRequest::decode(&mut WireDecoder::new(&frame), 12).map(drop)
     });
     assert_eq!(result, Err(DecodeError::Truncated));
     // In the fixed layout.
     let frame = [0x7f, 0xff, 0xff, 0xff];
     let result = assert_bounded("metadata", &frame, || {
-        MetadataRequest::decode(&mut Decoder::new(&frame), 4).map(drop)
+        MetadataRequest::decode(&mut WireDecoder::new(&frame), 4).map(drop)
     });
     assert_eq!(result, Err(DecodeError::Truncated));
 }
@@ -66,7 +66,8 @@ fn many_tagged_fields_are_refused() {
         varint(tag, &mut frame);
         frame.push(0);
     }
-    let (result, peak) = peak_of(|| RequestHeader::decode(&mut Decoder::new(&frame), 2).map(drop));
+    let (result, peak) =
+        peak_of(|| RequestHeader::decode(&mut WireDecoder::new(&frame), 2).map(drop));
     assert_eq!(result, Err(DecodeError::TooManyTags));
     assert_eq!(peak, 0);
 }
@@ -97,14 +98,14 @@ fn all_apis_have_bounded_memory() {
                 assert_bounded(&what, frame, || {
                     drop(AnyRequest::decode(
                         spec.key,
-                        &mut Decoder::new(frame),
+                        &mut WireDecoder::new(frame),
                         version,
                     ));
                 });
                 assert_bounded(&what, frame, || {
                     drop(AnyResponse::decode(
                         spec.key,
-                        &mut Decoder::new(frame),
+                        &mut WireDecoder::new(frame),
                         version,
                     ));
                 });
@@ -123,7 +124,7 @@ fn nested_arrays_share_one_budget() {
         frame.extend_from_slice(&[1, 2, 0, 0, 0, 0, 0, 0, 0]);
     }
     let result = assert_bounded("produce", &frame, || {
-        AnyRequest::decode(ApiKey::Produce, &mut Decoder::new(&frame), 9).map(drop)
+        AnyRequest::decode(ApiKey::Produce, &mut WireDecoder::new(&frame), 9).map(drop)
     });
     assert_eq!(result, Err(DecodeError::OverBudget));
 }

@@ -11,16 +11,16 @@ pub const TOPIC_DELETED: LeaderEpoch = LeaderEpoch(-2);
 
 /// This broker's replica of a partition, as far as control requests depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LocalReplica {
+pub struct ReplicaTopicIdAndLogStatus {
     /// The id by which the broker knows the topic, if it has one.
     pub topic_id: Option<Uuid>,
     /// The partition's log.
-    pub log: ReplicaLogState,
+    pub log: ReplicaLogOnlineStatus,
 }
 
 /// The state of a replica's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReplicaLogState {
+pub enum ReplicaLogOnlineStatus {
     /// No log exists yet.
     Missing,
     /// The log cannot be used.
@@ -31,7 +31,7 @@ pub enum ReplicaLogState {
 
 /// The state that LeaderAndIsr assigns to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RoleAssignment {
+pub struct LeaderAndIsrRoleAssignment {
     /// The topic's id, if the controller uses ids.
     pub topic_id: Option<Uuid>,
     /// The epoch of the leader.
@@ -44,23 +44,23 @@ pub struct RoleAssignment {
 
 /// What LeaderAndIsr changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeaderAndIsrEffect {
+pub enum LeaderAndIsrRoleDecision {
     /// The replica takes the assigned role. Its log is created if it is missing.
     Role,
     /// The replica keeps its role.
     None,
 }
 
-impl LocalReplica {
+impl ReplicaTopicIdAndLogStatus {
     /// What an assignment changes, or the error with which it is rejected.
     pub fn on_assignment(
         &self,
-        assignment: &RoleAssignment,
-    ) -> Result<LeaderAndIsrEffect, ErrorCode> {
+        assignment: &LeaderAndIsrRoleAssignment,
+    ) -> Result<LeaderAndIsrRoleDecision, ErrorCode> {
         let epoch = match self.log {
-            ReplicaLogState::Offline => return Err(ErrorCode::KafkaStorageError),
-            ReplicaLogState::Missing => LeaderEpoch::NONE,
-            ReplicaLogState::Online(epoch) => epoch,
+            ReplicaLogOnlineStatus::Offline => return Err(ErrorCode::KafkaStorageError),
+            ReplicaLogOnlineStatus::Missing => LeaderEpoch::NONE,
+            ReplicaLogOnlineStatus::Online(epoch) => epoch,
         };
         let ids = (self.topic_id, assignment.topic_id);
         if let (Some(own), Some(assigned)) = ids
@@ -70,14 +70,14 @@ impl LocalReplica {
         }
         if assignment.epoch > epoch {
             return match assignment.is_replica {
-                true => Ok(LeaderAndIsrEffect::Role),
+                true => Ok(LeaderAndIsrRoleDecision::Role),
                 false => Err(ErrorCode::UnknownTopicOrPartition),
             };
         }
         match ids {
             // The controller was downgraded to a version without topic ids.
             (Some(_), None) if assignment.epoch == epoch && !assignment.is_leader => {
-                Ok(LeaderAndIsrEffect::None)
+                Ok(LeaderAndIsrRoleDecision::None)
             }
             _ => Err(ErrorCode::StaleControllerEpoch),
         }
@@ -86,14 +86,14 @@ impl LocalReplica {
     /// Checks whether StopReplica with this epoch is applied, or returns the error with which it is rejected.
     pub fn on_stop(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         match self.log {
-            ReplicaLogState::Offline => Err(ErrorCode::KafkaStorageError),
-            ReplicaLogState::Online(_) if cfg!(feature = "bug-late-stop") => Ok(()),
-            ReplicaLogState::Online(own)
+            ReplicaLogOnlineStatus::Offline => Err(ErrorCode::KafkaStorageError),
+            ReplicaLogOnlineStatus::Online(_) if cfg!(feature = "bug-late-stop") => Ok(()),
+            ReplicaLogOnlineStatus::Online(own)
                 if epoch < own && epoch != TOPIC_DELETED && epoch != LeaderEpoch::NONE =>
             {
                 Err(ErrorCode::FencedLeaderEpoch)
             }
-            ReplicaLogState::Online(_) | ReplicaLogState::Missing => Ok(()),
+            ReplicaLogOnlineStatus::Online(_) | ReplicaLogOnlineStatus::Missing => Ok(()),
         }
     }
 }
@@ -104,13 +104,13 @@ mod tests {
 
     const OWN: Option<Uuid> = Some(Uuid([1; 16]));
     const OTHER: Option<Uuid> = Some(Uuid([2; 16]));
-    const ONLINE: ReplicaLogState = ReplicaLogState::Online(LeaderEpoch(5));
+    const ONLINE: ReplicaLogOnlineStatus = ReplicaLogOnlineStatus::Online(LeaderEpoch(5));
 
     #[test]
     fn each_assignment_has_its_result() {
-        use ReplicaLogState::{Missing, Offline};
-        let role = Ok(LeaderAndIsrEffect::Role);
-        let unchanged = Ok(LeaderAndIsrEffect::None);
+        use ReplicaLogOnlineStatus::{Missing, Offline};
+        let role = Ok(LeaderAndIsrRoleDecision::Role);
+        let unchanged = Ok(LeaderAndIsrRoleDecision::None);
         let stale = Err(ErrorCode::StaleControllerEpoch);
         let elsewhere = Err(ErrorCode::UnknownTopicOrPartition);
         let broken = Err(ErrorCode::KafkaStorageError);
@@ -128,10 +128,10 @@ mod tests {
             (ONLINE, OWN, None, [stale, unchanged, role]),
         ];
         for (log, topic_id, assigned, responses) in cases {
-            let replica = LocalReplica { topic_id, log };
+            let replica = ReplicaTopicIdAndLogStatus { topic_id, log };
             for (epoch, expected) in [4, 5, 6].into_iter().zip(responses) {
                 for is_replica in [true, false] {
-                    let assignment = RoleAssignment {
+                    let assignment = LeaderAndIsrRoleAssignment {
                         topic_id: assigned,
                         epoch: LeaderEpoch(epoch),
                         is_replica,
@@ -150,11 +150,11 @@ mod tests {
 
     #[test]
     fn a_leader_refuses_its_own_epoch_without_topic_ids() {
-        let replica = LocalReplica {
+        let replica = ReplicaTopicIdAndLogStatus {
             topic_id: OWN,
             log: ONLINE,
         };
-        let assignment = RoleAssignment {
+        let assignment = LeaderAndIsrRoleAssignment {
             topic_id: None,
             epoch: LeaderEpoch(5),
             is_replica: true,
@@ -178,10 +178,10 @@ mod tests {
             let broken = Err(ErrorCode::KafkaStorageError);
             for (log, expected) in [
                 (ONLINE, online),
-                (ReplicaLogState::Missing, Ok(())),
-                (ReplicaLogState::Offline, broken),
+                (ReplicaLogOnlineStatus::Missing, Ok(())),
+                (ReplicaLogOnlineStatus::Offline, broken),
             ] {
-                let replica = LocalReplica { topic_id: OWN, log };
+                let replica = ReplicaTopicIdAndLogStatus { topic_id: OWN, log };
                 assert_eq!(
                     replica.on_stop(LeaderEpoch(epoch)),
                     expected,

@@ -13,11 +13,11 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use crate::log_divergence::{EpochEnd, truncation};
+use crate::log_divergence::{LeaderEpochAndEndOffset, truncation};
 
 /// From where a follower fetches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FetchPosition {
+pub struct FollowerFetchPosition {
     /// The epoch of the leader to which the fetch is sent.
     pub leader_epoch: LeaderEpoch,
     /// The beginning of the follower's log.
@@ -35,28 +35,28 @@ pub enum LeaderFetchResult {
     /// Records, or none yet.
     Records,
     /// The follower's log differs from the leader's, which has this end of the follower's last epoch.
-    Diverging(EpochEnd),
+    Diverging(LeaderEpochAndEndOffset),
     /// The leader rejected the fetch.
     Rejected(ErrorCode),
 }
 
 /// What a follower does after a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchResultAction {
+pub enum FollowerActionAfterFetch {
     /// Append the complete batches before the first one of an epoch above `epoch_max`, then report
-    /// [`FollowerState::on_fetched`]. A leader that steps down while it responds may send records of its successor
+    /// [`LocalFollowerReplicaState::on_fetched`]. A leader that steps down while it responds may send records of its successor
     /// (KAFKA-18723).
     Append {
         /// The epoch in which the follower fetched.
         epoch_max: LeaderEpoch,
     },
-    /// Truncate the log to this offset, report [`FollowerState::on_truncated`], and fetch.
+    /// Truncate the log to this offset, report [`LocalFollowerReplicaState::on_truncated`], and fetch.
     Truncate(Offset),
-    /// Remove all records, begin the log at this offset, report [`FollowerState::on_truncated`], and fetch.
+    /// Remove all records, begin the log at this offset, report [`LocalFollowerReplicaState::on_truncated`], and fetch.
     BeginAt(Offset),
-    /// Request the leader's log start and end offsets, for [`FollowerState::on_leader_range`].
+    /// Request the leader's log start and end offsets, for [`LocalFollowerReplicaState::on_leader_range`].
     RequestRange,
-    /// Fetch, or first request the leader's range if [`FollowerState::must_truncate`].
+    /// Fetch, or first request the leader's range if [`LocalFollowerReplicaState::must_truncate`].
     Fetch,
     /// Fetch after a pause (`replica.fetch.backoff.ms`).
     Pause,
@@ -66,7 +66,7 @@ pub enum FetchResultAction {
 
 /// The follower's view of one partition. Lives on the shard that owns the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FollowerState {
+pub struct LocalFollowerReplicaState {
     epoch: LeaderEpoch,
     leader: Option<BrokerId>,
     high_watermark: Offset,
@@ -78,15 +78,15 @@ pub struct FollowerState {
     has_leader_epochs: bool,
 }
 
-impl FollowerState {
+impl LocalFollowerReplicaState {
     /// Starts following `leader`, if there is one, in `epoch`. `high_watermark` is the last known one.
     pub fn new(
         epoch: LeaderEpoch,
         leader: Option<BrokerId>,
         high_watermark: Offset,
         log_end: Offset,
-    ) -> FollowerState {
-        FollowerState {
+    ) -> LocalFollowerReplicaState {
+        LocalFollowerReplicaState {
             epoch,
             leader,
             high_watermark: high_watermark.min(log_end),
@@ -112,7 +112,7 @@ impl FollowerState {
 
     /// The leader rejected a fetch from `requested` as out of range, and has the records of `leaders`. If those
     /// include the offset, it has rejected the epoch: a leader that keeps epochs knows all up to its own.
-    pub fn on_out_of_range(&mut self, requested: &FetchPosition, leaders: &Range<Offset>) {
+    pub fn on_out_of_range(&mut self, requested: &FollowerFetchPosition, leaders: &Range<Offset>) {
         let is_in_range = (leaders.start..=leaders.end).contains(&requested.start);
         let is_known = (LeaderEpoch(0)..=self.epoch).contains(&requested.last_epoch);
         if requested.leader_epoch == self.epoch && is_in_range && is_known {
@@ -131,8 +131,8 @@ impl FollowerState {
     }
 
     /// What to fetch if the log has the records of `log` and knows epochs up to `last_epoch`.
-    pub fn position(&self, log: Range<Offset>, last_epoch: LeaderEpoch) -> FetchPosition {
-        FetchPosition {
+    pub fn position(&self, log: Range<Offset>, last_epoch: LeaderEpoch) -> FollowerFetchPosition {
+        FollowerFetchPosition {
             leader_epoch: self.epoch,
             log_start: log.start,
             start: log.end,
@@ -145,8 +145,8 @@ impl FollowerState {
     }
 
     /// Whether a fetch from `present` would claim records that may not be the leader's. The next step is then
-    /// [`FetchResultAction::RequestRange`].
-    pub fn must_truncate(&self, present: &FetchPosition) -> bool {
+    /// [`FollowerActionAfterFetch::RequestRange`].
+    pub fn must_truncate(&self, present: &FollowerFetchPosition) -> bool {
         let has_uncommitted = present.start > self.high_watermark.max(present.log_start);
         !self.has_fetched && present.last_epoch == LeaderEpoch::NONE && has_uncommitted
     }
@@ -155,35 +155,35 @@ impl FollowerState {
     /// returns the log's last epoch up to the given one.
     pub fn after_fetch(
         &self,
-        requested: &FetchPosition,
+        requested: &FollowerFetchPosition,
         response: LeaderFetchResult,
-        present: &FetchPosition,
-        own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
-    ) -> FetchResultAction {
+        present: &FollowerFetchPosition,
+        own: impl FnOnce(LeaderEpoch) -> Option<LeaderEpochAndEndOffset>,
+    ) -> FollowerActionAfterFetch {
         if requested != present && !cfg!(feature = "bug-stale-response") {
-            return FetchResultAction::Fetch; // The response is about an earlier state.
+            return FollowerActionAfterFetch::Fetch; // The response is about an earlier state.
         }
         match response {
             LeaderFetchResult::Records if cfg!(feature = "bug-newer-batches") => {
-                FetchResultAction::Append {
+                FollowerActionAfterFetch::Append {
                     epoch_max: LeaderEpoch(i32::MAX),
                 }
             }
-            LeaderFetchResult::Records => FetchResultAction::Append {
+            LeaderFetchResult::Records => FollowerActionAfterFetch::Append {
                 epoch_max: requested.leader_epoch,
             },
             LeaderFetchResult::Diverging(leaders) => {
                 let end = truncation(leaders, own, self.high_watermark, present.start);
                 // What was deleted was committed.
-                FetchResultAction::Truncate(end.max(present.log_start))
+                FollowerActionAfterFetch::Truncate(end.max(present.log_start))
             }
             LeaderFetchResult::Rejected(ErrorCode::OffsetOutOfRange) => {
-                FetchResultAction::RequestRange
+                FollowerActionAfterFetch::RequestRange
             }
             LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => {
-                FetchResultAction::AwaitEpoch
+                FollowerActionAfterFetch::AwaitEpoch
             }
-            LeaderFetchResult::Rejected(_) => FetchResultAction::Pause,
+            LeaderFetchResult::Rejected(_) => FollowerActionAfterFetch::Pause,
         }
     }
 
@@ -191,22 +191,22 @@ impl FollowerState {
     /// where the next fetch would be.
     pub fn on_leader_range(
         &self,
-        requested: &FetchPosition,
+        requested: &FollowerFetchPosition,
         leaders: Range<Offset>,
-        present: &FetchPosition,
-    ) -> FetchResultAction {
+        present: &FollowerFetchPosition,
+    ) -> FollowerActionAfterFetch {
         let log_end = present.start;
         if requested != present {
             // The leader may have counted records since then that are beyond this range.
-            FetchResultAction::Fetch
+            FollowerActionAfterFetch::Fetch
         } else if self.must_truncate(present) {
-            FetchResultAction::Truncate(self.high_watermark.max(present.log_start))
+            FollowerActionAfterFetch::Truncate(self.high_watermark.max(present.log_start))
         } else if leaders.end < log_end {
-            FetchResultAction::Truncate(leaders.end)
+            FollowerActionAfterFetch::Truncate(leaders.end)
         } else if leaders.start > log_end {
-            FetchResultAction::BeginAt(leaders.start)
+            FollowerActionAfterFetch::BeginAt(leaders.start)
         } else {
-            FetchResultAction::Fetch
+            FollowerActionAfterFetch::Fetch
         }
     }
 
@@ -239,8 +239,8 @@ mod tests {
     const START: Offset = Offset(3);
     const END: Offset = Offset(10);
 
-    fn follower(epoch: i32) -> FollowerState {
-        FollowerState::new(LeaderEpoch(epoch), Some(BrokerId(1)), Offset(7), END)
+    fn follower(epoch: i32) -> LocalFollowerReplicaState {
+        LocalFollowerReplicaState::new(LeaderEpoch(epoch), Some(BrokerId(1)), Offset(7), END)
     }
 
     #[test]
@@ -265,11 +265,11 @@ mod tests {
     fn each_response_has_a_next_step() {
         let follower = follower(2);
         let requested = follower.position(START..END, LeaderEpoch(1));
-        let leaders = EpochEnd {
+        let leaders = LeaderEpochAndEndOffset {
             epoch: LeaderEpoch(1),
             end: Offset(8),
         };
-        let deleted = EpochEnd {
+        let deleted = LeaderEpochAndEndOffset {
             epoch: LeaderEpoch(0),
             end: Offset(2),
         };
@@ -278,31 +278,31 @@ mod tests {
         let cases = [
             (
                 LeaderFetchResult::Records,
-                FetchResultAction::Append { epoch_max },
+                FollowerActionAfterFetch::Append { epoch_max },
             ),
             (
                 LeaderFetchResult::Diverging(leaders),
-                FetchResultAction::Truncate(Offset(8)),
+                FollowerActionAfterFetch::Truncate(Offset(8)),
             ),
             (
                 LeaderFetchResult::Diverging(deleted),
-                FetchResultAction::Truncate(START),
+                FollowerActionAfterFetch::Truncate(START),
             ),
             (
                 rejected(ErrorCode::OffsetOutOfRange),
-                FetchResultAction::RequestRange,
+                FollowerActionAfterFetch::RequestRange,
             ),
             (
                 rejected(ErrorCode::FencedLeaderEpoch),
-                FetchResultAction::AwaitEpoch,
+                FollowerActionAfterFetch::AwaitEpoch,
             ),
             (
                 rejected(ErrorCode::UnknownLeaderEpoch),
-                FetchResultAction::Pause,
+                FollowerActionAfterFetch::Pause,
             ),
             (
                 rejected(ErrorCode::NotLeaderOrFollower),
-                FetchResultAction::Pause,
+                FollowerActionAfterFetch::Pause,
             ),
         ];
         let later = [
@@ -315,7 +315,11 @@ mod tests {
             assert_eq!(next, expected, "{response:?}");
             for present in later {
                 let next = follower.after_fetch(&requested, response, &present, |_| None);
-                assert_eq!(next, FetchResultAction::Fetch, "{response:?} {present:?}");
+                assert_eq!(
+                    next,
+                    FollowerActionAfterFetch::Fetch,
+                    "{response:?} {present:?}"
+                );
             }
         }
     }
@@ -330,10 +334,10 @@ mod tests {
     #[test]
     fn a_fetch_out_of_range_continues_in_the_leaders_log() {
         let cases = [
-            (0..9, FetchResultAction::Truncate(Offset(9))),
-            (4..10, FetchResultAction::Fetch),
-            (10..20, FetchResultAction::Fetch),
-            (11..20, FetchResultAction::BeginAt(Offset(11))),
+            (0..9, FollowerActionAfterFetch::Truncate(Offset(9))),
+            (4..10, FollowerActionAfterFetch::Fetch),
+            (10..20, FollowerActionAfterFetch::Fetch),
+            (11..20, FollowerActionAfterFetch::BeginAt(Offset(11))),
         ];
         let follower = follower(2);
         let requested = follower.position(START..END, LeaderEpoch(1));
@@ -343,19 +347,20 @@ mod tests {
             let next = follower.on_leader_range(&requested, range.clone(), &requested);
             assert_eq!(next, expected, "{leaders:?}");
             let next = follower.on_leader_range(&requested, range, &later);
-            assert_eq!(next, FetchResultAction::Fetch, "{leaders:?}");
+            assert_eq!(next, FollowerActionAfterFetch::Fetch, "{leaders:?}");
         }
     }
 
     #[test]
     fn a_log_without_epochs_is_truncated_to_the_high_watermark_once() {
         let mut follower = follower(2);
-        let position = |follower: &FollowerState, log| follower.position(log, LeaderEpoch::NONE);
+        let position =
+            |follower: &LocalFollowerReplicaState, log| follower.position(log, LeaderEpoch::NONE);
         let whole = position(&follower, START..END);
         assert!(follower.must_truncate(&whole));
         assert!(!follower.must_truncate(&follower.position(START..END, LeaderEpoch(1))));
         let step = follower.on_leader_range(&whole, START..Offset(20), &whole);
-        assert_eq!(step, FetchResultAction::Truncate(Offset(7)));
+        assert_eq!(step, FollowerActionAfterFetch::Truncate(Offset(7)));
         follower.on_truncated(START..Offset(7));
         assert!(!follower.must_truncate(&position(&follower, START..Offset(7))));
         follower.on_fetched(Offset(8), START..END);

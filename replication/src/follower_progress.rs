@@ -10,7 +10,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
 /// A follower's fetch, which the leader found to be of its own epoch and log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ValidatedFetch {
+pub struct ValidatedFollowerFetch {
     /// The id of the follower that sent the fetch.
     pub broker: BrokerId,
     /// The broker epoch in which it fetches.
@@ -67,7 +67,7 @@ impl FollowerProgress {
 
     /// Returns false for a fetch that the broker sent before it was last started: it may have lost its log
     /// since then.
-    pub(crate) fn on_fetch(&mut self, fetch: &ValidatedFetch, leader_end: Offset) -> bool {
+    pub(crate) fn on_fetch(&mut self, fetch: &ValidatedFollowerFetch, leader_end: Offset) -> bool {
         let newest = self.fetched_as.max(self.registered());
         if fetch.broker_epoch != BrokerEpoch::NONE && fetch.broker_epoch < newest {
             return false;
@@ -176,7 +176,7 @@ mod tests {
         }
 
         fn fetch(&mut self, second: u64, epoch: i64, log_end: i64, leader_end: i64) -> bool {
-            let fetch = ValidatedFetch {
+            let fetch = ValidatedFollowerFetch {
                 broker: BrokerId(1),
                 broker_epoch: BrokerEpoch(epoch),
                 log_start: Offset::ZERO,

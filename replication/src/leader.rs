@@ -1,7 +1,7 @@
 //! The state of a partition's leader: epoch, in-sync replicas, and their progress.
 //!
 //! Must not know: files, sockets, clocks. The caller reports appends, followers' fetches and the controller's
-//! updates, and sends [`LeaderState::isr_change`] to the controller until there is a response. Invariant:
+//! updates, and sends [`LocalLeaderReplicaState::isr_change`] to the controller until there is a response. Invariant:
 //! `high_watermark <= log end of every in-sync replica`.
 
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
-use crate::follower_progress::{FollowerProgress, ValidatedFetch};
+use crate::follower_progress::{FollowerProgress, ValidatedFollowerFetch};
 use crate::high_watermark::high_watermark;
 use crate::isr::{CommittedIsr, IsrProposal, IsrState};
 
@@ -45,7 +45,7 @@ pub struct MakeLeaderParams<'a> {
 
 /// The leader's view of one partition. Lives on the shard that owns the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeaderState {
+pub struct LocalLeaderReplicaState {
     me: BrokerId,
     epoch: LeaderEpoch,
     /// The end of the log when the epoch began.
@@ -59,16 +59,16 @@ pub struct LeaderState {
     followers: Vec<FollowerProgress>,
 }
 
-impl LeaderState {
+impl LocalLeaderReplicaState {
     /// Starts leading.
-    pub fn new(election: &MakeLeaderParams<'_>) -> LeaderState {
+    pub fn new(election: &MakeLeaderParams<'_>) -> LocalLeaderReplicaState {
         let AssignedReplicasAndIsr {
             assigned,
             isr,
             partition_epoch,
         } = election.replicas;
         let followers = assigned.iter().filter(|broker| **broker != election.me);
-        let mut leader = LeaderState {
+        let mut leader = LocalLeaderReplicaState {
             me: election.me,
             epoch: election.epoch,
             epoch_start: election.log_end,
@@ -104,7 +104,7 @@ impl LeaderState {
     /// Returns the new high watermark if it changed.
     pub fn on_follower_fetch(
         &mut self,
-        fetch: &ValidatedFetch,
+        fetch: &ValidatedFollowerFetch,
         log_start: Offset,
     ) -> Option<Offset> {
         let mut followers = self.followers.iter_mut();
@@ -261,7 +261,7 @@ impl LeaderState {
 
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
     /// committed. The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
-    /// for records that were committed before, such as a repeated batch, and after [`LeaderState::lead_alone`].
+    /// for records that were committed before, such as a repeated batch, and after [`LocalLeaderReplicaState::lead_alone`].
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
         let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
         is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {
@@ -385,14 +385,14 @@ mod tests {
 
     /// A leader whose followers are alive, at a time that tests advance.
     struct Partition {
-        leader: LeaderState,
+        leader: LocalLeaderReplicaState,
         now: Instant,
     }
 
     impl Partition {
         fn new(isr: &[BrokerId], min_insync_replicas: usize, committed: i64, end: i64) -> Self {
             let now = Instant::now();
-            let mut leader = LeaderState::new(&MakeLeaderParams {
+            let mut leader = LocalLeaderReplicaState::new(&MakeLeaderParams {
                 epoch: LeaderEpoch(3),
                 me: ME,
                 replicas: replicas(isr, 0),
@@ -416,7 +416,7 @@ mod tests {
             broker: BrokerId,
             log_end: i64,
         ) -> Option<Offset> {
-            let fetch = ValidatedFetch {
+            let fetch = ValidatedFollowerFetch {
                 broker,
                 broker_epoch: BrokerEpoch(7),
                 log_start: Offset::ZERO,
@@ -463,7 +463,7 @@ mod tests {
 
     #[test]
     fn a_single_replica_commits_every_append() {
-        let mut leader = LeaderState::new(&MakeLeaderParams {
+        let mut leader = LocalLeaderReplicaState::new(&MakeLeaderParams {
             epoch: LeaderEpoch(0),
             me: ME,
             replicas: AssignedReplicasAndIsr {
@@ -594,7 +594,7 @@ mod tests {
     fn the_low_watermark_is_that_of_the_slowest_replica() {
         let mut partition = Partition::new(&ALL, 1, 0, 9);
         let mut fetch = |broker, log_start| {
-            let fetch = ValidatedFetch {
+            let fetch = ValidatedFollowerFetch {
                 broker,
                 broker_epoch: BrokerEpoch::NONE,
                 log_start: Offset(log_start),

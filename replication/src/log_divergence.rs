@@ -10,11 +10,11 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 
-use crate::follower::FetchPosition;
+use crate::follower::FollowerFetchPosition;
 
 /// The end of the records of a leader epoch in one log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EpochEnd {
+pub struct LeaderEpochAndEndOffset {
     /// The largest epoch in the log up to the requested one, or that one itself if the log begins after it;
     /// [`LeaderEpoch::NONE`] from a leader that keeps no epochs.
     pub epoch: LeaderEpoch,
@@ -27,10 +27,10 @@ pub struct EpochEnd {
 /// does not count as the reader's progress (KAFKA-13141). `own` returns the leader's last epoch up to the
 /// given one, unless that is newer than all.
 pub fn diverging_end(
-    requested: &FetchPosition,
+    requested: &FollowerFetchPosition,
     log: Range<Offset>,
-    own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
-) -> Result<Option<EpochEnd>, ErrorCode> {
+    own: impl FnOnce(LeaderEpoch) -> Option<LeaderEpochAndEndOffset>,
+) -> Result<Option<LeaderEpochAndEndOffset>, ErrorCode> {
     let is_in_range = log.start <= requested.start && requested.start <= log.end;
     if requested.last_epoch >= LeaderEpoch(0) && !cfg!(feature = "bug-no-divergence") {
         let shared = own(requested.last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
@@ -50,8 +50,8 @@ pub fn diverging_end(
 /// `leaders`. `own` returns the follower's last epoch up to the given one, if it has any. The logs may still
 /// differ below that offset: the next fetch detects that.
 pub(crate) fn truncation(
-    leaders: EpochEnd,
-    own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
+    leaders: LeaderEpochAndEndOffset,
+    own: impl FnOnce(LeaderEpoch) -> Option<LeaderEpochAndEndOffset>,
     high_watermark: Offset,
     log_end: Offset,
 ) -> Offset {
@@ -73,8 +73,8 @@ pub(crate) fn truncation(
 mod tests {
     use super::*;
 
-    fn end_of(epoch: i32, end: i64) -> EpochEnd {
-        EpochEnd {
+    fn end_of(epoch: i32, end: i64) -> LeaderEpochAndEndOffset {
+        LeaderEpochAndEndOffset {
             epoch: LeaderEpoch(epoch),
             end: Offset(end),
         }
@@ -122,7 +122,7 @@ mod tests {
             ((21, -1), out_of_range),
         ];
         for ((start, last_epoch), expected) in cases {
-            let requested = FetchPosition {
+            let requested = FollowerFetchPosition {
                 leader_epoch: LeaderEpoch(5),
                 log_start: Offset(0),
                 start: Offset(start),

@@ -7,16 +7,16 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 
-use crate::follower::FollowerState;
-use crate::leader::LeaderState;
+use crate::follower::LocalFollowerReplicaState;
+use crate::leader::LocalLeaderReplicaState;
 
 /// A broker's role for one partition, with the state of that role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicaRole {
     /// The broker serves clients and followers.
-    Leading(LeaderState),
+    Leading(LocalLeaderReplicaState),
     /// The broker replicates the leader's log.
-    Following(FollowerState),
+    Following(LocalFollowerReplicaState),
     /// The broker no longer hosts the partition.
     Retired {
         /// The last leader epoch.
@@ -59,7 +59,7 @@ impl ReplicaRole {
     /// is the end of its log.
     pub fn step_down(&mut self, log_end: Offset) {
         let (epoch, high_watermark) = (self.epoch(), self.high_watermark());
-        let next = FollowerState::new(epoch, None, high_watermark, log_end);
+        let next = LocalFollowerReplicaState::new(epoch, None, high_watermark, log_end);
         self.become_next(ReplicaRole::Following(next));
     }
 
@@ -82,7 +82,7 @@ impl ReplicaRole {
     }
 
     /// The leader's state, if the broker leads.
-    pub fn leader(&self) -> Option<&LeaderState> {
+    pub fn leader(&self) -> Option<&LocalLeaderReplicaState> {
         match self {
             ReplicaRole::Leading(leader) => Some(leader),
             ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => None,
@@ -90,7 +90,7 @@ impl ReplicaRole {
     }
 
     /// The leader's state, if the broker leads, to change it.
-    pub fn leader_mut(&mut self) -> Option<&mut LeaderState> {
+    pub fn leader_mut(&mut self) -> Option<&mut LocalLeaderReplicaState> {
         match self {
             ReplicaRole::Leading(leader) => Some(leader),
             ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => None,
@@ -154,8 +154,13 @@ mod tests {
             now: Instant::now(),
         };
         [
-            ReplicaRole::Leading(LeaderState::new(&election)),
-            ReplicaRole::Following(FollowerState::new(epoch, Some(BrokerId(1)), end, end)),
+            ReplicaRole::Leading(LocalLeaderReplicaState::new(&election)),
+            ReplicaRole::Following(LocalFollowerReplicaState::new(
+                epoch,
+                Some(BrokerId(1)),
+                end,
+                end,
+            )),
             ReplicaRole::Retired {
                 epoch,
                 high_watermark: end,
@@ -193,7 +198,7 @@ mod tests {
 
     #[test]
     fn the_high_watermark_is_not_below_the_log_start() {
-        let mut role = ReplicaRole::Following(FollowerState::new(
+        let mut role = ReplicaRole::Following(LocalFollowerReplicaState::new(
             LeaderEpoch(3),
             None,
             Offset(2),

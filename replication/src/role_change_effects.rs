@@ -5,7 +5,7 @@ use crate::role::ReplicaRole;
 
 /// Whether a broker leads a partition, follows it or has no replica: a [`ReplicaRole`] without its state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RoleKind {
+pub enum ReplicaRoleKind {
     /// The broker has no replica.
     None,
     /// It leads the partition.
@@ -16,7 +16,7 @@ pub enum RoleKind {
 
 /// Work that begins or ends. Ending work that has not begun has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RoleChangeEffect {
+pub enum ReplicaRoleChangeAction {
     /// Coordinators load the partition.
     BeginLeading,
     /// Coordinators unload it.
@@ -27,26 +27,28 @@ pub enum RoleChangeEffect {
     EndFollowing,
 }
 
-impl RoleKind {
+impl ReplicaRoleKind {
     /// A retired replica counts as a follower.
-    pub fn of(role: &ReplicaRole) -> RoleKind {
+    pub fn of(role: &ReplicaRole) -> ReplicaRoleKind {
         match role {
-            ReplicaRole::Leading(_) => RoleKind::Leading,
-            ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => RoleKind::Following,
+            ReplicaRole::Leading(_) => ReplicaRoleKind::Leading,
+            ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => ReplicaRoleKind::Following,
         }
     }
 
     /// What to do, in this order, when the replica is created, takes another role, or is deleted.
-    pub fn changes_to(self, next: RoleKind) -> &'static [RoleChangeEffect] {
-        use RoleChangeEffect::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
+    pub fn changes_to(self, next: ReplicaRoleKind) -> &'static [ReplicaRoleChangeAction] {
+        use ReplicaRoleChangeAction::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
         match (self, next) {
-            (RoleKind::None, RoleKind::Leading) => &[BeginLeading],
-            (RoleKind::Following, RoleKind::Leading) => &[EndFollowing, BeginLeading],
-            (RoleKind::Leading, RoleKind::Leading) => &[],
-            (RoleKind::Leading, RoleKind::Following) => &[EndLeading, BeginFollowing],
-            (RoleKind::None | RoleKind::Following, RoleKind::Following) => &[BeginFollowing],
+            (ReplicaRoleKind::None, ReplicaRoleKind::Leading) => &[BeginLeading],
+            (ReplicaRoleKind::Following, ReplicaRoleKind::Leading) => &[EndFollowing, BeginLeading],
+            (ReplicaRoleKind::Leading, ReplicaRoleKind::Leading) => &[],
+            (ReplicaRoleKind::Leading, ReplicaRoleKind::Following) => &[EndLeading, BeginFollowing],
+            (ReplicaRoleKind::None | ReplicaRoleKind::Following, ReplicaRoleKind::Following) => {
+                &[BeginFollowing]
+            }
             // A leader that is reassigned away is not sent another role first (KAFKA-9235).
-            (_, RoleKind::None) => &[EndFollowing, EndLeading],
+            (_, ReplicaRoleKind::None) => &[EndFollowing, EndLeading],
         }
     }
 }

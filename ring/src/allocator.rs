@@ -29,7 +29,7 @@ const CACHED_BYTES_MAX: usize = 512 * 1024;
 pub struct CachingAllocator;
 
 /// The freed blocks of a thread. It has no destructor, which could allocate.
-struct FreedBlocks {
+struct AllocatorThreadFreeLists {
     is_enabled: Cell<bool>,
     bytes: Cell<usize>,
     /// The last freed block of each class, or null. Each block begins with the address of the one before it.
@@ -37,8 +37,8 @@ struct FreedBlocks {
 }
 
 thread_local! {
-    static FREED: FreedBlocks = const {
-        FreedBlocks {
+    static FREED: AllocatorThreadFreeLists = const {
+        AllocatorThreadFreeLists {
             is_enabled: Cell::new(false),
             bytes: Cell::new(0),
             last: [const { Cell::new(ptr::null_mut()) }; CLASSES],
@@ -53,7 +53,7 @@ pub(crate) fn start_caching() {
 
 /// Frees the blocks of the calling thread.
 pub(crate) fn release_cached() {
-    FREED.with(FreedBlocks::release_all);
+    FREED.with(AllocatorThreadFreeLists::release_all);
 }
 
 /// Frees the blocks of the calling thread, which keeps no more.
@@ -72,7 +72,7 @@ fn layout_of(class: usize) -> Layout {
     unsafe { Layout::from_size_align_unchecked(SMALLEST_BYTES + class * ALIGN_BYTES, ALIGN_BYTES) }
 }
 
-impl FreedBlocks {
+impl AllocatorThreadFreeLists {
     fn pop(&self, class: usize) -> Option<*mut u8> {
         let block = Some(self.last[class].get()).filter(|block| !block.is_null())?;
         // SAFETY: the list owns the block, and `push` has written an address there.

@@ -8,7 +8,7 @@
 //! Invariants:
 //! - `start <= filled <= capacity`; all memory up to the capacity is initialised.
 //! - A pool keeps at most its limit of unused bytes. Bytes in use are counted, but not rejected: the
-//!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`MemoryCharge`]
+//!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`BufferPoolAccountingGuard`]
 //!   counts other memory held for a request.
 //! - In debug builds, returned memory is overwritten with [`POISON`], so that tests detect late
 //!   accesses by the kernel or a slice.
@@ -21,8 +21,8 @@ mod pool;
 #[cfg(test)]
 mod tests;
 
-use pool::BufferBlock;
-pub use pool::{BufferPoolCounters, MemoryCharge, POISON, pool};
+use pool::PooledBufferBlock;
+pub use pool::{BufferPoolAccountingGuard, BufferPoolCounters, POISON, pool};
 
 /// The sizes of pooled blocks. A buffer grows from one to the next, at most four-fold, so that an
 /// incomplete frame uses at most a small multiple of the bytes received.
@@ -42,7 +42,7 @@ const CLASS_BYTES: [usize; 8] = [
 /// Dereferences to the bytes that are filled and not consumed. The size of a pointer, since it is
 /// moved often, through futures and the slab of operations.
 #[derive(Default)]
-pub struct PooledBuffer(Option<Box<BufferBlock>>);
+pub struct PooledBuffer(Option<Box<PooledBufferBlock>>);
 
 impl PooledBuffer {
     /// An empty buffer without memory; the first use allocates some.

@@ -12,7 +12,7 @@
 //! until it is reported.
 
 use crate::descriptor::owned_or_errno;
-use crate::task::{RUNTIMES_MAX, TaskId};
+use crate::task::{AsyncTaskId, RUNTIMES_MAX};
 use crate::uring_setup::UringSetupError;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ pub(crate) struct RuntimeNotifier {
     eventfd: OwnedFd,
     sleeping: AtomicBool,
     pending: AtomicBool,
-    woken: Mutex<Vec<TaskId>>,
+    woken: Mutex<Vec<AsyncTaskId>>,
 }
 
 static NOTIFIERS: [AtomicPtr<RuntimeNotifier>; RUNTIMES_MAX] =
@@ -32,7 +32,7 @@ static CREATED: AtomicUsize = AtomicUsize::new(0);
 static UNUSED: Mutex<Vec<&'static RuntimeNotifier>> = Mutex::new(Vec::new());
 
 /// Wakes a task of another thread.
-pub(crate) fn wake(id: TaskId) {
+pub(crate) fn wake(id: AsyncTaskId) {
     let notifier = NOTIFIERS[usize::from(id.runtime())].load(Ordering::Acquire);
     assert!(!notifier.is_null(), "{id:?} names an unknown runtime");
     // SAFETY: the pointer was leaked from a Box in `acquire` and is never freed.
@@ -76,7 +76,7 @@ impl RuntimeNotifier {
         self.eventfd.as_raw_fd()
     }
 
-    fn notify(&self, id: TaskId) {
+    fn notify(&self, id: AsyncTaskId) {
         self.woken().push(id);
         self.pending.store(true, Ordering::SeqCst);
         if self.sleeping.load(Ordering::SeqCst) && self.sleeping.swap(false, Ordering::SeqCst) {
@@ -104,7 +104,7 @@ impl RuntimeNotifier {
     }
 
     /// Moves the tasks that other threads woke into `out`.
-    pub(crate) fn take_woken(&self, out: &mut Vec<TaskId>) {
+    pub(crate) fn take_woken(&self, out: &mut Vec<AsyncTaskId>) {
         if self.pending.load(Ordering::Relaxed) {
             // Cleared before the list is taken: a push after this sets it again.
             self.pending.store(false, Ordering::SeqCst);
@@ -112,7 +112,7 @@ impl RuntimeNotifier {
         }
     }
 
-    fn woken(&self) -> MutexGuard<'_, Vec<TaskId>> {
+    fn woken(&self) -> MutexGuard<'_, Vec<AsyncTaskId>> {
         self.woken.lock().expect("lock poisoned")
     }
 }

@@ -4,50 +4,50 @@
 //! the kernel starts the operation, it would affect another file. Therefore every operation in
 //! flight holds a `SharedFd`.
 
-use crate::disk::Disk;
+use crate::disk::FileSystemHandle;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::{Arc, Weak};
 
 #[derive(Clone, Debug)]
-pub(crate) struct SharedFd(Arc<FdOwner>);
+pub(crate) struct SharedFd(Arc<CloseOnDropFd>);
 
 /// Closes the descriptor when it is dropped.
 #[derive(Debug)]
-pub(crate) struct FdOwner {
+pub(crate) struct CloseOnDropFd {
     /// `None` only while this is dropped.
     fd: Option<OwnedFd>,
-    disk: Option<Disk>,
+    disk: Option<FileSystemHandle>,
 }
 
 impl SharedFd {
     /// A descriptor whose calls never wait for a disk.
     pub(crate) fn new(fd: OwnedFd) -> Self {
         let (fd, disk) = (Some(fd), None);
-        Self(Arc::new(FdOwner { fd, disk }))
+        Self(Arc::new(CloseOnDropFd { fd, disk }))
     }
 
     /// The descriptor of a file.
-    pub(crate) fn on_disk(fd: OwnedFd, disk: Disk) -> Self {
+    pub(crate) fn on_disk(fd: OwnedFd, disk: FileSystemHandle) -> Self {
         let (fd, disk) = (Some(fd), Some(disk));
-        Self(Arc::new(FdOwner { fd, disk }))
+        Self(Arc::new(CloseOnDropFd { fd, disk }))
     }
 
     pub(crate) fn raw(&self) -> RawFd {
         self.owned().as_raw_fd()
     }
 
-    pub(crate) fn disk(&self) -> Option<Disk> {
+    pub(crate) fn disk(&self) -> Option<FileSystemHandle> {
         self.0.disk
     }
 
     /// A reference that does not keep the descriptor open.
-    pub(crate) fn downgrade(&self) -> Weak<FdOwner> {
+    pub(crate) fn downgrade(&self) -> Weak<CloseOnDropFd> {
         Arc::downgrade(&self.0)
     }
 
     /// Whether `name` refers to this descriptor, not to an earlier one with the same number.
-    pub(crate) fn is(&self, name: &Weak<FdOwner>) -> bool {
+    pub(crate) fn is(&self, name: &Weak<CloseOnDropFd>) -> bool {
         std::ptr::eq(Arc::as_ptr(&self.0), name.as_ptr())
     }
 
@@ -56,7 +56,7 @@ impl SharedFd {
     }
 }
 
-impl Drop for FdOwner {
+impl Drop for CloseOnDropFd {
     fn drop(&mut self) {
         if let Some(disk) = self.disk {
             disk.release(self.fd.take());

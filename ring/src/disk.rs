@@ -1,10 +1,10 @@
 //! A file system that may stall, with everything that waits for it: each has its own helper
 //! threads, so that a call for one never waits behind a call for another.
 //!
-//! Must not know log directories; those on one file system share a [`Disk`]. Shared by all threads.
+//! Must not know log directories; those on one file system share a [`FileSystemHandle`]. Shared by all threads.
 
 use crate::executor::with_core_if_any;
-use crate::offload::HelperThreads;
+use crate::offload::BlockingCallThreadPool;
 use std::cell::Cell;
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
@@ -47,37 +47,37 @@ const THREADS: [(&str, usize); 8] = [
     ("file-closes", 4),
 ];
 
-/// The bits of `DiskState::writes` that count writes. The others have milliseconds for 34 years.
+/// The bits of `FileSystemThreadsAndWriteState::writes` that count writes. The others have milliseconds for 34 years.
 const COUNT_BITS: u32 = 24;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 
 /// One mounted file system.
 #[derive(Clone, Copy)]
-pub struct Disk(&'static DiskState);
+pub struct FileSystemHandle(&'static FileSystemThreadsAndWriteState);
 
-struct DiskState {
+struct FileSystemThreadsAndWriteState {
     /// `st_dev` of its files.
     device: u64,
-    helpers: [HelperThreads; THREADS.len()],
+    helpers: [BlockingCallThreadPool; THREADS.len()],
     created: Instant,
     /// The number of pending writes, and the time of their last progress since `created`. One word,
     /// so that no thread sees a new write together with the time of an old one.
     writes: AtomicU64,
 }
 
-/// A write that counts for [`Disk::stalled_for`] until it is dropped.
+/// A write that counts for [`FileSystemHandle::stalled_for`] until it is dropped.
 #[derive(Debug)]
-pub struct PendingDiskWrite(Disk);
+pub struct DiskWriteStallTrackingGuard(FileSystemHandle);
 
 /// All disks that were used. They are few, and never freed.
-static DISKS: Mutex<Vec<Disk>> = Mutex::new(Vec::new());
+static DISKS: Mutex<Vec<FileSystemHandle>> = Mutex::new(Vec::new());
 
 thread_local! {
     /// The device that this thread is a helper for.
     static SERVED: Cell<Option<u64>> = const { Cell::new(None) };
 }
 
-impl Disk {
+impl FileSystemHandle {
     /// The file system of a path, or of its closest parent that exists. Blocking.
     pub fn holding(path: &Path) -> Self {
         let mut parents = path.ancestors().chain([Path::new(".")]);
@@ -90,9 +90,10 @@ impl Disk {
         if let Some(known) = disks.iter().find(|disk| disk.0.device == device) {
             return *known;
         }
-        let disk = Self(Box::leak(Box::new(DiskState {
+        let disk = Self(Box::leak(Box::new(FileSystemThreadsAndWriteState {
             device,
-            helpers: THREADS.map(|(name, threads_max)| HelperThreads::new(name, threads_max)),
+            helpers: THREADS
+                .map(|(name, threads_max)| BlockingCallThreadPool::new(name, threads_max)),
             created: Instant::now(),
             writes: AtomicU64::new(0),
         })));
@@ -112,7 +113,7 @@ impl Disk {
         })
     }
 
-    /// Like [`Disk::offload`], for a call without a result that does not panic.
+    /// Like [`FileSystemHandle::offload`], for a call without a result that does not panic.
     pub(crate) fn start(self, work: DiskCallKind, call: impl FnOnce() + Send + 'static) {
         self.0.helpers[work as usize].start(Box::new(move || {
             SERVED.set(Some(self.0.device));
@@ -131,12 +132,12 @@ impl Disk {
     }
 
     /// Counts a write that begins at `now`, with all its steps.
-    pub fn begin_write(self, now: Instant) -> PendingDiskWrite {
+    pub fn begin_write(self, now: Instant) -> DiskWriteStallTrackingGuard {
         self.change_writes(|count, progress_ms| match count {
             0 => (1, self.milliseconds(now)),
             _ => (count + 1, progress_ms),
         });
-        PendingDiskWrite(self)
+        DiskWriteStallTrackingGuard(self)
     }
 
     /// How long writes have been pending without any of them ending, on all threads together.
@@ -162,7 +163,7 @@ impl Disk {
     }
 }
 
-impl Drop for PendingDiskWrite {
+impl Drop for DiskWriteStallTrackingGuard {
     fn drop(&mut self) {
         let now = with_core_if_any(|core| core.now.get()).unwrap_or_else(Instant::now);
         let now_ms = self.0.milliseconds(now);
@@ -171,15 +172,15 @@ impl Drop for PendingDiskWrite {
     }
 }
 
-impl PartialEq for Disk {
+impl PartialEq for FileSystemHandle {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self.0, other.0)
     }
 }
 
-impl Eq for Disk {}
+impl Eq for FileSystemHandle {}
 
-impl fmt::Debug for Disk {
+impl fmt::Debug for FileSystemHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let device = self.0.device;
         write!(f, "Disk({}:{})", libc::major(device), libc::minor(device))
@@ -193,8 +194,8 @@ mod tests {
     use std::sync::mpsc;
 
     /// A disk that no file is on.
-    fn unused(number: u64) -> Disk {
-        Disk::of_device(u64::MAX - number)
+    fn unused(number: u64) -> FileSystemHandle {
+        FileSystemHandle::of_device(u64::MAX - number)
     }
 
     #[test]

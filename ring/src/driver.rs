@@ -10,7 +10,8 @@ mod uring;
 use crate::descriptor::SharedFd;
 use crate::executor::with_core;
 use crate::in_flight::{
-    CompletionAction, InFlightOperations, IoCompletion, OperationKey, OperationResources, discard,
+    InFlightIoOperations, IoCompletion, IoCompletionAction, IoOperationKey, IoOperationResources,
+    discard,
 };
 use crate::uring_setup::{UringSetupError, UringTaskWorkMode};
 use epoll::EpollDriver;
@@ -29,20 +30,20 @@ pub(crate) use syscall::Syscall;
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct IoDriver {
-    in_flight: InFlightOperations,
-    kernel: DriverBackend,
+    in_flight: InFlightIoOperations,
+    kernel: IoDriverBackend,
 }
 
 /// The interface in use.
 #[expect(clippy::large_enum_variant, reason = "one exists per thread")]
-enum DriverBackend {
+enum IoDriverBackend {
     Uring(UringDriver),
     Epoll(EpollDriver),
 }
 
 /// How long to wait in the kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PollTimeout {
+pub(crate) enum IoDriverWaitTimeout {
     No,
     Until(Instant),
     Forever,
@@ -56,63 +57,65 @@ impl IoDriver {
         notifier: RawFd,
     ) -> Result<Self, UringSetupError> {
         let uring = UringDriver::new(entries, best, notifier)?;
-        Ok(Self::on(DriverBackend::Uring(uring)))
+        Ok(Self::on(IoDriverBackend::Uring(uring)))
     }
 
     /// A driver that uses epoll and helper threads.
     pub(crate) fn epoll(notifier: RawFd) -> Result<Self, UringSetupError> {
-        Ok(Self::on(DriverBackend::Epoll(EpollDriver::new(notifier)?)))
+        Ok(Self::on(IoDriverBackend::Epoll(EpollDriver::new(
+            notifier,
+        )?)))
     }
 
-    fn on(kernel: DriverBackend) -> Self {
+    fn on(kernel: IoDriverBackend) -> Self {
         Self {
-            in_flight: InFlightOperations::default(),
+            in_flight: InFlightIoOperations::default(),
             kernel,
         }
     }
 
-    fn submit(&mut self, call: Syscall, held: OperationResources) -> OperationKey {
+    fn submit(&mut self, call: Syscall, held: IoOperationResources) -> IoOperationKey {
         let key = self.in_flight.insert(held);
         let descriptor = self.in_flight.descriptor(key);
         match &mut self.kernel {
-            DriverBackend::Uring(uring) => uring.submit(key, descriptor, call),
-            DriverBackend::Epoll(epoll) => epoll.submit(key, descriptor, call),
+            IoDriverBackend::Uring(uring) => uring.submit(key, descriptor, call),
+            IoDriverBackend::Epoll(epoll) => epoll.submit(key, descriptor, call),
         }
         key
     }
 
     /// Requests cancellation. The operation still gets a result.
-    fn cancel(&mut self, key: OperationKey) {
+    fn cancel(&mut self, key: IoOperationKey) {
         match &mut self.kernel {
-            DriverBackend::Uring(uring) => uring.cancel(key, self.in_flight.descriptor(key)),
-            DriverBackend::Epoll(epoll) => epoll.cancel(key, self.in_flight.descriptor(key)),
+            IoDriverBackend::Uring(uring) => uring.cancel(key, self.in_flight.descriptor(key)),
+            IoDriverBackend::Epoll(epoll) => epoll.cancel(key, self.in_flight.descriptor(key)),
         }
     }
 
     /// Number of available results.
     fn completions(&mut self) -> usize {
         match &mut self.kernel {
-            DriverBackend::Uring(uring) => uring.completions(),
-            DriverBackend::Epoll(epoll) => epoll.completions(),
+            IoDriverBackend::Uring(uring) => uring.completions(),
+            IoDriverBackend::Epoll(epoll) => epoll.completions(),
         }
     }
 
-    fn take_completion(&mut self) -> CompletionAction {
+    fn take_completion(&mut self) -> IoCompletionAction {
         let outcome = match &mut self.kernel {
-            DriverBackend::Uring(uring) => uring.next_completion(),
-            DriverBackend::Epoll(epoll) => epoll.next_completion(),
+            IoDriverBackend::Uring(uring) => uring.next_completion(),
+            IoDriverBackend::Epoll(epoll) => epoll.next_completion(),
         };
-        outcome.map_or(CompletionAction::Nothing, |(key, result)| {
+        outcome.map_or(IoCompletionAction::Nothing, |(key, result)| {
             self.in_flight.complete(key, result)
         })
     }
 }
 
 /// One pass through the kernel: submit calls, wait, collect results, wake their tasks.
-pub(crate) fn turn(driver: &RefCell<IoDriver>, wait: PollTimeout) {
+pub(crate) fn turn(driver: &RefCell<IoDriver>, wait: IoDriverWaitTimeout) {
     match &mut driver.borrow_mut().kernel {
-        DriverBackend::Uring(uring) => uring.enter(wait),
-        DriverBackend::Epoll(epoll) => epoll.enter(wait),
+        IoDriverBackend::Uring(uring) => uring.enter(wait),
+        IoDriverBackend::Epoll(epoll) => epoll.enter(wait),
     }
     reap(driver);
 }
@@ -125,9 +128,9 @@ fn reap(driver: &RefCell<IoDriver>) {
         let action = driver.borrow_mut().take_completion();
         // Wakers and destructors run foreign code, so the driver must not be borrowed here.
         match action {
-            CompletionAction::Wake(waker) => waker.wake(),
-            CompletionAction::Release(completion) => discard(completion),
-            CompletionAction::Nothing => {}
+            IoCompletionAction::Wake(waker) => waker.wake(),
+            IoCompletionAction::Release(completion) => discard(completion),
+            IoCompletionAction::Nothing => {}
         }
     }
 }
@@ -141,7 +144,7 @@ pub(crate) fn drain(driver: &RefCell<IoDriver>) {
         for key in driver.in_flight.keys_at_kernel() {
             driver.cancel(key);
         }
-        if let DriverBackend::Uring(uring) = &mut driver.kernel {
+        if let IoDriverBackend::Uring(uring) = &mut driver.kernel {
             uring.cancel_notifier();
         }
     }
@@ -149,22 +152,22 @@ pub(crate) fn drain(driver: &RefCell<IoDriver>) {
         {
             let mut driver = driver.borrow_mut();
             let is_rung = match &driver.kernel {
-                DriverBackend::Uring(uring) => uring.has_notifier(),
-                DriverBackend::Epoll(_) => false,
+                IoDriverBackend::Uring(uring) => uring.has_notifier(),
+                IoDriverBackend::Epoll(_) => false,
             };
             if driver.in_flight.at_kernel() == 0 && !is_rung {
                 return;
             }
             if Instant::now() >= deadline {
                 std::mem::forget(std::mem::take(&mut driver.in_flight));
-                if let DriverBackend::Uring(uring) = &mut driver.kernel {
+                if let IoDriverBackend::Uring(uring) = &mut driver.kernel {
                     uring.release_notifier();
                 }
                 return;
             }
             match &mut driver.kernel {
-                DriverBackend::Uring(uring) => uring.enter_at_end(deadline),
-                DriverBackend::Epoll(epoll) => epoll.enter(PollTimeout::Until(deadline)),
+                IoDriverBackend::Uring(uring) => uring.enter_at_end(deadline),
+                IoDriverBackend::Epoll(epoll) => epoll.enter(IoDriverWaitTimeout::Until(deadline)),
             }
         }
         reap(driver);
@@ -176,7 +179,7 @@ pub(crate) fn drain(driver: &RefCell<IoDriver>) {
 /// Dropping it requests the operation's cancellation. The memory that the kernel may access stays
 /// in the slab until the kernel reports its completion.
 pub(crate) struct IoOperationFuture {
-    key: Option<OperationKey>,
+    key: Option<IoOperationKey>,
     /// The slab belongs to this thread.
     _local: PhantomData<*const ()>,
 }
@@ -188,7 +191,7 @@ impl IoOperationFuture {
     /// # Safety
     /// All memory that the call refers to must be owned by `held`, on the heap, and must not move
     /// when `held` does.
-    pub(crate) unsafe fn start(call: Syscall, held: OperationResources) -> Self {
+    pub(crate) unsafe fn start(call: Syscall, held: IoOperationResources) -> Self {
         let key = with_core(|core| core.driver.borrow_mut().submit(call, held));
         Self {
             key: Some(key),
@@ -199,7 +202,7 @@ impl IoOperationFuture {
     /// Starts a call that uses no memory.
     pub(crate) fn on_descriptor(call: Syscall, descriptor: SharedFd) -> Self {
         // SAFETY: the callers' calls point to no memory.
-        unsafe { Self::start(call, OperationResources::Descriptor(descriptor)) }
+        unsafe { Self::start(call, IoOperationResources::Descriptor(descriptor)) }
     }
 }
 

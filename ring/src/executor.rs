@@ -5,9 +5,9 @@
 
 use crate::allocator;
 use crate::cross_thread::RuntimeNotifier;
-use crate::driver::{self, IoDriver, PollTimeout};
-use crate::io_interface::IoInterface;
-use crate::task::{TaskId, TaskSlab};
+use crate::driver::{self, IoDriver, IoDriverWaitTimeout};
+use crate::io_interface::KernelIoInterfaceKind;
+use crate::task::{AsyncTaskId, AsyncTaskSlab};
 use crate::timer::TimerQueue;
 use crate::uring_setup::{UringSetupError, UringTaskWorkMode};
 use std::cell::{Cell, RefCell};
@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Debug)]
 pub struct RuntimeOptions {
     /// The kernel interface to use.
-    pub interface: IoInterface,
+    pub interface: KernelIoInterfaceKind,
     /// Size of the ring's submission queue; a full queue is submitted early.
     pub entries: u32,
     /// Limit for this thread's buffers: see [`buffer::pool`](crate::buffer::pool).
@@ -36,7 +36,7 @@ pub struct RuntimeOptions {
 impl Default for RuntimeOptions {
     fn default() -> Self {
         Self {
-            interface: IoInterface::default(),
+            interface: KernelIoInterfaceKind::default(),
             entries: 256,
             buffer_bytes_max: 256 << 20,
             buffer_bytes_cached_max: 64 << 20,
@@ -55,7 +55,7 @@ pub(crate) struct RuntimeState {
     /// The start time of this turn.
     pub(crate) now: Cell<Instant>,
     notifier: &'static RuntimeNotifier,
-    tasks: RefCell<TaskSlab>,
+    tasks: RefCell<AsyncTaskSlab>,
     ready: RefCell<VecDeque<u32>>,
     main_ready: Cell<bool>,
     end_of_turn: RefCell<Vec<Waker>>,
@@ -81,8 +81,10 @@ impl Runtime {
     fn in_mode(options: RuntimeOptions, best: UringTaskWorkMode) -> Result<Self, UringSetupError> {
         let notifier = RuntimeNotifier::acquire()?;
         let driver = match options.interface {
-            IoInterface::IoUring => IoDriver::uring(options.entries, best, notifier.eventfd()),
-            IoInterface::Epoll => IoDriver::epoll(notifier.eventfd()),
+            KernelIoInterfaceKind::IoUring => {
+                IoDriver::uring(options.entries, best, notifier.eventfd())
+            }
+            KernelIoInterfaceKind::Epoll => IoDriver::epoll(notifier.eventfd()),
         };
         let driver = match driver {
             Ok(driver) => driver,
@@ -120,7 +122,7 @@ impl Runtime {
         );
         let core = &*self.core;
         let _entered = RuntimeEnterGuard::new(core);
-        let waker = TaskId::main(core.notifier.runtime).waker();
+        let waker = AsyncTaskId::main(core.notifier.runtime).waker();
         let mut cx = Context::from_waker(&waker);
         let mut future = pin!(future);
         core.now.set(Instant::now());
@@ -246,12 +248,12 @@ impl RuntimeState {
             || self.main_ready.get()
             || !self.end_of_turn.borrow().is_empty();
         let wait = if busy || !self.notifier.may_sleep() {
-            PollTimeout::No
+            IoDriverWaitTimeout::No
         } else {
             self.timers
                 .borrow()
                 .next_deadline()
-                .map_or(PollTimeout::Forever, PollTimeout::Until)
+                .map_or(IoDriverWaitTimeout::Forever, IoDriverWaitTimeout::Until)
         };
         driver::turn(&self.driver, wait);
         self.notifier.awake();
@@ -272,7 +274,7 @@ impl RuntimeState {
         }
     }
 
-    fn wake(&self, id: TaskId) {
+    fn wake(&self, id: AsyncTaskId) {
         if id.is_main() {
             self.main_ready.set(true);
         } else if let Some(slot) = self.tasks.borrow_mut().mark_ready(id) {
@@ -282,7 +284,7 @@ impl RuntimeState {
 }
 
 /// Wakes the task if it belongs to the runtime of this thread.
-pub(crate) fn wake_if_local(id: TaskId) -> bool {
+pub(crate) fn wake_if_local(id: AsyncTaskId) -> bool {
     with_core_if_any(|core| {
         let local = core.notifier.runtime == id.runtime();
         if local {
@@ -337,7 +339,7 @@ mod tests {
     fn every_mode_of_the_ring_works() {
         for mode in UringTaskWorkMode::BEST_FIRST {
             let options = RuntimeOptions {
-                interface: IoInterface::IoUring,
+                interface: KernelIoInterfaceKind::IoUring,
                 ..RuntimeOptions::default()
             };
             let mut runtime = Runtime::in_mode(options, mode).expect("a ring");

@@ -7,10 +7,10 @@
 
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
-use crate::disk::{Disk, DiskCallKind};
+use crate::disk::{DiskCallKind, FileSystemHandle};
 use crate::driver::{IoOperationFuture, Syscall};
 use crate::file_system;
-use crate::in_flight::OperationResources;
+use crate::in_flight::IoOperationResources;
 use crate::page_cache;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -18,7 +18,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use crate::file_system::{FileWriteMode, prefer_inline_writes};
+pub use crate::file_system::{RingOrInlineWriteMode, prefer_inline_writes};
 
 /// Bytes per read in [`File::load_into_cache`], and number of concurrent reads.
 const LOAD_BYTES: u64 = 256 << 10;
@@ -28,7 +28,7 @@ const LOADS_MAX: usize = 4;
 #[derive(Clone, Debug)]
 pub struct File {
     pub(crate) descriptor: SharedFd,
-    pub(crate) write_path: FileWriteMode,
+    pub(crate) write_path: RingOrInlineWriteMode,
     reads_lock: bool,
     /// The page cache never contains the file's pages, not even after a read.
     never_cached: Arc<AtomicBool>,
@@ -46,7 +46,7 @@ pub enum FallocateMode {
 impl File {
     /// Converts a file of the standard library. Blocking, like opening it.
     pub fn from_std(file: std::fs::File) -> Self {
-        let disk = Disk::of_device(file.metadata().map_or(0, |found| found.dev()));
+        let disk = FileSystemHandle::of_device(file.metadata().map_or(0, |found| found.dev()));
         let descriptor = SharedFd::on_disk(file.into(), disk);
         keep_access_time(&descriptor);
         let access = file_system::of(&descriptor);
@@ -59,12 +59,12 @@ impl File {
     }
 
     /// The file system that contains the file.
-    pub fn disk(&self) -> Disk {
+    pub fn disk(&self) -> FileSystemHandle {
         self.descriptor.disk().expect("a file has a disk")
     }
 
     /// Overrides the write path chosen for the file system.
-    pub fn with_write_path(mut self, write_path: FileWriteMode) -> Self {
+    pub fn with_write_path(mut self, write_path: RingOrInlineWriteMode) -> Self {
         self.write_path = write_path;
         self
     }
@@ -112,7 +112,7 @@ impl File {
     ) -> (io::Result<usize>, PooledBuffer) {
         let done = self.start_read(buffer, len, position).await;
         let read = done.result();
-        let OperationResources::Buffer(_, mut buffer) = done.held else {
+        let IoOperationResources::Buffer(_, mut buffer) = done.held else {
             unreachable!("a read holds a buffer")
         };
         let read = read.map(|bytes| {
@@ -129,7 +129,7 @@ impl File {
             len: spare.min(u32::try_from(len).unwrap_or(u32::MAX)),
             position,
         };
-        let held = OperationResources::Buffer(self.descriptor.clone(), buffer);
+        let held = IoOperationResources::Buffer(self.descriptor.clone(), buffer);
         // SAFETY: the spare capacity is on the heap behind the buffer that is held.
         unsafe { IoOperationFuture::start(read, held) }
     }

@@ -7,7 +7,7 @@
 //!
 //! Invariant: the bytes of a map are only accessed in [`MappedFile::read`].
 
-use crate::disk::Disk;
+use crate::disk::FileSystemHandle;
 use crate::page_cache::page_bytes;
 use std::cell::Cell;
 use std::fs::File;
@@ -27,7 +27,7 @@ const PAGE_BYTES_MIN: usize = 4096;
 pub struct MappedFile {
     start: NonNull<u8>,
     len: usize,
-    disk: Disk,
+    disk: FileSystemHandle,
     /// A page could not be read, and the map was replaced by zeroes.
     broken: AtomicBool,
 }
@@ -49,7 +49,10 @@ impl MappedFile {
         HANDLER.call_once(handle_bus_errors);
         // Some file systems do not support shared maps, and a read-only map can be private.
         let flags = libc::MAP_PRIVATE;
-        let (fd, disk) = (file.as_raw_fd(), Disk::of_device(file.metadata()?.dev()));
+        let (fd, disk) = (
+            file.as_raw_fd(),
+            FileSystemHandle::of_device(file.metadata()?.dev()),
+        );
         // SAFETY: a new mapping touches no existing memory.
         let start = unsafe { libc::mmap(ptr::null_mut(), len, libc::PROT_READ, flags, fd, 0) };
         if start == libc::MAP_FAILED {
@@ -121,17 +124,17 @@ impl MappedFile {
 impl Drop for MappedFile {
     fn drop(&mut self) {
         let (start, len) = (self.start.as_ptr().expose_provenance(), self.len);
-        self.disk.release(UnusedMapping { start, len });
+        self.disk.release(MemoryMappingToUnmap { start, len });
     }
 }
 
 /// The mapping of a dropped [`MappedFile`].
-struct UnusedMapping {
+struct MemoryMappingToUnmap {
     start: usize,
     len: usize,
 }
 
-impl Drop for UnusedMapping {
+impl Drop for MemoryMappingToUnmap {
     fn drop(&mut self) {
         // SAFETY: a mapping of ours that nothing borrows any more.
         unsafe { libc::munmap(ptr::with_exposed_provenance_mut(self.start), self.len) };

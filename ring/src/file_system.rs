@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How a buffered write is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileWriteMode {
+pub enum RingOrInlineWriteMode {
     /// An operation of the ring. Never blocks the thread: a worker of the kernel makes the write.
     Ring,
     /// `pwritev(2)` on the thread, without a kernel worker. The thread waits if the disk stalls. While the page cache is throttled, the
@@ -17,14 +17,14 @@ pub enum FileWriteMode {
 
 struct FileSystemProfile {
     magic: i64,
-    inline: InlineWritePolicy,
+    inline: InlineFileWritePolicy,
     /// Whether reads of cached pages wait for the lock that a write holds.
     reads_lock: bool,
 }
 
 /// When a file system is written on the calling thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum InlineWritePolicy {
+enum InlineFileWritePolicy {
     /// Its writes never wait for a disk.
     Always,
     /// After [`prefer_inline_writes`]: that is cheaper, but may block. RWF_NOWAIT is no remedy: ext4
@@ -46,19 +46,19 @@ const TABLE: [FileSystemProfile; 3] = [
     // and 0.64 ms; 16 KiB: 1.8 and 2.6 s/GB.
     FileSystemProfile {
         magic: 0xEF53,
-        inline: InlineWritePolicy::OnRequest,
+        inline: InlineFileWritePolicy::OnRequest,
         reads_lock: false,
     },
     // XFS. The same: 0.51 and 0.76 s/GB, p99.9 0.11 and 0.35 ms; 16 KiB: 1.6 and 2.4 s/GB.
     FileSystemProfile {
         magic: 0x5846_5342,
-        inline: InlineWritePolicy::OnRequest,
+        inline: InlineFileWritePolicy::OnRequest,
         reads_lock: true,
     },
     // tmpfs. In memory, so writes do not block.
     FileSystemProfile {
         magic: 0x0102_1994,
-        inline: InlineWritePolicy::Always,
+        inline: InlineFileWritePolicy::Always,
         reads_lock: false,
     },
 ];
@@ -66,7 +66,7 @@ const TABLE: [FileSystemProfile; 3] = [
 /// Not measured, so use the path that never blocks.
 const UNKNOWN: FileSystemProfile = FileSystemProfile {
     magic: 0,
-    inline: InlineWritePolicy::Never,
+    inline: InlineFileWritePolicy::Never,
     reads_lock: false,
 };
 
@@ -79,13 +79,13 @@ fn row(magic: i64) -> &'static FileSystemProfile {
 
 /// How a file of one file system is accessed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FileAccessPolicy {
-    pub(crate) write_path: FileWriteMode,
+pub(crate) struct FileSystemIoStrategy {
+    pub(crate) write_path: RingOrInlineWriteMode,
     pub(crate) reads_lock: bool,
 }
 
 /// The access to the file system that contains `descriptor`.
-pub(crate) fn of(descriptor: &SharedFd) -> FileAccessPolicy {
+pub(crate) fn of(descriptor: &SharedFd) -> FileSystemIoStrategy {
     // SAFETY: statfs is plain data for which zeroes are valid.
     let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
     // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
@@ -100,13 +100,15 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileAccessPolicy {
         &UNKNOWN
     };
     let write_path = match row.inline {
-        InlineWritePolicy::Always => FileWriteMode::Inline,
-        InlineWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
-            FileWriteMode::Inline
+        InlineFileWritePolicy::Always => RingOrInlineWriteMode::Inline,
+        InlineFileWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
+            RingOrInlineWriteMode::Inline
         }
-        InlineWritePolicy::OnRequest | InlineWritePolicy::Never => FileWriteMode::Ring,
+        InlineFileWritePolicy::OnRequest | InlineFileWritePolicy::Never => {
+            RingOrInlineWriteMode::Ring
+        }
     };
-    FileAccessPolicy {
+    FileSystemIoStrategy {
         write_path,
         reads_lock: row.reads_lock,
     }
@@ -122,6 +124,6 @@ mod tests {
             assert!(TABLE[i + 1..].iter().all(|b| a.magic != b.magic));
             assert_eq!(row(a.magic).inline, a.inline);
         }
-        assert_eq!(row(0x6969).inline, InlineWritePolicy::Never);
+        assert_eq!(row(0x6969).inline, InlineFileWritePolicy::Never);
     }
 }

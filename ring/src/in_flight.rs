@@ -11,8 +11,8 @@ use std::os::fd::FromRawFd;
 use std::task::Waker;
 
 /// The memory of an operation. Everything that the kernel accesses is on the heap, so that moving a
-/// `OperationResources` does not move it.
-pub(crate) enum OperationResources {
+/// `IoOperationResources` does not move it.
+pub(crate) enum IoOperationResources {
     /// Operations without memory: fsync, fallocate, poll.
     Descriptor(SharedFd),
     /// Receive and read.
@@ -28,7 +28,7 @@ pub(crate) enum OperationResources {
     Accept(SharedFd, Box<RawSocketAddress>),
 }
 
-impl OperationResources {
+impl IoOperationResources {
     fn descriptor(&self) -> &SharedFd {
         match self {
             Self::Descriptor(descriptor)
@@ -116,12 +116,12 @@ impl VectoredBuffers {
 
 /// Identifies one use of a slot. The kernel returns it as `user_data`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct OperationKey {
+pub(crate) struct IoOperationKey {
     slot: u32,
     generation: u32,
 }
 
-impl OperationKey {
+impl IoOperationKey {
     pub(crate) fn user_data(self) -> u64 {
         u64::from(self.generation) << 32 | u64::from(self.slot)
     }
@@ -138,7 +138,7 @@ impl OperationKey {
 pub(crate) struct IoCompletion {
     /// Like the return value of the system call, but errors are negative errno.
     result: i32,
-    pub(crate) held: OperationResources,
+    pub(crate) held: IoOperationResources,
 }
 
 impl IoCompletion {
@@ -148,7 +148,7 @@ impl IoCompletion {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum OperationPhase {
+enum IoOperationPhase {
     Free,
     /// In flight, with a waiting future.
     Waiting,
@@ -158,99 +158,99 @@ enum OperationPhase {
     Abandoned,
 }
 
-struct OperationSlot {
+struct IoOperationSlot {
     generation: u32,
-    phase: OperationPhase,
+    phase: IoOperationPhase,
     /// Valid in phase `Done`.
     result: i32,
     /// Waker of the waiting task, set by its first poll.
     waker: Option<Waker>,
     /// Set unless the slot is free.
-    held: Option<OperationResources>,
+    held: Option<IoOperationResources>,
 }
 
 /// The slab of operations.
 #[derive(Default)]
-pub(crate) struct InFlightOperations {
-    slots: Vec<OperationSlot>,
+pub(crate) struct InFlightIoOperations {
+    slots: Vec<IoOperationSlot>,
     free: Vec<u32>,
     at_kernel: usize,
 }
 
 /// What to do after a completion, once the slab is no longer borrowed.
-pub(crate) enum CompletionAction {
+pub(crate) enum IoCompletionAction {
     Wake(Waker),
     /// The future was dropped: drop the completion too.
     Release(IoCompletion),
     Nothing,
 }
 
-impl InFlightOperations {
+impl InFlightIoOperations {
     /// Operations in flight.
     pub(crate) fn at_kernel(&self) -> usize {
         self.at_kernel
     }
 
-    pub(crate) fn insert(&mut self, held: OperationResources) -> OperationKey {
+    pub(crate) fn insert(&mut self, held: IoOperationResources) -> IoOperationKey {
         self.at_kernel += 1;
         if let Some(slot) = self.free.pop() {
             let place = &mut self.slots[slot as usize];
-            place.phase = OperationPhase::Waiting;
+            place.phase = IoOperationPhase::Waiting;
             place.held = Some(held);
-            return OperationKey {
+            return IoOperationKey {
                 slot,
                 generation: place.generation,
             };
         }
-        let (phase, held) = (OperationPhase::Waiting, Some(held));
-        self.slots.push(OperationSlot {
+        let (phase, held) = (IoOperationPhase::Waiting, Some(held));
+        self.slots.push(IoOperationSlot {
             generation: 0,
             phase,
             result: 0,
             waker: None,
             held,
         });
-        OperationKey {
+        IoOperationKey {
             slot: (self.slots.len() - 1) as u32,
             generation: 0,
         }
     }
 
     /// Records the result of an operation.
-    pub(crate) fn complete(&mut self, key: OperationKey, result: i32) -> CompletionAction {
+    pub(crate) fn complete(&mut self, key: IoOperationKey, result: i32) -> IoCompletionAction {
         let place = self.place(key);
         match place.phase {
-            OperationPhase::Waiting => {
-                place.phase = OperationPhase::Done;
+            IoOperationPhase::Waiting => {
+                place.phase = IoOperationPhase::Done;
                 place.result = result;
                 let waker = place.waker.take();
                 self.at_kernel -= 1;
-                waker.map_or(CompletionAction::Nothing, CompletionAction::Wake)
+                waker.map_or(IoCompletionAction::Nothing, IoCompletionAction::Wake)
             }
-            OperationPhase::Abandoned => {
+            IoOperationPhase::Abandoned => {
                 place.result = result;
                 self.at_kernel -= 1;
-                CompletionAction::Release(self.release(key))
+                IoCompletionAction::Release(self.release(key))
             }
-            phase @ (OperationPhase::Free | OperationPhase::Done) => {
+            phase @ (IoOperationPhase::Free | IoOperationPhase::Done) => {
                 panic!("completion of {key:?}, {phase:?}")
             }
         }
     }
 
     /// Takes the completion if available; otherwise stores `waker`.
-    pub(crate) fn take(&mut self, key: OperationKey, waker: &Waker) -> Option<IoCompletion> {
+    pub(crate) fn take(&mut self, key: IoOperationKey, waker: &Waker) -> Option<IoCompletion> {
         let place = self.place(key);
         match place.phase {
-            OperationPhase::Waiting => {
+            IoOperationPhase::Waiting => {
                 match &mut place.waker {
                     Some(stored) => stored.clone_from(waker),
                     None => place.waker = Some(waker.clone()),
                 }
                 None
             }
-            OperationPhase::Done => Some(self.release(key)),
-            phase @ (OperationPhase::Free | OperationPhase::Abandoned) => {
+            IoOperationPhase::Done => Some(self.release(key)),
+            phase @ (IoOperationPhase::Free | IoOperationPhase::Abandoned) => {
                 panic!("poll of {key:?}, {phase:?}")
             }
         }
@@ -258,32 +258,32 @@ impl InFlightOperations {
 
     /// The future was dropped. Returns the completion if available; `None` means that the operation
     /// is still in flight and should be cancelled.
-    pub(crate) fn abandon(&mut self, key: OperationKey) -> Option<IoCompletion> {
+    pub(crate) fn abandon(&mut self, key: IoOperationKey) -> Option<IoCompletion> {
         let place = self.place(key);
         match place.phase {
-            OperationPhase::Waiting => {
-                place.phase = OperationPhase::Abandoned;
+            IoOperationPhase::Waiting => {
+                place.phase = IoOperationPhase::Abandoned;
                 place.waker = None;
                 None
             }
-            OperationPhase::Done => Some(self.release(key)),
-            phase @ (OperationPhase::Free | OperationPhase::Abandoned) => {
+            IoOperationPhase::Done => Some(self.release(key)),
+            phase @ (IoOperationPhase::Free | IoOperationPhase::Abandoned) => {
                 panic!("drop of {key:?}, {phase:?}")
             }
         }
     }
 
     /// The keys of all operations in flight.
-    pub(crate) fn keys_at_kernel(&self) -> Vec<OperationKey> {
+    pub(crate) fn keys_at_kernel(&self) -> Vec<IoOperationKey> {
         let slots = self.slots.iter().enumerate();
         slots
             .filter(|(_, slot)| {
                 matches!(
                     slot.phase,
-                    OperationPhase::Waiting | OperationPhase::Abandoned
+                    IoOperationPhase::Waiting | IoOperationPhase::Abandoned
                 )
             })
-            .map(|(i, slot)| OperationKey {
+            .map(|(i, slot)| IoOperationKey {
                 slot: i as u32,
                 generation: slot.generation,
             })
@@ -291,20 +291,20 @@ impl InFlightOperations {
     }
 
     /// The descriptor that an operation in flight is for.
-    pub(crate) fn descriptor(&self, key: OperationKey) -> &SharedFd {
+    pub(crate) fn descriptor(&self, key: IoOperationKey) -> &SharedFd {
         let held = self.slots[key.slot as usize].held.as_ref();
         held.expect("a slot in use holds something").descriptor()
     }
 
-    fn place(&mut self, key: OperationKey) -> &mut OperationSlot {
+    fn place(&mut self, key: IoOperationKey) -> &mut IoOperationSlot {
         let place = &mut self.slots[key.slot as usize];
         assert_eq!(place.generation, key.generation, "{key:?} is outdated");
         place
     }
 
-    fn release(&mut self, key: OperationKey) -> IoCompletion {
+    fn release(&mut self, key: IoOperationKey) -> IoCompletion {
         let place = &mut self.slots[key.slot as usize];
-        place.phase = OperationPhase::Free;
+        place.phase = IoOperationPhase::Free;
         place.generation = place.generation.wrapping_add(1);
         let held = place.held.take().expect("a slot in use holds something");
         let result = place.result;
@@ -316,7 +316,7 @@ impl InFlightOperations {
 /// Drops the memory of an operation whose future was dropped, and closes the descriptor that it may
 /// have returned.
 pub(crate) fn discard(completion: IoCompletion) {
-    if matches!(completion.held, OperationResources::Accept(..)) && completion.result >= 0 {
+    if matches!(completion.held, IoOperationResources::Accept(..)) && completion.result >= 0 {
         // SAFETY: an accept returns a new descriptor, which only the dropped future could have
         // taken.
         drop(unsafe { std::os::fd::OwnedFd::from_raw_fd(completion.result) });

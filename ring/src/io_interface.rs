@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 /// The kernel interface of a runtime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IoInterface {
+pub enum KernelIoInterfaceKind {
     /// One io_uring per thread.
     IoUring,
     /// epoll for sockets, and helper threads for calls that may wait for a disk. For kernels and
@@ -16,7 +16,7 @@ pub enum IoInterface {
 /// Environment variable with the default interface: `io_uring` or `epoll`.
 const VARIABLE: &str = "CHIPLOG_IO";
 
-impl IoInterface {
+impl KernelIoInterfaceKind {
     /// Checks whether an io_uring can be created, and returns the reason if not.
     pub fn probe_io_uring() -> Result<(), UringSetupError> {
         const ENTRIES: u32 = 8;
@@ -29,14 +29,14 @@ impl IoInterface {
     }
 }
 
-impl Default for IoInterface {
+impl Default for KernelIoInterfaceKind {
     /// The interface named by the environment variable `CHIPLOG_IO`; otherwise io_uring if
     /// available.
     ///
     /// # Panics
     /// If the variable has another value.
     fn default() -> Self {
-        static DEFAULT: OnceLock<IoInterface> = OnceLock::new();
+        static DEFAULT: OnceLock<KernelIoInterfaceKind> = OnceLock::new();
         *DEFAULT.get_or_init(|| match std::env::var(VARIABLE).as_deref() {
             Ok("io_uring") => Self::IoUring,
             Ok("epoll") => Self::Epoll,

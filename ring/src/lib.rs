@@ -1,7 +1,7 @@
 //! One core's runtime: the only crate that makes system calls on the data path.
 //!
 //! A [`Runtime`] belongs to the thread that created it and owns one io_uring (or one epoll if
-//! io_uring is not available: see [`IoInterface`]), one queue of tasks, the timers and a pool of
+//! io_uring is not available: see [`KernelIoInterfaceKind`]), one queue of tasks, the timers and a pool of
 //! buffers. It must not know Kafka, partitions or requests.
 //!
 //! One turn of the loop: run the ready tasks; then those that wait for the end of the turn
@@ -14,7 +14,7 @@
 //! - Futures are local to their thread; only wakers, mailboxes, files and offloaded closures cross
 //!   threads.
 //! - A runtime's thread does not wait for a disk, and nothing that waits for one disk delays what is
-//!   done for another ([`Disk`]).
+//!   done for another ([`FileSystemHandle`]).
 //! - The work of a turn is limited in time, and the work of a stream in one poll is limited in
 //!   bytes.
 
@@ -50,10 +50,10 @@ mod uring_setup;
 mod write;
 
 pub use allocator::CachingAllocator;
-pub use disk::{Disk, DiskCallKind, PendingDiskWrite};
+pub use disk::{DiskCallKind, DiskWriteStallTrackingGuard, FileSystemHandle};
 pub use executor::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
 pub use file_map::MappedFile;
-pub use io_interface::IoInterface;
+pub use io_interface::KernelIoInterfaceKind;
 pub use offload::{
     COMPUTING_THREADS_MAX, LowPriorityThreadPool, compute, offload, offload_concurrent,
 };

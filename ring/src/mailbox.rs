@@ -42,7 +42,7 @@ impl<T> std::fmt::Display for MailboxSendError<T> {
 }
 
 /// A mailbox for `capacity` messages, rounded up to a power of two.
-pub fn channel<T: Send>(capacity: usize) -> (Sender<T>, Receiver<T>) {
+pub fn channel<T: Send>(capacity: usize) -> (MailboxSender<T>, MailboxReceiver<T>) {
     let cells = (0..capacity.next_power_of_two().max(2)).map(|i| MailboxSlot {
         sequence: AtomicUsize::new(i),
         value: UnsafeCell::new(MaybeUninit::uninit()),
@@ -56,10 +56,10 @@ pub fn channel<T: Send>(capacity: usize) -> (Sender<T>, Receiver<T>) {
         receiver_gone: AtomicBool::new(false),
     });
     (
-        Sender {
+        MailboxSender {
             shared: shared.clone(),
         },
-        Receiver { shared, head: 0 },
+        MailboxReceiver { shared, head: 0 },
     )
 }
 
@@ -88,18 +88,18 @@ unsafe impl<T: Send> Send for MailboxState<T> {}
 unsafe impl<T: Send> Sync for MailboxState<T> {}
 
 /// The sending end. Clones use the same mailbox.
-pub struct Sender<T> {
+pub struct MailboxSender<T> {
     shared: Arc<MailboxState<T>>,
 }
 
 /// The receiving end, for one thread at a time.
-pub struct Receiver<T> {
+pub struct MailboxReceiver<T> {
     shared: Arc<MailboxState<T>>,
     /// Position of the next message.
     head: usize,
 }
 
-impl<T: Send> Sender<T> {
+impl<T: Send> MailboxSender<T> {
     /// Puts `message` into the mailbox, and wakes the receiver if it waits.
     pub fn try_send(&self, message: T) -> Result<(), MailboxSendError<T>> {
         let shared = &*self.shared;
@@ -146,7 +146,7 @@ impl<T> MailboxState<T> {
     }
 }
 
-impl<T: Send> Receiver<T> {
+impl<T: Send> MailboxReceiver<T> {
     /// Waits for messages and appends all available ones to `out`, at most the capacity of the
     /// mailbox. Returns their number; 0 when all senders were dropped.
     pub async fn recv_batch(&mut self, out: &mut Vec<T>) -> usize {
@@ -183,7 +183,7 @@ impl<T: Send> Receiver<T> {
     }
 }
 
-impl<T> Receiver<T> {
+impl<T> MailboxReceiver<T> {
     fn pop(&mut self) -> Option<T> {
         let capacity = self.shared.cells.len();
         let cell = &self.shared.cells[self.head & (capacity - 1)];
@@ -199,7 +199,7 @@ impl<T> Receiver<T> {
     }
 }
 
-impl<T> Clone for Sender<T> {
+impl<T> Clone for MailboxSender<T> {
     fn clone(&self) -> Self {
         self.shared.senders.fetch_add(1, Ordering::Relaxed);
         Self {
@@ -208,7 +208,7 @@ impl<T> Clone for Sender<T> {
     }
 }
 
-impl<T> Drop for Sender<T> {
+impl<T> Drop for MailboxSender<T> {
     fn drop(&mut self) {
         if self.shared.senders.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.shared.wake_receiver();
@@ -216,7 +216,7 @@ impl<T> Drop for Sender<T> {
     }
 }
 
-impl<T> Drop for Receiver<T> {
+impl<T> Drop for MailboxReceiver<T> {
     fn drop(&mut self) {
         self.shared.receiver_gone.store(true, Ordering::Relaxed);
         while self.pop().is_some() {}

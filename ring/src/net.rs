@@ -7,13 +7,13 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::{SharedFd, owned_or_errno};
 use crate::driver::{IoOperationFuture, Syscall};
-use crate::in_flight::{OperationResources, RawSocketAddress};
+use crate::in_flight::{IoOperationResources, RawSocketAddress};
 use crate::offload::offload_lookup;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, ToSocketAddrs};
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
-pub use crate::send_chunks::OutgoingChunk;
+pub use crate::send_chunks::BytesOrFileSliceToSend;
 
 /// A listening TCP socket.
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ impl TcpListener {
             name: (&raw mut peer.storage).cast(),
             len: &raw mut peer.len,
         };
-        let held = OperationResources::Accept(self.descriptor.clone(), peer);
+        let held = IoOperationResources::Accept(self.descriptor.clone(), peer);
         // SAFETY: name and length are on the heap behind the address that is held.
         let accepted = unsafe { IoOperationFuture::start(accept, held) }.await;
         let raw = accepted.result()?;
@@ -77,7 +77,7 @@ impl TcpListener {
         let stream = TcpStream {
             descriptor: SharedFd::new(fd),
         };
-        let OperationResources::Accept(_, peer) = accepted.held else {
+        let IoOperationResources::Accept(_, peer) = accepted.held else {
             unreachable!("an accept")
         };
         let peer = peer.to_socket_addr()?;
@@ -119,7 +119,7 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         name: name.pointer(),
         len: name.len,
     };
-    let held = OperationResources::Address(descriptor.clone(), name);
+    let held = IoOperationResources::Address(descriptor.clone(), name);
     // SAFETY: the name is on the heap behind the address that is held.
     unsafe { IoOperationFuture::start(connect, held) }
         .await
@@ -169,11 +169,11 @@ impl TcpStream {
             let (into, spare) = buffer.spare_pointer();
             let len = spare.min(u32::try_from(bytes_max).unwrap_or(u32::MAX));
             let receive = Syscall::Receive { into, len };
-            let held = OperationResources::Buffer(self.descriptor().clone(), buffer);
+            let held = IoOperationResources::Buffer(self.descriptor().clone(), buffer);
             // SAFETY: the spare capacity is on the heap behind the buffer that is held.
             let done = unsafe { IoOperationFuture::start(receive, held) }.await;
             let received = done.result();
-            let OperationResources::Buffer(_, returned) = done.held else {
+            let IoOperationResources::Buffer(_, returned) = done.held else {
                 unreachable!("a receive")
             };
             buffer = returned;

@@ -2,7 +2,7 @@
 //! ring operation (mkdir, rename, unlink, truncate), and long computations (compression of a large
 //! batch).
 //!
-//! Calls for one file system use the threads of its [`Disk`](crate::Disk); the threads here are for
+//! Calls for one file system use the threads of its [`FileSystemHandle`](crate::Disk); the threads here are for
 //! calls that concern several or none. Lookups of host names, which wait for other machines, and
 //! computations have their own threads. A thread is started when a call finds none idle, and may run
 //! on any core. Long blocking background work uses its own [`LowPriorityThreadPool`], which only gets CPU time
@@ -28,26 +28,26 @@ const LOOKUP_THREADS: usize = 4;
 
 type BlockingJob = Box<dyn FnOnce() + Send>;
 
-static BLOCKING: LazyLock<HelperThreads> =
-    LazyLock::new(|| HelperThreads::new("blocking-calls", 1));
-static CONCURRENT: LazyLock<HelperThreads> =
-    LazyLock::new(|| HelperThreads::new("unordered-calls", CONCURRENT_THREADS));
-static LOOKUPS: LazyLock<HelperThreads> =
-    LazyLock::new(|| HelperThreads::new("name-lookups", LOOKUP_THREADS));
-static COMPUTING: LazyLock<HelperThreads> = LazyLock::new(|| {
+static BLOCKING: LazyLock<BlockingCallThreadPool> =
+    LazyLock::new(|| BlockingCallThreadPool::new("blocking-calls", 1));
+static CONCURRENT: LazyLock<BlockingCallThreadPool> =
+    LazyLock::new(|| BlockingCallThreadPool::new("unordered-calls", CONCURRENT_THREADS));
+static LOOKUPS: LazyLock<BlockingCallThreadPool> =
+    LazyLock::new(|| BlockingCallThreadPool::new("name-lookups", LOOKUP_THREADS));
+static COMPUTING: LazyLock<BlockingCallThreadPool> = LazyLock::new(|| {
     let threads = affinity::process_cores().map_or(1, |cores| cores.len() / 2);
-    HelperThreads::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
+    BlockingCallThreadPool::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
 });
 
 /// Threads of the lowest priority for one kind of background work. They end when this is dropped
 /// and their calls are finished.
 #[derive(Debug)]
 pub struct LowPriorityThreadPool {
-    helpers: HelperThreads,
+    helpers: BlockingCallThreadPool,
 }
 
 /// Threads that take calls from one queue. They end when this is dropped and the queue is empty.
-pub(crate) struct HelperThreads {
+pub(crate) struct BlockingCallThreadPool {
     name: String,
     threads_max: usize,
     /// Called by each thread before its first job.
@@ -114,7 +114,7 @@ impl LowPriorityThreadPool {
     /// If a thread cannot be started.
     #[must_use]
     pub fn start(name: &str, threads: usize) -> Self {
-        let mut helpers = HelperThreads::new(name, threads);
+        let mut helpers = BlockingCallThreadPool::new(name, threads);
         // If this fails, the thread keeps its normal priority.
         helpers.prepare = || drop(priority::set_idle_policy());
         helpers.queue.lock().threads = threads;
@@ -133,7 +133,7 @@ impl LowPriorityThreadPool {
     }
 }
 
-impl HelperThreads {
+impl BlockingCallThreadPool {
     pub(crate) fn new(name: &str, threads_max: usize) -> Self {
         Self {
             name: name.to_owned(),
@@ -216,14 +216,14 @@ impl HelperThreads {
     }
 }
 
-impl Drop for HelperThreads {
+impl Drop for BlockingCallThreadPool {
     fn drop(&mut self) {
         self.queue.lock().is_closed = true;
         self.queue.changed.notify_all();
     }
 }
 
-impl std::fmt::Debug for HelperThreads {
+impl std::fmt::Debug for BlockingCallThreadPool {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "up to {} threads {}", self.threads_max, self.name)
     }

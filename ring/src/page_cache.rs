@@ -19,14 +19,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const READAHEAD_BYTES: u64 = 128 << 10;
 
 #[repr(C)]
-struct CacheStatRange {
+struct CachestatSyscallRange {
     offset: u64,
     len: u64,
 }
 
 #[repr(C)]
 #[derive(Default)]
-struct CacheStat {
+struct CachestatSyscallResult {
     cached: u64,
     dirty: u64,
     writeback: u64,
@@ -80,15 +80,15 @@ pub(crate) fn page_bytes() -> u64 {
     *BYTES.get_or_init(|| unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as u64)
 }
 
-fn cache_stat(descriptor: &SharedFd, position: u64, len: u64) -> Option<CacheStat> {
+fn cache_stat(descriptor: &SharedFd, position: u64, len: u64) -> Option<CachestatSyscallResult> {
     if NO_CACHESTAT.load(Ordering::Relaxed) {
         return None;
     }
-    let range = CacheStatRange {
+    let range = CachestatSyscallRange {
         offset: position,
         len,
     };
-    let mut stat = CacheStat::default();
+    let mut stat = CachestatSyscallResult::default();
     // SAFETY: both structures are laid out as the kernel's and live through the call.
     let rc = unsafe { libc::syscall(SYS_CACHESTAT, descriptor.raw(), &range, &mut stat, 0) };
     if rc != 0 {

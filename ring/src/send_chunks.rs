@@ -30,7 +30,7 @@ const COPY_BYTES: u64 = 128 << 10;
 
 /// A part of the data to send.
 #[derive(Clone, Debug)]
-pub enum OutgoingChunk {
+pub enum BytesOrFileSliceToSend {
     /// Bytes that are sent from memory.
     Bytes(Bytes),
     /// A slice of a file, which must contain it completely.
@@ -46,24 +46,24 @@ pub enum OutgoingChunk {
 
 /// What follows the bytes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum NextChunkKind {
+enum NextSendChunkKind {
     Nothing,
     Slice,
 }
 
 impl TcpStream {
     /// Sends all `pieces`, in order. One caller at a time.
-    pub async fn send_pieces(&self, pieces: Vec<OutgoingChunk>) -> io::Result<()> {
+    pub async fn send_pieces(&self, pieces: Vec<BytesOrFileSliceToSend>) -> io::Result<()> {
         let mut run = Vec::new();
         for piece in pieces {
             match piece {
-                OutgoingChunk::Bytes(bytes) => run.push(bytes),
-                OutgoingChunk::File {
+                BytesOrFileSliceToSend::Bytes(bytes) => run.push(bytes),
+                BytesOrFileSliceToSend::File {
                     file,
                     position,
                     len,
                 } => {
-                    self.send_gathered(std::mem::take(&mut run), NextChunkKind::Slice)
+                    self.send_gathered(std::mem::take(&mut run), NextSendChunkKind::Slice)
                         .await?;
                     self.send_slice(&file, position, u64::from(len)).await?;
                 }
@@ -72,7 +72,7 @@ impl TcpStream {
         match run.len() {
             0 => Ok(()),
             1 => self.send(run.swap_remove(0)).await,
-            _ => self.send_gathered(run, NextChunkKind::Nothing).await,
+            _ => self.send_gathered(run, NextSendChunkKind::Nothing).await,
         }
     }
 
@@ -100,9 +100,9 @@ impl TcpStream {
     }
 
     /// Sends all of `pieces`, in few system calls.
-    async fn send_gathered(&self, pieces: Vec<Bytes>, next: NextChunkKind) -> io::Result<()> {
+    async fn send_gathered(&self, pieces: Vec<Bytes>, next: NextSendChunkKind) -> io::Result<()> {
         let mut gather = VectoredBuffers::new(pieces);
-        let more = if next == NextChunkKind::Slice {
+        let more = if next == NextSendChunkKind::Slice {
             libc::MSG_MORE
         } else {
             0

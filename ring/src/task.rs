@@ -14,7 +14,7 @@ use std::task::{RawWaker, RawWakerVTable, Waker};
 
 /// Identifies a task: 12 bits of runtime, 26 of slot, 26 of generation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct TaskId(u64);
+pub(crate) struct AsyncTaskId(u64);
 
 const SLOT_BITS: u32 = 26;
 const SLOT_MASK: u64 = (1 << SLOT_BITS) - 1;
@@ -27,7 +27,7 @@ const MAIN_SLOT: u32 = SLOT_MASK as u32;
 
 const _: () = assert!(SLOT_BITS * 2 + RUNTIMES_MAX.ilog2() == u64::BITS);
 
-impl TaskId {
+impl AsyncTaskId {
     fn new(runtime: u16, slot: u32, generation: u32) -> Self {
         let generation = u64::from(generation) & SLOT_MASK;
         Self(u64::from(runtime) << (2 * SLOT_BITS) | u64::from(slot) << SLOT_BITS | generation)
@@ -69,7 +69,7 @@ static VTABLE: RawWakerVTable =
     RawWakerVTable::new(|data| raw_waker(data.addr() as u64), wake, wake, |_| {});
 
 fn wake(data: *const ()) {
-    let id = TaskId(data.addr() as u64);
+    let id = AsyncTaskId(data.addr() as u64);
     if !executor::wake_if_local(id) {
         cross_thread::wake(id);
     }
@@ -79,12 +79,12 @@ pub(crate) type LocalFuture = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The tasks of one runtime. Each is boxed once, when it is spawned.
 #[derive(Default)]
-pub(crate) struct TaskSlab {
-    slots: Vec<TaskSlot>,
+pub(crate) struct AsyncTaskSlab {
+    slots: Vec<AsyncTaskSlot>,
     free: Vec<u32>,
 }
 
-struct TaskSlot {
+struct AsyncTaskSlot {
     generation: u32,
     /// Whether the slot is in the run queue .
     queued: bool,
@@ -92,7 +92,7 @@ struct TaskSlot {
     future: Option<LocalFuture>,
 }
 
-impl TaskSlab {
+impl AsyncTaskSlab {
     /// Adds a task that is ready, and returns its slot, which the caller adds to the run queue.
     pub(crate) fn insert(&mut self, future: LocalFuture) -> u32 {
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -100,7 +100,7 @@ impl TaskSlab {
                 self.slots.len() < TASKS_MAX,
                 "more than {TASKS_MAX} tasks on one runtime"
             );
-            self.slots.push(TaskSlot {
+            self.slots.push(AsyncTaskSlot {
                 generation: 0,
                 queued: false,
                 future: None,
@@ -114,7 +114,7 @@ impl TaskSlab {
     }
 
     /// Marks the task as ready. Returns its slot if the caller must add it to the run queue.
-    pub(crate) fn mark_ready(&mut self, id: TaskId) -> Option<u32> {
+    pub(crate) fn mark_ready(&mut self, id: AsyncTaskId) -> Option<u32> {
         let slot = self.slots.get_mut(id.slot() as usize)?;
         if slot.queued || slot.generation & SLOT_MASK as u32 != id.generation() {
             return None;
@@ -124,13 +124,13 @@ impl TaskSlab {
     }
 
     /// Takes a task out of its slot for a poll. `None` if the entry of the run queue was stale.
-    pub(crate) fn take(&mut self, runtime: u16, slot: u32) -> Option<(TaskId, LocalFuture)> {
+    pub(crate) fn take(&mut self, runtime: u16, slot: u32) -> Option<(AsyncTaskId, LocalFuture)> {
         let place = &mut self.slots[slot as usize];
         if !std::mem::take(&mut place.queued) {
             return None;
         }
         let future = place.future.take()?;
-        Some((TaskId::new(runtime, slot, place.generation), future))
+        Some((AsyncTaskId::new(runtime, slot, place.generation), future))
     }
 
     /// Puts an unfinished task back.
@@ -160,15 +160,15 @@ mod tests {
 
     #[test]
     fn ids_keep_their_parts_apart() {
-        let id = TaskId::new(0xabc, 0x123_4567, 0x2bc_def0);
+        let id = AsyncTaskId::new(0xabc, 0x123_4567, 0x2bc_def0);
         assert_eq!((id.runtime(), id.slot()), (0xabc, 0x123_4567));
         assert_eq!(id.generation(), 0x2bc_def0);
-        assert!(TaskId::main(7).is_main());
+        assert!(AsyncTaskId::main(7).is_main());
     }
 
     #[test]
     fn an_outdated_waker_does_not_wake_the_next_task() {
-        let mut tasks = TaskSlab::default();
+        let mut tasks = AsyncTaskSlab::default();
         let slot = tasks.insert(Box::pin(async {}));
         let (old, _) = tasks.take(1, slot).expect("spawned tasks are ready");
         tasks.remove(slot);

@@ -7,8 +7,8 @@
 
 use crate::driver::{IoOperationFuture, Syscall};
 use crate::executor::yield_now;
-use crate::file::{File, FileWriteMode, position_for_call};
-use crate::in_flight::{OperationResources, VectoredBuffers};
+use crate::file::{File, RingOrInlineWriteMode, position_for_call};
+use crate::in_flight::{IoOperationResources, VectoredBuffers};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::io;
@@ -40,7 +40,7 @@ impl File {
         let mut gather = VectoredBuffers::new(pieces);
         while !gather.is_done() {
             let written;
-            if self.write_path == FileWriteMode::Inline && may_write_inline() {
+            if self.write_path == RingOrInlineWriteMode::Inline && may_write_inline() {
                 written = self.write_inline(&mut gather, position);
             } else {
                 (written, gather) = self.write_in_ring(gather, position).await;
@@ -74,11 +74,11 @@ impl File {
             count,
             position,
         };
-        let held = OperationResources::Gather(self.descriptor.clone(), gather);
+        let held = IoOperationResources::Gather(self.descriptor.clone(), gather);
         // SAFETY: vectors and pieces are on the heap behind the gather that is held.
         let done = unsafe { IoOperationFuture::start(write, held) }.await;
         let written = done.result().map(|bytes| bytes as usize);
-        let OperationResources::Gather(_, gather) = done.held else {
+        let IoOperationResources::Gather(_, gather) = done.held else {
             unreachable!("a vectored write")
         };
         (written, gather)
@@ -119,7 +119,7 @@ mod tests {
     fn inline_writes_pause_after_a_stall() {
         let file = tempfile::tempfile().expect("a file");
         let written = File::from_std(file.try_clone().expect("the same"));
-        let written = written.with_write_path(FileWriteMode::Inline);
+        let written = written.with_write_path(RingOrInlineWriteMode::Inline);
         Runtime::new(RuntimeOptions::default())
             .expect("a ring")
             .block_on(async {

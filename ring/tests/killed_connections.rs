@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use ring::buffer::{POISON, PooledBuffer, pool};
 use ring::event::oneshot;
-use ring::file::{File, FileWriteMode};
-use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
+use ring::file::{File, RingOrInlineWriteMode};
+use ring::net::{self, BytesOrFileSliceToSend, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer, yield_now};
 use std::fs::OpenOptions;
 use std::future::{Future, poll_fn};
@@ -85,9 +85,9 @@ async fn serve(stream: TcpStream, file: File) {
         let len = (MESSAGE_BYTES / 2) as u32;
         let rest = position + u64::from(len);
         let response = vec![
-            OutgoingChunk::Bytes(message),
-            OutgoingChunk::Bytes(from_file.freeze()),
-            OutgoingChunk::File {
+            BytesOrFileSliceToSend::Bytes(message),
+            BytesOrFileSliceToSend::Bytes(from_file.freeze()),
+            BytesOrFileSliceToSend::File {
                 file: file.clone(),
                 position: rest,
                 len,
@@ -163,8 +163,8 @@ fn kill_after(polls: usize, kill: Kill) -> bool {
     let was_done = runtime.block_on(async {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file =
-            File::from_std(options.open(&path).unwrap()).with_write_path(FileWriteMode::Ring);
+        let file = File::from_std(options.open(&path).unwrap())
+            .with_write_path(RingOrInlineWriteMode::Ring);
         let local = "127.0.0.1:0".parse().unwrap();
         let listener = TcpListener::bind(local, 4).unwrap();
         let (finished, client_finished) = oneshot();

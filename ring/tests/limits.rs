@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::{LocalNotify, oneshot};
-use ring::file::{File, FileWriteMode};
-use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
+use ring::file::{File, RingOrInlineWriteMode};
+use ring::net::{self, BytesOrFileSliceToSend, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer};
 use std::cell::Cell;
 use std::fs::OpenOptions;
@@ -66,7 +66,7 @@ fn a_full_disk_is_reported() {
         let mut options = OpenOptions::new();
         options.write(true);
         let full = File::from_std(options.open("/dev/full").unwrap());
-        for write_path in [FileWriteMode::Ring, FileWriteMode::Inline] {
+        for write_path in [RingOrInlineWriteMode::Ring, RingOrInlineWriteMode::Inline] {
             let file = full.clone().with_write_path(write_path);
             let pieces = vec![Bytes::from_static(b"more"), Bytes::from_static(b"data")];
             let error = file.write_vectored_all_at(pieces, 0).await.unwrap_err();
@@ -81,7 +81,7 @@ fn writing_to_a_read_only_file_fails() {
     run(async {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let read_only = File::from_std(OpenOptions::new().read(true).open(path).unwrap());
-        for write_path in [FileWriteMode::Ring, FileWriteMode::Inline] {
+        for write_path in [RingOrInlineWriteMode::Ring, RingOrInlineWriteMode::Inline] {
             let file = read_only.clone().with_write_path(write_path);
             let error = file
                 .write_vectored_all_at(vec![Bytes::from_static(b"x")], 0)
@@ -104,7 +104,7 @@ fn a_slice_beyond_the_end_of_a_file_is_an_error() {
         let mut file = tempfile::tempfile().unwrap();
         io::Write::write_all(&mut file, b"short").unwrap();
         let (server, _client) = pair().await;
-        let piece = OutgoingChunk::File {
+        let piece = BytesOrFileSliceToSend::File {
             file: File::from_std(file),
             position: 2,
             len: 10,
@@ -119,12 +119,15 @@ fn sending_to_a_closed_peer_is_an_error() {
     run(async {
         let file = tempfile::tempfile().unwrap();
         file.set_len(1 << 20).unwrap();
-        let slice = OutgoingChunk::File {
+        let slice = BytesOrFileSliceToSend::File {
             file: File::from_std(file),
             position: 0,
             len: 1 << 20,
         };
-        for piece in [OutgoingChunk::Bytes(Bytes::from(vec![1; 1 << 20])), slice] {
+        for piece in [
+            BytesOrFileSliceToSend::Bytes(Bytes::from(vec![1; 1 << 20])),
+            slice,
+        ] {
             let (server, client) = pair().await;
             drop(client);
             let mut sent = Ok(());
@@ -157,7 +160,10 @@ fn a_slow_reader_does_not_block_the_thread() {
         spawn(async move {
             let half = sending.len() / 2;
             let pieces = vec![sending.slice(..half), sending.slice(half..)];
-            let pieces = pieces.into_iter().map(OutgoingChunk::Bytes).collect();
+            let pieces = pieces
+                .into_iter()
+                .map(BytesOrFileSliceToSend::Bytes)
+                .collect();
             server.send_pieces(pieces).await.unwrap();
             sent.send(());
         });

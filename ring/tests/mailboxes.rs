@@ -1,13 +1,13 @@
 //! Mailboxes between threads: no message is lost or duplicated, order is kept, and the capacity is
 //! respected.
 
-use ring::mailbox::{MailboxSendError, Receiver, Sender, channel};
+use ring::mailbox::{MailboxReceiver, MailboxSendError, MailboxSender, channel};
 use ring::{Runtime, RuntimeOptions};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-fn receive<T: Send>(mut receiver: Receiver<T>, mut each: impl FnMut(T)) {
+fn receive<T: Send>(mut receiver: MailboxReceiver<T>, mut each: impl FnMut(T)) {
     Runtime::new(RuntimeOptions::default())
         .unwrap()
         .block_on(async move {
@@ -19,7 +19,7 @@ fn receive<T: Send>(mut receiver: Receiver<T>, mut each: impl FnMut(T)) {
 }
 
 /// Retries until the mailbox has room.
-fn send<T: Send>(sender: &Sender<T>, mut message: T) {
+fn send<T: Send>(sender: &MailboxSender<T>, mut message: T) {
     while let Err(MailboxSendError(back)) = sender.try_send(message) {
         message = back;
         thread::yield_now();

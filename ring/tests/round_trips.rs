@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
-use ring::file::{FallocateMode, File, FileWriteMode};
-use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
+use ring::file::{FallocateMode, File, RingOrInlineWriteMode};
+use ring::net::{self, BytesOrFileSliceToSend, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
 use std::future::Future;
@@ -115,22 +115,22 @@ fn pieces_of_bytes_and_files_arrive_in_order() {
         std::fs::write(&path, &contents).unwrap();
         let file = File::from_std(OpenOptions::new().read(true).open(&path).unwrap());
         let (server, client) = pair().await;
-        let slice = |position: usize, len: usize| OutgoingChunk::File {
+        let slice = |position: usize, len: usize| BytesOrFileSliceToSend::File {
             file: file.clone(),
             position: position as u64,
             len: len as u32,
         };
         let header = Bytes::from_static(b"header");
         let pieces = vec![
-            OutgoingChunk::Bytes(header.clone()),
+            BytesOrFileSliceToSend::Bytes(header.clone()),
             slice(100, 3 << 20),
-            OutgoingChunk::Bytes(header.clone()),
-            OutgoingChunk::Bytes(Bytes::new()),
-            OutgoingChunk::Bytes(header.clone()),
+            BytesOrFileSliceToSend::Bytes(header.clone()),
+            BytesOrFileSliceToSend::Bytes(Bytes::new()),
+            BytesOrFileSliceToSend::Bytes(header.clone()),
             slice(4 << 20, 1 << 20),
             slice(0, 0),
-            OutgoingChunk::Bytes(header.clone()),
-            OutgoingChunk::Bytes(Bytes::from(pattern(1 << 20, 3))),
+            BytesOrFileSliceToSend::Bytes(header.clone()),
+            BytesOrFileSliceToSend::Bytes(Bytes::from(pattern(1 << 20, 3))),
         ];
         let mut expected = Vec::new();
         expected.extend_from_slice(&header);
@@ -164,7 +164,7 @@ fn files_that_are_never_cached_can_be_sent() {
         for _ in 0..2 {
             let len = contents.len() as u32 - 1;
             let (file, position) = (file.clone(), 1);
-            let slice = OutgoingChunk::File {
+            let slice = BytesOrFileSliceToSend::File {
                 file,
                 position,
                 len,
@@ -188,7 +188,7 @@ fn drop_cache(path: &std::path::Path) {
 fn files_work_with_both_write_paths() {
     run(async {
         let directory = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
-        for write_path in [FileWriteMode::Ring, FileWriteMode::Inline] {
+        for write_path in [RingOrInlineWriteMode::Ring, RingOrInlineWriteMode::Inline] {
             let path = directory.path().join(format!("{write_path:?}"));
             let mut options = OpenOptions::new();
             options.read(true).write(true).create_new(true);

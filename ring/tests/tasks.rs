@@ -1,6 +1,6 @@
 //! Tasks, turns, wakes, timers, events, offloaded calls.
 
-use ring::event::{FirstFinished, LocalNotify, first_of, oneshot};
+use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of, oneshot};
 use ring::timer::{self, Elapsed};
 use ring::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
 use std::cell::{Cell, RefCell};
@@ -242,10 +242,13 @@ fn a_oneshot_returns_its_value_or_none() {
 fn the_first_of_two_wins() {
     run(async {
         let never = std::future::pending::<u8>();
-        assert_eq!(first_of(never, async { 'b' }).await, FirstFinished::B('b'));
+        assert_eq!(
+            first_of(never, async { 'b' }).await,
+            FirstFinishedFutureOutput::B('b')
+        );
         assert_eq!(
             first_of(async { 'a' }, async { 'b' }).await,
-            FirstFinished::A('a')
+            FirstFinishedFutureOutput::A('a')
         );
     });
 }
@@ -269,7 +272,7 @@ fn offloaded_calls_run_in_order_on_another_thread() {
 fn urgent_calls_do_not_wait_for_low_priority_ones() {
     run(async {
         let (release, held) = mpsc::channel::<()>();
-        let disk = ring::Disk::holding(".".as_ref());
+        let disk = ring::FileSystemHandle::holding(".".as_ref());
         let flushed = disk.offload(ring::DiskCallKind::LowPriority, move || held.recv());
         disk.offload(ring::DiskCallKind::Slow, || ()).await;
         ring::offload(|| ()).await;

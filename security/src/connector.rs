@@ -13,12 +13,12 @@ mod transport;
 use std::io;
 use std::net::TcpStream;
 
-use crate::sasl::{JaasFile, SaslClient, SaslClientSettings};
-use crate::tls::{self, ClientTls, TlsSettings};
+use crate::sasl::{JaasFile, SaslClientSettings, SaslMechanismAndCredentials};
+use crate::tls::{self, TlsClientContext, TlsSettings};
 
-pub use error::{AuthenticationError, ConnectorSettingsError, is_closed};
-pub use stream::{ClientStream, TimeoutCallback};
-use transport::ClientTransport;
+pub use error::{ClientSecuritySettingsError, ClientSideAuthenticationError, is_closed};
+pub use stream::{BlockingClientStream, TimeoutCallback};
+use transport::PlainOrTlsClientSocket;
 
 const SECURITY_PROTOCOL: &str = "security.protocol";
 
@@ -57,27 +57,32 @@ const SASL_KEYS: &[&str] = &[
 
 /// The loaded stores and credentials of a client. The default is the protocol PLAINTEXT. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct ClientConnector {
-    tls: Option<ClientTls>,
-    sasl: Option<SaslClient>,
+pub struct ClientSecurityConnector {
+    tls: Option<TlsClientContext>,
+    sasl: Option<SaslMechanismAndCredentials>,
 }
 
-impl ClientConnector {
+impl ClientSecurityConnector {
     /// Reads the properties for which [`is_security_key`] is true, and loads the stores and tokens that they name.
     /// As in Kafka's clients, those of TLS or SASL have no effect unless `security.protocol` selects it.
     pub fn from_properties(
         lookup: &dyn Fn(&str) -> Option<String>,
-    ) -> Result<Self, ConnectorSettingsError> {
+    ) -> Result<Self, ClientSecuritySettingsError> {
         let protocol = lookup(SECURITY_PROTOCOL).unwrap_or("PLAINTEXT".to_owned());
         let (has_tls, has_sasl) = match protocol.trim().to_ascii_uppercase().as_str() {
             "PLAINTEXT" => (false, false),
             "SSL" => (true, false),
             "SASL_PLAINTEXT" => (false, true),
             "SASL_SSL" => (true, true),
-            _ => return Err(ConnectorSettingsError::UnknownProtocol(protocol)),
+            _ => return Err(ClientSecuritySettingsError::UnknownProtocol(protocol)),
         };
-        let tls = || ClientTls::load(&TlsSettings::parse(lookup)?);
-        let sasl = || SaslClient::load(&SaslClientSettings::parse(lookup, JaasFile::of_process())?);
+        let tls = || TlsClientContext::load(&TlsSettings::parse(lookup)?);
+        let sasl = || {
+            SaslMechanismAndCredentials::load(&SaslClientSettings::parse(
+                lookup,
+                JaasFile::of_process(),
+            )?)
+        };
         Ok(Self {
             tls: has_tls.then(tls).transpose()?,
             sasl: has_sasl.then(sasl).transpose()?,
@@ -86,7 +91,7 @@ impl ClientConnector {
 
     /// Warnings about the settings, such as a certificate that has expired.
     pub fn warnings(&self) -> &[String] {
-        self.tls.as_ref().map_or(&[], ClientTls::warnings)
+        self.tls.as_ref().map_or(&[], TlsClientContext::warnings)
     }
 
     /// Whether connections log in with SASL.
@@ -96,35 +101,40 @@ impl ClientConnector {
 
     /// Completes handshake and login on a blocking socket. The broker's certificate must be for `host`.
     ///
-    /// [`AuthenticationError::of`] finds the errors after which another attempt is useless.
+    /// [`ClientSideAuthenticationError::of`] finds the errors after which another attempt is useless.
     pub fn establish(
         &self,
         socket: TcpStream,
         host: &str,
         client_id: &str,
         keeps_waiting: TimeoutCallback<'_>,
-    ) -> io::Result<ClientStream> {
+    ) -> io::Result<BlockingClientStream> {
         let mut stream = self.begin(socket, host, client_id)?;
         stream.finish_setup(keeps_waiting)?;
         Ok(stream)
     }
 
-    /// Like [`ClientConnector::establish`], but leaves all I/O to [`ClientStream::continue_setup`].
+    /// Like [`ClientSecurityConnector::establish`], but leaves all I/O to [`BlockingClientStream::continue_setup`].
     pub fn begin(
         &self,
         socket: TcpStream,
         host: &str,
         client_id: &str,
-    ) -> io::Result<ClientStream> {
+    ) -> io::Result<BlockingClientStream> {
         let transport = match &self.tls {
-            None => ClientTransport::plain(socket),
+            None => PlainOrTlsClientSocket::plain(socket),
             Some(tls) => {
                 let session = tls.connect(host);
-                let session = session.map_err(|error| AuthenticationError::Tls(error.to_string()));
-                ClientTransport::tls(socket, session?)
+                let session =
+                    session.map_err(|error| ClientSideAuthenticationError::Tls(error.to_string()));
+                PlainOrTlsClientSocket::tls(socket, session?)
             }
         };
-        Ok(ClientStream::new(transport, self.sasl.as_ref(), client_id))
+        Ok(BlockingClientStream::new(
+            transport,
+            self.sasl.as_ref(),
+            client_id,
+        ))
     }
 }
 

@@ -21,17 +21,17 @@ const SALT_BYTES: usize = 24;
 const CACHED_TOKENS_MAX: usize = 32 * 1024;
 
 /// The credentials of one token, in the order of [`ScramMechanism::ALL`].
-type CachedCredentials = Arc<[OnceLock<TokenCredential>; 2]>;
+type CachedCredentials = Arc<[OnceLock<DelegationTokenSaltAndScramKeys>; 2]>;
 
 /// Derives the HMACs and the SCRAM credentials of tokens.
-pub struct TokenSigner {
+pub struct DelegationTokenSigner {
     key: hmac::Key,
     credentials: Mutex<HashMap<String, CachedCredentials>>,
 }
 
 /// What a server needs to verify a SCRAM login with a token.
 #[derive(Clone)]
-pub struct TokenCredential {
+pub struct DelegationTokenSaltAndScramKeys {
     /// Differs from process to process.
     pub salt: Vec<u8>,
     /// The rounds with which the password is salted.
@@ -40,10 +40,10 @@ pub struct TokenCredential {
     pub keys: ScramKeys,
 }
 
-impl TokenSigner {
+impl DelegationTokenSigner {
     /// A signer with the secret that all brokers share.
-    pub fn new(secret: &Secret) -> TokenSigner {
-        TokenSigner {
+    pub fn new(secret: &Secret) -> DelegationTokenSigner {
+        DelegationTokenSigner {
             key: hmac::Key::new(hmac::HMAC_SHA512, secret.0.as_bytes()),
             credentials: Mutex::default(),
         }
@@ -61,7 +61,11 @@ impl TokenSigner {
 
     /// The credential of a token, which must exist. The first call takes milliseconds, and others
     /// for the same token wait for it.
-    pub fn credential(&self, token_id: &str, mechanism: ScramMechanism) -> TokenCredential {
+    pub fn credential(
+        &self,
+        token_id: &str,
+        mechanism: ScramMechanism,
+    ) -> DelegationTokenSaltAndScramKeys {
         let cached = {
             let mut all = self.credentials.lock().expect("lock poisoned");
             if all.len() >= CACHED_TOKENS_MAX && !all.contains_key(token_id) {
@@ -78,11 +82,11 @@ impl TokenSigner {
         cached.get_or_init(derive).clone()
     }
 
-    fn derive(&self, token_id: &str, mechanism: ScramMechanism) -> TokenCredential {
+    fn derive(&self, token_id: &str, mechanism: ScramMechanism) -> DelegationTokenSaltAndScramKeys {
         let salt = random_bytes(SALT_BYTES);
         let password = base64::encode(&self.hmac(token_id));
         let salted = mechanism.salted_password(password.as_bytes(), &salt, ITERATIONS);
-        TokenCredential {
+        DelegationTokenSaltAndScramKeys {
             salt,
             iterations: ITERATIONS,
             keys: mechanism.keys(&salted),
@@ -90,9 +94,10 @@ impl TokenSigner {
     }
 }
 
-impl fmt::Debug for TokenSigner {
+impl fmt::Debug for DelegationTokenSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenSigner").finish_non_exhaustive()
+        f.debug_struct("DelegationTokenSigner")
+            .finish_non_exhaustive()
     }
 }
 
@@ -103,7 +108,7 @@ mod tests {
     /// The second test case of RFC 4231.
     #[test]
     fn the_hmac_is_hmac_sha512_of_the_id() {
-        let signer = TokenSigner::new(&Secret("Jefe".to_owned()));
+        let signer = DelegationTokenSigner::new(&Secret("Jefe".to_owned()));
         let id = "what do ya want for nothing?";
         let hmac = signer.hmac(id);
         assert_eq!(hmac[..6], [0x16, 0x4b, 0x7a, 0x7b, 0xfc, 0xf8]);
@@ -114,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_credential_is_derived_once() {
-        let signer = TokenSigner::new(&Secret("secret".to_owned()));
+        let signer = DelegationTokenSigner::new(&Secret("secret".to_owned()));
         let salt = || signer.credential("id", ScramMechanism::Sha256).salt;
         assert_eq!(salt(), salt());
     }

@@ -14,9 +14,9 @@ mod replacement;
 
 use fancy_regex::{Regex, RegexBuilder};
 
-use char_set::CharSet;
-use pattern_chars::{PatternChar, PatternCharReader};
-pub use replacement::JavaReplacement;
+use char_set::RegexCharacterClass;
+use pattern_chars::{RegexPatternChar, RegexPatternCharReader};
+pub use replacement::JavaRegexWithReplacement;
 
 /// The maximum number of backtracking steps of a match. Some patterns would run for hours without
 /// it.
@@ -26,16 +26,16 @@ const DEPTH_MAX: usize = 50;
 
 /// A regular expression in Java's syntax, translated and compiled.
 #[derive(Debug)]
-pub struct JavaPattern {
+pub struct CompiledJavaRegex {
     regex: Regex,
 }
 
-impl JavaPattern {
+impl CompiledJavaRegex {
     /// Compiles a pattern that matches only whole texts.
-    pub fn whole(pattern: &str) -> Result<JavaPattern, String> {
-        let translated = JavaRegexTranslator::new(pattern, PatternGroups::NotCaptured).run()?;
+    pub fn whole(pattern: &str) -> Result<CompiledJavaRegex, String> {
+        let translated = JavaRegexTranslator::new(pattern, RegexCaptureMode::NotCaptured).run()?;
         let regex = compile(&format!(r"\A(?:{translated})\z"))?;
-        Ok(JavaPattern { regex })
+        Ok(CompiledJavaRegex { regex })
     }
 
     /// Returns whether the pattern matches the text, or an error if matching takes too long.
@@ -53,13 +53,13 @@ fn compile(translated: &str) -> Result<Regex, String> {
 
 /// Whether the texts that groups have matched are needed.
 #[derive(Clone, Copy)]
-enum PatternGroups {
+enum RegexCaptureMode {
     Captured,
     NotCaptured,
 }
 
 /// A group whose end was not reached yet.
-struct OpenPatternGroup {
+struct UnclosedRegexGroup {
     /// The start of the group in the output.
     begin: usize,
     /// Whether this is a lookaround, which matches no characters.
@@ -69,10 +69,10 @@ struct OpenPatternGroup {
 }
 
 struct JavaRegexTranslator {
-    pattern_chars: PatternCharReader,
+    pattern_chars: RegexPatternCharReader,
     written: String,
-    groups: Vec<OpenPatternGroup>,
-    captures: PatternGroups,
+    groups: Vec<UnclosedRegexGroup>,
+    captures: RegexCaptureMode,
     /// The name of each group that has a number.
     group_names: Vec<Option<String>>,
     ignores_case: bool,
@@ -81,9 +81,9 @@ struct JavaRegexTranslator {
 }
 
 impl JavaRegexTranslator {
-    fn new(pattern: &str, captures: PatternGroups) -> JavaRegexTranslator {
+    fn new(pattern: &str, captures: RegexCaptureMode) -> JavaRegexTranslator {
         JavaRegexTranslator {
-            pattern_chars: PatternCharReader::new(pattern),
+            pattern_chars: RegexPatternCharReader::new(pattern),
             written: String::new(),
             groups: Vec::new(),
             captures,
@@ -96,21 +96,24 @@ impl JavaRegexTranslator {
     fn run(&mut self) -> Result<String, String> {
         while let Some(pattern_char) = self.pattern_chars.next() {
             match pattern_char {
-                PatternChar::Quoted(char) => self.write_char(char),
-                PatternChar::Plain('(') => self.open_group()?,
-                PatternChar::Plain(')') => self.close_group()?,
-                PatternChar::Plain('|') => self.write_other("|"),
-                PatternChar::Plain('^') => self.write_other(r"\A"),
-                PatternChar::Plain('$') => self.write_other(r"\z"),
-                PatternChar::Plain('[') => {
-                    let set =
-                        CharSet::parse(&mut self.pattern_chars, self.ignores_case, DEPTH_MAX)?;
+                RegexPatternChar::Quoted(char) => self.write_char(char),
+                RegexPatternChar::Plain('(') => self.open_group()?,
+                RegexPatternChar::Plain(')') => self.close_group()?,
+                RegexPatternChar::Plain('|') => self.write_other("|"),
+                RegexPatternChar::Plain('^') => self.write_other(r"\A"),
+                RegexPatternChar::Plain('$') => self.write_other(r"\z"),
+                RegexPatternChar::Plain('[') => {
+                    let set = RegexCharacterClass::parse(
+                        &mut self.pattern_chars,
+                        self.ignores_case,
+                        DEPTH_MAX,
+                    )?;
                     self.write_set(set);
                 }
-                PatternChar::Plain('.') => self.write_set(CharSet::ALL),
-                PatternChar::Plain('\\') => self.escape()?,
-                PatternChar::Plain(sign @ ('?' | '*' | '+' | '{')) => self.repeat(sign)?,
-                PatternChar::Plain(char) => self.write_char(char),
+                RegexPatternChar::Plain('.') => self.write_set(RegexCharacterClass::ALL),
+                RegexPatternChar::Plain('\\') => self.escape()?,
+                RegexPatternChar::Plain(sign @ ('?' | '*' | '+' | '{')) => self.repeat(sign)?,
+                RegexPatternChar::Plain(char) => self.write_char(char),
             }
         }
         match self.groups.is_empty() {
@@ -127,7 +130,7 @@ impl JavaRegexTranslator {
 
     fn write_char(&mut self, char: char) {
         match char.is_ascii() {
-            true => self.write_set(CharSet::of(char).in_any_case(self.ignores_case)),
+            true => self.write_set(RegexCharacterClass::of(char).in_any_case(self.ignores_case)),
             false => {
                 self.repeatable = Some(self.written.len());
                 self.written.push(char);
@@ -135,7 +138,7 @@ impl JavaRegexTranslator {
         }
     }
 
-    fn write_set(&mut self, set: CharSet) {
+    fn write_set(&mut self, set: RegexCharacterClass) {
         self.repeatable = Some(self.written.len());
         set.write(&mut self.written);
     }
@@ -143,7 +146,7 @@ impl JavaRegexTranslator {
     /// Translates an escape sequence; the backslash was read.
     fn escape(&mut self) -> Result<(), String> {
         match self.pattern_chars.peek() {
-            Some(PatternChar::Plain(anchor @ ('A' | 'b' | 'B' | 'z' | 'Z'))) => {
+            Some(RegexPatternChar::Plain(anchor @ ('A' | 'b' | 'B' | 'z' | 'Z'))) => {
                 self.pattern_chars.next();
                 if matches!(anchor, 'b' | 'B') {
                     self.pattern_chars.ascii_only = Some(format!(r"\{anchor}"));
@@ -151,12 +154,15 @@ impl JavaRegexTranslator {
                 // There is a single line, so \Z is the same as \z.
                 self.write_other(&format!(r"\{}", anchor.to_string().replace('Z', "z")));
                 match (anchor, self.pattern_chars.peek()) {
-                    ('b', Some(PatternChar::Plain('{'))) => Err(r"\b{ is not supported".to_owned()),
+                    ('b', Some(RegexPatternChar::Plain('{'))) => {
+                        Err(r"\b{ is not supported".to_owned())
+                    }
                     _ => Ok(()),
                 }
             }
             _ => {
-                let set = CharSet::parse_escape(&mut self.pattern_chars, self.ignores_case)?;
+                let set =
+                    RegexCharacterClass::parse_escape(&mut self.pattern_chars, self.ignores_case)?;
                 self.write_set(set.in_any_case(self.ignores_case));
                 Ok(())
             }
@@ -164,7 +170,7 @@ impl JavaRegexTranslator {
     }
 
     fn open_group(&mut self) -> Result<(), String> {
-        let mut group = OpenPatternGroup {
+        let mut group = UnclosedRegexGroup {
             begin: self.written.len(),
             looks_around: false,
             ignores_case: self.ignores_case,
@@ -206,8 +212,8 @@ impl JavaRegexTranslator {
     fn open_numbered_group(&mut self, name: Option<String>) {
         self.group_names.push(name);
         self.write_other(match self.captures {
-            PatternGroups::Captured => "(",
-            PatternGroups::NotCaptured => "(?:",
+            RegexCaptureMode::Captured => "(",
+            RegexCaptureMode::NotCaptured => "(?:",
         });
     }
 
@@ -216,13 +222,13 @@ impl JavaRegexTranslator {
         let mut is_set = true;
         loop {
             match self.pattern_chars.peek() {
-                Some(PatternChar::Plain('-')) if is_set => is_set = false,
-                Some(PatternChar::Plain('i')) => self.ignores_case = is_set,
-                Some(PatternChar::Plain('d' | 'm' | 's')) => {}
-                Some(PatternChar::Plain(flag @ ('u' | 'U'))) => {
+                Some(RegexPatternChar::Plain('-')) if is_set => is_set = false,
+                Some(RegexPatternChar::Plain('i')) => self.ignores_case = is_set,
+                Some(RegexPatternChar::Plain('d' | 'm' | 's')) => {}
+                Some(RegexPatternChar::Plain(flag @ ('u' | 'U'))) => {
                     self.pattern_chars.ascii_only = Some(format!("the flag {flag}"));
                 }
-                Some(PatternChar::Plain(flag @ ('x' | 'c'))) => {
+                Some(RegexPatternChar::Plain(flag @ ('x' | 'c'))) => {
                     return Err(format!("the flag {flag} is not supported"));
                 }
                 _ => return Ok(()),
@@ -296,7 +302,7 @@ mod tests {
             ("a}]", &["a}]"], &["a"]),
             ("(?<name>a){2,3}", &["aa", "aaa"], &["a", "aaaa"]),
         ] {
-            let compiled = JavaPattern::whole(pattern).expect(pattern);
+            let compiled = CompiledJavaRegex::whole(pattern).expect(pattern);
             let texts = matched.iter().map(|text| (text, true));
             for (text, expected) in texts.chain(others.iter().map(|text| (text, false))) {
                 assert_eq!(compiled.matches(text), Ok(expected), "{pattern} {text}");
@@ -340,17 +346,17 @@ mod tests {
             "[b-a]",
             "[a--b]",
         ] {
-            assert!(JavaPattern::whole(pattern).is_err(), "{pattern}");
+            assert!(CompiledJavaRegex::whole(pattern).is_err(), "{pattern}");
         }
         for (open, close) in [("[", "]"), ("(", ")")] {
             let deep = open.repeat(50_000) + "a" + &close.repeat(50_000);
-            assert!(JavaPattern::whole(&deep).is_err());
+            assert!(CompiledJavaRegex::whole(&deep).is_err());
         }
     }
 
     #[test]
     fn matches_that_take_too_long_are_errors() {
-        let compiled = JavaPattern::whole("(?!b)(?:a|aa)+(?!c)b").unwrap();
+        let compiled = CompiledJavaRegex::whole("(?!b)(?:a|aa)+(?!c)b").unwrap();
         assert!(compiled.matches(&"a".repeat(200)).is_err());
     }
 }

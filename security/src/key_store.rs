@@ -57,7 +57,7 @@ pub enum KeyStoreError {
 
 /// What is done with the private keys of a store.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum KeyAccess<'p> {
+enum KeyStoreKeyDecryptionMode<'p> {
     /// They are not decrypted, and their certificates are trusted.
     None,
     /// They have the password of the store, which in PEM has no other use.
@@ -74,7 +74,12 @@ impl KeyStore {
         format: KeyStoreFormat,
         password: Option<&str>,
     ) -> Result<KeyStore, KeyStoreError> {
-        KeyStore::read_with(bytes, format, password, KeyAccess::StorePassword)
+        KeyStore::read_with(
+            bytes,
+            format,
+            password,
+            KeyStoreKeyDecryptionMode::StorePassword,
+        )
     }
 
     /// Reads a key store, whose private keys may have a password of their own. A PEM file must have exactly
@@ -85,7 +90,12 @@ impl KeyStore {
         password: Option<&str>,
         key_password: Option<&str>,
     ) -> Result<KeyStore, KeyStoreError> {
-        KeyStore::read_with(bytes, format, password, KeyAccess::Password(key_password))
+        KeyStore::read_with(
+            bytes,
+            format,
+            password,
+            KeyStoreKeyDecryptionMode::Password(key_password),
+        )
     }
 
     /// Reads a trust store. Of an entry with a private key Java trusts the certificate, but not its issuers:
@@ -95,14 +105,14 @@ impl KeyStore {
         format: KeyStoreFormat,
         password: Option<&str>,
     ) -> Result<KeyStore, KeyStoreError> {
-        KeyStore::read_with(bytes, format, password, KeyAccess::None)
+        KeyStore::read_with(bytes, format, password, KeyStoreKeyDecryptionMode::None)
     }
 
     fn read_with(
         bytes: &[u8],
         format: KeyStoreFormat,
         password: Option<&str>,
-        access: KeyAccess<'_>,
+        access: KeyStoreKeyDecryptionMode<'_>,
     ) -> Result<KeyStore, KeyStoreError> {
         let other = |is: &str, solution: &str| Err(content(format!("it is {is}: {solution}")));
         let has_pem = bytes.windows(11).any(|bytes| bytes == b"-----BEGIN ");

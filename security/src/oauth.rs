@@ -1,7 +1,7 @@
 //! The SASL mechanism OAUTHBEARER (RFC 7628, KIP-255), with signed tokens as in KIP-768.
 //!
-//! A server is an [`OAuthServer`] for each login, over the [`OAuthTokenValidator`] of its listener. A
-//! client takes its message from an [`OAuthTokenSource`]. Both kinds of settings select Kafka's built-in
+//! A server is an [`OAuthBearerServerExchange`] for each login, over the [`OAuthTokenValidator`] of its listener. A
+//! client takes its message from an [`AutoRefreshedOAuthToken`]. Both kinds of settings select Kafka's built-in
 //! callback handlers by their class names.
 //!
 //! Only the `load` functions block. Afterwards threads of their own fetch keys and tokens, and a
@@ -22,9 +22,9 @@ mod setting_lookup;
 mod tests;
 mod validator;
 
-pub use login::OAuthTokenSource;
+pub use login::AutoRefreshedOAuthToken;
 pub use login_settings::OAuthLoginSettings;
-pub use server::{OAuthServer, OAuthStep};
+pub use server::{OAuthBearerServerExchange, OAuthBearerServerStepResult};
 pub use validator::{OAuthTokenValidator, OAuthValidatorSettings};
 
 /// The class of the mechanism's JAAS entry.

@@ -35,7 +35,7 @@ const KEY_FACTORIES: [(&str, pbkdf2::Algorithm); 4] = [
 
 /// The settings `password.encoder.*` besides the secrets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EncodingParameters {
+pub struct PasswordEncoderParameters {
     /// The index in [`KEY_FACTORIES`].
     key_factory: usize,
     mode: AesMode,
@@ -74,14 +74,14 @@ pub fn is_encoded(text: &str) -> bool {
     fields.contains_key("encryptedPassword") && fields.contains_key("cipherAlgorithm")
 }
 
-/// Decrypts what [`EncodingParameters::encode`] or a Kafka broker has encoded.
+/// Decrypts what [`PasswordEncoderParameters::encode`] or a Kafka broker has encoded.
 pub fn decode(secret: &Secret, encoded: &str) -> Result<Secret, PasswordEncoderError> {
     use PasswordEncoderError::{Malformed, WrongSecret};
     let fields = fields(encoded);
     let text = |name| fields.get(name).copied().ok_or(Malformed(name));
     let number = |name| text(name)?.parse::<i64>().map_err(|_| Malformed(name));
     let bytes = |name| base64::decode(text(name)?).ok_or(Malformed(name));
-    let parameters = EncodingParameters::new(
+    let parameters = PasswordEncoderParameters::new(
         Some(text("keyFactoryAlgorithm")?),
         text("cipherAlgorithm")?,
         number("keyLength")?,
@@ -100,7 +100,7 @@ pub fn decode(secret: &Secret, encoded: &str) -> Result<Secret, PasswordEncoderE
     password.map(|it| Secret(it.to_owned())).ok_or(WrongSecret)
 }
 
-impl EncodingParameters {
+impl PasswordEncoderParameters {
     /// Checks Java's names of the algorithms, and the sizes.
     pub fn new(
         key_factory: Option<&str>,
@@ -126,7 +126,7 @@ impl EncodingParameters {
         }
         let iterations = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
         let iterations = iterations.filter(|count| count.get() <= ITERATIONS_MAX);
-        Ok(EncodingParameters {
+        Ok(PasswordEncoderParameters {
             key_factory,
             mode,
             key_bits: key_bits as usize,
@@ -268,7 +268,7 @@ mod tests {
     fn encoded_passwords_are_decoded() {
         for cipher in ["AES/CBC/PKCS5Padding", "aes/gcm/nopadding"] {
             for (bits, password) in [(128, ""), (192, "sixteen letters!"), (256, "ä𝄞")] {
-                let parameters = EncodingParameters::new(None, cipher, bits, 2).unwrap();
+                let parameters = PasswordEncoderParameters::new(None, cipher, bits, 2).unwrap();
                 let encode = || parameters.encode(&secret("s"), &secret(password));
                 assert_eq!(decode(&secret("s"), &encode()), Ok(secret(password)));
                 assert_ne!(encode(), encode());
@@ -286,7 +286,8 @@ mod tests {
             (None, cbc, 64, 1, "key.length"),
             (None, cbc, 128, i64::from(i32::MAX), "iterations"),
         ] {
-            let error = EncodingParameters::new(factory, cipher, bits, iterations).unwrap_err();
+            let error =
+                PasswordEncoderParameters::new(factory, cipher, bits, iterations).unwrap_err();
             let expected = format!("password.encoder.{key}");
             assert!(error.to_string().starts_with(&expected), "{error}");
         }
@@ -294,9 +295,10 @@ mod tests {
 
     #[test]
     fn damaged_passwords_are_not_decoded_to_other_ones() {
-        let parameters = EncodingParameters::new(None, "AES/GCM/NoPadding", 128, 1).unwrap();
+        let parameters = PasswordEncoderParameters::new(None, "AES/GCM/NoPadding", 128, 1).unwrap();
         let gcm = parameters.encode(&secret("s"), &secret("password"));
-        let parameters = EncodingParameters::new(None, "AES/CBC/PKCS5Padding", 128, 1).unwrap();
+        let parameters =
+            PasswordEncoderParameters::new(None, "AES/CBC/PKCS5Padding", 128, 1).unwrap();
         let cbc = parameters.encode(&secret("s"), &secret("password"));
         let mut rng = Rng::new(1);
         for _ in 0..2000 {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use text::properties::{self, PropertyLine};
+use text::properties::{self, PropertiesFileEntry};
 
 /// The endings of the keys whose values are decoded as by Java.
 const SHARED_WITH_JAVA: [&str; 5] = [
@@ -49,7 +49,7 @@ pub struct PropertiesFile {
 
 /// Where each key is set, for messages: a file with a line, or an option.
 #[derive(Clone, Debug, Default)]
-pub struct KeyOrigins(BTreeMap<String, String>);
+pub struct ConfigKeySourceLocations(BTreeMap<String, String>);
 
 impl PropertiesFile {
     /// Parses a file. A key for which `is_known` is true is never removed. The error names the line.
@@ -59,7 +59,7 @@ impl PropertiesFile {
         let mut of_java = properties::parse_latin1(bytes).unwrap_or_default();
         of_java.retain(|key, _| SHARED_WITH_JAVA.iter().any(|it| key.ends_with(it)));
         let mut file = PropertiesFile::default();
-        let mut previous: Option<(&PropertyLine, Option<&str>)> = None;
+        let mut previous: Option<(&PropertiesFileEntry, Option<&str>)> = None;
         for line in &lines {
             let cause = secret_in_key(line, previous).filter(|_| !is_known(&line.key));
             let continues_pem = previous.is_some_and(|(_, cause)| cause == Some(PEM_CAUSE));
@@ -82,15 +82,15 @@ impl PropertiesFile {
     }
 
     /// Where the keys are set, if the file was read from `path`.
-    pub fn origins(&self, path: &Path) -> KeyOrigins {
+    pub fn origins(&self, path: &Path) -> ConfigKeySourceLocations {
         let lines = self.line_numbers.iter();
         let named =
             lines.map(|(key, line)| (key.clone(), format!("{}, line {line}", path.display())));
-        KeyOrigins(named.collect())
+        ConfigKeySourceLocations(named.collect())
     }
 }
 
-impl KeyOrigins {
+impl ConfigKeySourceLocations {
     /// Records that `option` sets these keys, and takes precedence over the file.
     pub fn set_by_option<'k>(&mut self, option: &str, keys: impl Iterator<Item = &'k String>) {
         self.0
@@ -120,8 +120,8 @@ impl KeyOrigins {
 
 /// Why the key of a line may have part of a secret. `previous` is the line before it, with its own result.
 fn secret_in_key(
-    line: &PropertyLine,
-    previous: Option<(&PropertyLine, Option<&str>)>,
+    line: &PropertiesFileEntry,
+    previous: Option<(&PropertiesFileEntry, Option<&str>)>,
 ) -> Option<&'static str> {
     let key = line.key.to_ascii_lowercase();
     // The padding of Base64 is parsed as a separator and a value.

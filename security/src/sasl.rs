@@ -22,14 +22,17 @@ mod server_settings;
 #[cfg(test)]
 mod tests;
 
-pub use client::SaslClient;
-pub use client_login::{ClientLogin, LOGIN_RESPONSE_BYTES_MAX, LoginStep, SaslClientSession};
+pub use client::SaslMechanismAndCredentials;
+pub use client_login::{
+    LOGIN_RESPONSE_BYTES_MAX, SaslClientLoginStateMachine, SaslClientLoginStepResult,
+    SaslClientSessionLifetime,
+};
 pub use client_settings::SaslClientSettings;
-pub use error::{AuthenticationFailure, LoginError, SaslSettingsError};
+pub use error::{SaslClientLoginError, SaslServerRejectionReason, SaslSettingsError};
 pub use jaas_file::JaasFile;
 pub use mechanism::SaslMechanism;
 pub use mechanism_config::PropertyLookup;
-pub use scram::{CredentialQuery, ScramCredential, random_salt};
-pub use server::SaslServer;
-pub use server_session::{SaslServerContext, SaslServerSession, SaslSessionStep};
+pub use scram::{ScramCredential, ScramCredentialQuery, random_salt};
+pub use server::SharedSaslListenerMechanisms;
+pub use server_session::{SaslClockAndApiVersionsSource, SaslServerFrameAction, SaslServerSession};
 pub use server_settings::SaslServerSettings;

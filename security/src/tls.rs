@@ -1,6 +1,6 @@
 //! TLS with Kafka's settings and stores, and with Java's rules for certificates.
 //!
-//! [`TlsSettings`] are parsed without I/O. [`ServerTls`] and [`ClientTls`] read the stores, which blocks,
+//! [`TlsSettings`] are parsed without I/O. [`TlsServerContext`] and [`TlsClientContext`] read the stores, which blocks,
 //! and give the configurations for rustls. [`TlsRecordLayer`] continues a connection after its handshake.
 //! Must not know sockets.
 //!
@@ -29,21 +29,21 @@ mod stores;
 mod trusted;
 mod verifier;
 
-pub use client::ClientTls;
+pub use client::TlsClientContext;
 pub use explain_error::{explain, explain_io};
 pub use failure::TlsFailure;
-pub use principal_mapper::{PrincipalError, SslPrincipalMapper};
+pub use principal_mapper::{SslPrincipalMapper, SslPrincipalMappingError};
 pub use record_cipher::{PLAINTEXT_BYTES_MAX, complete_record_bytes};
 pub use record_layer::TlsRecordLayer;
-pub use server::ServerTls;
-pub use settings::{ClientAuth, KEYS, RECONFIGURABLE_KEYS, TlsSettings};
-pub use store_settings::StoreSettings;
-pub use stores::FileDigest;
+pub use server::TlsServerContext;
+pub use settings::{KEYS, RECONFIGURABLE_KEYS, SslClientAuth, TlsSettings};
+pub use store_settings::KeyOrTrustStoreSettings;
+pub use stores::KeyAndTrustStoreDigests;
 pub use trusted::{CertificateRejection, TrustedCertificates};
 
 /// Whether the other end of a connection is its client or its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerRole {
+pub enum TlsPeerRole {
     /// It has opened the connection.
     Client,
     /// It has accepted the connection.

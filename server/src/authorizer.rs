@@ -12,13 +12,17 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 pub use controller::acls::AclOperation;
-use controller::acls::{AclSubject, AuthorizerKind, CLUSTER_NAME, ResourceType, ResultWithoutAcls};
+use controller::acls::{
+    AclSubject, CLUSTER_NAME, KraftOrZkAuthorizerKind, ResourceType, ResultWithoutAcls,
+};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use security::principal::KafkaPrincipal;
 
-use crate::authorizer::audit_log::{AuditedAction, AuditedResults};
-use crate::authorizer::shard_acls::{AclCheck, CachedAcls, ShardAcls};
+use crate::authorizer::audit_log::{AclResultLoggingPolicy, AuditedAclCheck};
+use crate::authorizer::shard_acls::{
+    AclDecisionCacheKey, AclSnapshotWithDecisionCache, ShardAclCache,
+};
 use crate::request::ApiRequest;
 use crate::shard::Shard;
 
@@ -69,10 +73,10 @@ struct AuthorizationContext {
     principal: KafkaPrincipal,
     address: IpAddr,
     api: ApiKey,
-    kind: AuthorizerKind,
+    kind: KraftOrZkAuthorizerKind,
     default_result: ResultWithoutAcls,
     /// `None` for a super user.
-    acls: Option<Rc<CachedAcls>>,
+    acls: Option<Rc<AclSnapshotWithDecisionCache>>,
 }
 
 impl RequestAuthorizer {
@@ -89,7 +93,7 @@ impl RequestAuthorizer {
                 api: request.api,
                 kind: settings.kind,
                 default_result: settings.default_result,
-                acls: (!is_super_user).then(|| shard.service::<ShardAcls>().of(&shard.acls())),
+                acls: (!is_super_user).then(|| shard.service::<ShardAclCache>().of(&shard.acls())),
             }
         }))
     }
@@ -132,17 +136,22 @@ impl RequestAuthorizer {
         resource: AclResource<'_>,
         references: usize,
     ) -> bool {
-        self.decide(operation, resource, references, AuditedResults::Both)
+        self.decide(
+            operation,
+            resource,
+            references,
+            AclResultLoggingPolicy::Both,
+        )
     }
 
     /// For a check whose denial is no error: it filters a list, or another right may do instead.
     pub fn allows_quietly(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
-        self.decide(operation, resource, 1, AuditedResults::Allowed)
+        self.decide(operation, resource, 1, AclResultLoggingPolicy::Allowed)
     }
 
     /// For a check that grants nothing by itself, or repeats another one.
     pub fn allows_silently(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
-        self.decide(operation, resource, 1, AuditedResults::Neither)
+        self.decide(operation, resource, 1, AclResultLoggingPolicy::Neither)
     }
 
     /// Whether the client may get a producer id. Producers are idempotent by default, so besides
@@ -163,12 +172,14 @@ impl RequestAuthorizer {
             )
         });
         match context.kind {
-            AuthorizerKind::ZooKeeper => {
+            KraftOrZkAuthorizerKind::ZooKeeper => {
                 audit_log::log_any_topic(context, is_allowed);
                 is_allowed
             }
             // Repeated for its log line. Kafka has none for this denial.
-            AuthorizerKind::Standard => is_allowed || self.allows(operation, AclResource::Cluster),
+            KraftOrZkAuthorizerKind::Standard => {
+                is_allowed || self.allows(operation, AclResource::Cluster)
+            }
         }
     }
 
@@ -177,14 +188,14 @@ impl RequestAuthorizer {
         operation: AclOperation,
         resource: AclResource<'_>,
         references: usize,
-        audited: AuditedResults,
+        audited: AclResultLoggingPolicy,
     ) -> bool {
         let Some(context) = &self.0 else {
             return true;
         };
         let (resource_type, name) = resource.type_and_name();
         let (acls, subject) = (context.acls.as_ref(), context.subject());
-        let check = AclCheck {
+        let check = AclDecisionCacheKey {
             subject,
             operation,
             resource_type,
@@ -198,7 +209,7 @@ impl RequestAuthorizer {
         if is_allowed && let Some(acls) = acls {
             acls.remember_allowed(check);
         }
-        let action = AuditedAction {
+        let action = AuditedAclCheck {
             operation,
             resource_type,
             pattern_type: "LITERAL",

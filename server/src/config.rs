@@ -45,21 +45,21 @@ use std::time::Duration;
 pub(crate) use controller::config_values::ValidatedConfigValues;
 use controller::topics::internal::InternalTopicSettings;
 use protocol::ids::{BrokerId, Uuid};
-use security::properties_file::KeyOrigins;
+use security::properties_file::ConfigKeySourceLocations;
 
 pub(crate) use authorizer::AuthorizerSettings;
 pub(crate) use connections::ConnectionLimitSettings;
-pub(crate) use coordinators::{GroupSettings, TransactionSettings};
+pub(crate) use coordinators::{ConsumerGroupAndOffsetSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;
 pub(crate) use listeners::ListenerEndpoint;
 pub use load::ConfigError;
 pub(crate) use metadata_log::MetadataLogSettings;
-pub(crate) use quota_windows::QuotaWindows;
+pub(crate) use quota_windows::QuotaWindowDurations;
 pub(crate) use replication::ReplicationSettings;
-pub(crate) use request_versions::InterBrokerVersions;
-pub(crate) use zk_controller::ControllerSettings;
+pub(crate) use request_versions::ReplicaFetcherRequestVersions;
+pub(crate) use zk_controller::ZkControllerSettings;
 pub(crate) use zookeeper::ZooKeeperSettings;
-pub(crate) use zookeeper_tls::ZooKeeperTls;
+pub(crate) use zookeeper_tls::ZooKeeperTlsSettings;
 
 /// The configuration of a node. Field names are Kafka's keys; sizes are in bytes.
 #[derive(Clone, Debug)]
@@ -69,14 +69,14 @@ pub struct ServerConfig {
     /// Warnings for the operator, such as unknown keys.
     pub(crate) warnings: Vec<String>,
     /// Where the keys are set. It is empty if dynamic settings apply.
-    pub(crate) origins: KeyOrigins,
+    pub(crate) origins: ConfigKeySourceLocations,
 
     /// `node.id` or `broker.id`; 0 if neither is set. In ZooKeeper mode a missing id is generated at startup.
     pub(crate) node_id: BrokerId,
     /// The ZooKeeper cluster that the node belongs to; `None` if it is standalone.
     pub(crate) zookeeper: Option<ZooKeeperSettings>,
     /// Encrypts dynamic passwords for ZooKeeper; `None` on a standalone node.
-    pub(crate) password_codec: Option<Arc<stored_passwords::PasswordCodec>>,
+    pub(crate) password_codec: Option<Arc<stored_passwords::DynamicConfigPasswordCodec>>,
     /// `None` without `delegation.token.secret.key`.
     pub(crate) delegation_tokens: Option<delegation_tokens::DelegationTokenSettings>,
     pub(crate) rack: Option<String>,
@@ -98,7 +98,7 @@ pub struct ServerConfig {
     /// `num.shards`; `None` is one for each core.
     pub(crate) num_shards: Option<usize>,
     /// `chiplog.io`; `None` chooses the best available interface.
-    pub(crate) kernel_interface: Option<ring::IoInterface>,
+    pub(crate) kernel_interface: Option<ring::KernelIoInterfaceKind>,
     /// `chiplog.segment.writes=inline`: shards may wait for a disk when they append.
     pub(crate) inline_segment_writes: bool,
     /// `chiplog.validation`: how thoroughly batches of clients are checked.
@@ -115,7 +115,7 @@ pub struct ServerConfig {
     /// `connections.max.idle.ms`; `None` never closes idle connections.
     pub(crate) connections_max_idle: Option<Duration>,
     pub(crate) connections: ConnectionLimitSettings,
-    pub(crate) quota_windows: QuotaWindows,
+    pub(crate) quota_windows: QuotaWindowDurations,
     pub(crate) fetch_max_bytes: usize,
     pub(crate) max_incremental_fetch_session_cache_slots: usize,
     pub(crate) request_timeout: Duration,
@@ -143,11 +143,11 @@ pub struct ServerConfig {
     pub(crate) replica_alter_log_dirs_io_max_bytes_per_second: u64,
     pub(crate) replication: ReplicationSettings,
     /// The settings that apply while this broker is the controller in ZooKeeper mode.
-    pub(crate) controller: ControllerSettings,
+    pub(crate) controller: ZkControllerSettings,
 
     /// The metadata log and its snapshots.
     pub(crate) metadata_log: MetadataLogSettings,
-    pub(crate) groups: GroupSettings,
+    pub(crate) groups: ConsumerGroupAndOffsetSettings,
     pub(crate) transactions: TransactionSettings,
     pub(crate) producer_id_expiration_check_interval: Duration,
 }

@@ -25,23 +25,23 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use ring::event::{LocalNotify, oneshot};
-use ring::net::{OutgoingChunk, TcpStream};
+use ring::net::{BytesOrFileSliceToSend, TcpStream};
 use security::principal::KafkaPrincipal;
 
-use crate::connection::authentication::{FrameAction, SaslAuthenticator};
+use crate::connection::authentication::{SaslAuthenticator, SaslFrameOutcome};
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
-use crate::connection::secure::SaslState;
-use crate::connection::shard_affinity::PreferredShardHint;
+use crate::connection::secure::ConnectionReaderSaslState;
+use crate::connection::shard_affinity::ConnectionShardPreference;
 use crate::handle::RequestOrdering;
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::repeated;
 use crate::quota::connection_throttle::ConnectionThrottle;
 use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
 use crate::shard::{Shard, ShardId};
-use crate::transport::{Transport, TransportError};
+use crate::transport::{PlaintextOrTlsSocket, TransportError};
 
 /// The maximum number of requests of a connection that have no response yet.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
@@ -52,7 +52,7 @@ pub struct ClientConnection {
     pub listener: usize,
     pub peer: SocketAddr,
     principal: RefCell<KafkaPrincipal>,
-    transport: Transport,
+    transport: PlaintextOrTlsSocket,
     responses: Rc<ResponseQueue>,
     /// The number of requests up to the last one with [`RequestOrdering::Changes`].
     changes: Cell<u64>,
@@ -63,7 +63,7 @@ pub struct ClientConnection {
     sending: Cell<bool>,
     reason: RefCell<Option<String>>,
     /// What the task that reads gets from the shard that served the connection before, or leaves for the next.
-    reader_state: Cell<Option<MovedReaderState>>,
+    reader_state: Cell<Option<MovedConnectionReaderState>>,
     /// The shard that continues to serve the connection.
     moves_to: Cell<Option<ShardId>>,
     throttle: ConnectionThrottle,
@@ -80,11 +80,11 @@ pub struct MovedConnection {
     listener: usize,
     peer: SocketAddr,
     principal: KafkaPrincipal,
-    transport: Transport,
-    reader_state: MovedReaderState,
+    transport: PlaintextOrTlsSocket,
+    reader_state: MovedConnectionReaderState,
 }
 
-struct MovedReaderState {
+struct MovedConnectionReaderState {
     /// Has arrived, and is served first.
     request: Bytes,
     authentication: Option<Box<SaslAuthenticator>>,
@@ -102,10 +102,14 @@ impl MovedConnection {
 
 impl ClientConnection {
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
-        ClientConnection::over(Transport::new(stream), listener, peer)
+        ClientConnection::over(PlaintextOrTlsSocket::new(stream), listener, peer)
     }
 
-    fn over(transport: Transport, listener: usize, peer: SocketAddr) -> Rc<ClientConnection> {
+    fn over(
+        transport: PlaintextOrTlsSocket,
+        listener: usize,
+        peer: SocketAddr,
+    ) -> Rc<ClientConnection> {
         Rc::new(ClientConnection {
             listener,
             peer,
@@ -196,7 +200,7 @@ impl ClientConnection {
         let mut sasl = match moved {
             Some(moved) => {
                 frames.push(moved.request);
-                SaslState::logged_in(moved.authentication)
+                ConnectionReaderSaslState::logged_in(moved.authentication)
             }
             None => self.secure(shard).await?,
         };
@@ -230,16 +234,18 @@ impl ClientConnection {
                 && let [request] = &frames[..]
             {
                 match shard_affinity::shard_affinity_of(request, shard.count()) {
-                    PreferredShardHint::Unknown => {}
-                    PreferredShardHint::Owner(owner) if owner != shard.id => {
-                        self.reader_state.set(Some(MovedReaderState {
+                    ConnectionShardPreference::Unknown => {}
+                    ConnectionShardPreference::Owner(owner) if owner != shard.id => {
+                        self.reader_state.set(Some(MovedConnectionReaderState {
                             request: frames.pop()?,
                             authentication: sasl.authentication,
                         }));
                         self.moves_to.set(Some(owner));
                         return None;
                     }
-                    PreferredShardHint::Any | PreferredShardHint::Owner(_) => may_move = false,
+                    ConnectionShardPreference::Any | ConnectionShardPreference::Owner(_) => {
+                        may_move = false
+                    }
                 }
             }
         }
@@ -250,7 +256,7 @@ impl ClientConnection {
         &self,
         reader: &mut FrameReader,
         frames: &mut Vec<Bytes>,
-        sasl: &SaslState<'_>,
+        sasl: &ConnectionReaderSaslState<'_>,
     ) -> Option<()> {
         if let Some(authentication) = &sasl.authentication {
             reader.set_login_size_max(authentication.frame_bytes_max());
@@ -277,15 +283,20 @@ impl ClientConnection {
     }
 
     /// Passes a frame to SASL, if the listener has it. Returns whether it is a request to serve.
-    async fn authenticate(&self, shard: &Shard, sasl: &mut SaslState<'_>, frame: &[u8]) -> bool {
+    async fn authenticate(
+        &self,
+        shard: &Shard,
+        sasl: &mut ConnectionReaderSaslState<'_>,
+        frame: &[u8],
+    ) -> bool {
         let Some(authentication) = &mut sasl.authentication else {
             return true;
         };
         let verdict = authentication.on_frame(shard, &self.responses, self.peer, frame);
         match verdict.await {
-            FrameAction::Serve => return true,
-            FrameAction::Handled => {}
-            FrameAction::Authenticated(principal) => {
+            SaslFrameOutcome::Serve => return true,
+            SaslFrameOutcome::Handled => {}
+            SaslFrameOutcome::Authenticated(principal) => {
                 self.principal.replace(principal);
                 sasl.pending = None;
             }
@@ -345,7 +356,7 @@ impl ClientConnection {
 
     async fn write_responses(&self, shard: &Shard) {
         loop {
-            let mut pieces: Vec<OutgoingChunk> = Vec::new();
+            let mut pieces: Vec<BytesOrFileSliceToSend> = Vec::new();
             let mut close = None;
             for outcome in self.responses.ready().await {
                 match outcome {
@@ -379,7 +390,7 @@ impl ClientConnection {
 /// Returns `None` if the line about a closed connection is to be suppressed, otherwise a text to append to it.
 /// Reasons may have text from the peer, so different ones are limited too.
 fn close_line_due(peer: IpAddr, reason: &str) -> Option<String> {
-    static LINES: LogLineLimiter = LogLineLimiter::new(1000, 100);
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 100);
     let equal = repeated::due(format!("{peer} {reason}"))?;
     Some(equal + &LINES.due(peer)?)
 }

@@ -25,7 +25,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use broker_connections::CoordinatorConnections;
+use broker_connections::CoordinatorToBrokerConnections;
 use coordinator::state_machine::CoordinatorStateMachine;
 pub use driver::CoordinatorDriver;
 use engine::append::AppendOrigin;
@@ -35,18 +35,18 @@ use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use transactions::Transactions;
 
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The state machine's response, or the error that kept the request from reaching it.
 pub type CoordinatorResult<C> = Result<<C as CoordinatorStateMachine>::Response, ErrorCode>;
 
 /// A state machine that runs on the shards.
-pub trait ShardCoordinator:
+pub trait HostedCoordinatorStateMachine:
     CoordinatorStateMachine<Request: Send, Response: Send> + Sized + 'static
 {
     /// The internal topic that stores its state.
@@ -55,7 +55,7 @@ pub trait ShardCoordinator:
     /// The machine of one partition, before the partition is replayed.
     fn new(shard: &Shard, partition: &Partition) -> Self;
 
-    fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self>;
+    fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self>;
 
     fn append_settings(shard: &Shard) -> CoordinatorAppendSettings;
 
@@ -72,20 +72,20 @@ pub struct CoordinatorAppendSettings {
 }
 
 /// The drivers of one shard, by partition.
-pub struct CoordinatorDrivers<C: ShardCoordinator> {
+pub struct CoordinatorDriversByPartition<C: HostedCoordinatorStateMachine> {
     by_partition: RefCell<HashMap<PartitionIndex, Rc<CoordinatorDriver<C>>>>,
 }
 
-impl<C: ShardCoordinator> Default for CoordinatorDrivers<C> {
+impl<C: HostedCoordinatorStateMachine> Default for CoordinatorDriversByPartition<C> {
     fn default() -> Self {
-        CoordinatorDrivers {
+        CoordinatorDriversByPartition {
             by_partition: RefCell::default(),
         }
     }
 }
 
-impl<C: ShardCoordinator> CoordinatorDrivers<C> {
-    pub fn of(&self, key: &PartitionKey) -> Option<Rc<CoordinatorDriver<C>>> {
+impl<C: HostedCoordinatorStateMachine> CoordinatorDriversByPartition<C> {
+    pub fn of(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<CoordinatorDriver<C>>> {
         let drivers = self.by_partition.borrow();
         let driver = drivers.get(&key.partition)?;
         (driver.partition.key == *key).then(|| driver.clone())
@@ -104,7 +104,7 @@ impl<C: ShardCoordinator> CoordinatorDrivers<C> {
         }
     }
 
-    fn end(&self, key: &PartitionKey) {
+    fn end(&self, key: &TopicIdAndPartitionIndex) {
         if let Some(driver) = self.of(key) {
             driver.end_term();
             self.by_partition.borrow_mut().remove(&key.partition);
@@ -115,9 +115,9 @@ impl<C: ShardCoordinator> CoordinatorDrivers<C> {
 /// The coordinators of one shard.
 #[derive(Default)]
 pub struct ShardCoordinators {
-    groups: CoordinatorDrivers<GroupCoordinator>,
-    transactions: CoordinatorDrivers<Transactions>,
-    peers: CoordinatorConnections,
+    groups: CoordinatorDriversByPartition<GroupCoordinator>,
+    transactions: CoordinatorDriversByPartition<Transactions>,
+    peers: CoordinatorToBrokerConnections,
 }
 
 impl ShardCoordinators {
@@ -127,9 +127,9 @@ impl ShardCoordinators {
 }
 
 /// Starts and stops coordinators with the leadership of their partitions.
-pub struct CoordinatorRoleHook;
+pub struct CoordinatorLeadershipListener;
 
-impl RoleChangeHook for CoordinatorRoleHook {
+impl ReplicaRoleChangeListener for CoordinatorLeadershipListener {
     fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         let coordinators = ShardCoordinators::of(shard);
         match &*partition.topic {
@@ -163,9 +163,9 @@ pub fn end_all(shard: &Shard) {
 }
 
 /// Sends a request to the machine of a partition, on any shard.
-pub async fn call_coordinator<C: ShardCoordinator>(
+pub async fn call_coordinator<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
-    key: PartitionKey,
+    key: TopicIdAndPartitionIndex,
     request: C::Request,
 ) -> CoordinatorResult<C> {
     call_coordinator_as::<C>(shard, key, request, AppendOrigin::Coordinator).await
@@ -173,9 +173,9 @@ pub async fn call_coordinator<C: ShardCoordinator>(
 
 /// As [`call_coordinator`]; records that the machine appends in a producer's transaction have the given
 /// origin.
-pub async fn call_coordinator_as<C: ShardCoordinator>(
+pub async fn call_coordinator_as<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
-    key: PartitionKey,
+    key: TopicIdAndPartitionIndex,
     request: C::Request,
     origin: AppendOrigin,
 ) -> CoordinatorResult<C> {
@@ -186,9 +186,9 @@ pub async fn call_coordinator_as<C: ShardCoordinator>(
 }
 
 /// Sends requests to the machines of several partitions. The results are in the order of `parts`.
-pub async fn call_coordinators<C: ShardCoordinator>(
+pub async fn call_coordinators<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
-    parts: Vec<(PartitionKey, C::Request)>,
+    parts: Vec<(TopicIdAndPartitionIndex, C::Request)>,
 ) -> Vec<CoordinatorResult<C>> {
     let mut scatter = PartitionsByShard::new(shard.count());
     for (key, request) in parts {
@@ -200,16 +200,17 @@ pub async fn call_coordinators<C: ShardCoordinator>(
 }
 
 /// Requests to the state machines of one shard's partitions.
-struct CoordinatorShardRequest<C: ShardCoordinator> {
-    parts: Vec<(PartitionKey, C::Request)>,
+struct CoordinatorShardRequest<C: HostedCoordinatorStateMachine> {
+    parts: Vec<(TopicIdAndPartitionIndex, C::Request)>,
     origin: AppendOrigin,
 }
 
-impl<C: ShardCoordinator> ShardRequest for CoordinatorShardRequest<C> {
+impl<C: HostedCoordinatorStateMachine> ShardRequest for CoordinatorShardRequest<C> {
     type Response = Vec<CoordinatorResult<C>>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        let gather = ResultCollector::new(self.parts.len(), |responses| done.put(responses));
+        let gather =
+            PerPartitionResultCollector::new(self.parts.len(), |responses| done.put(responses));
         for (slot, (key, request)) in self.parts.into_iter().enumerate() {
             match C::drivers(shard).of(&key) {
                 Some(driver) => driver.call_coordinator(request, self.origin, gather.clone(), slot),

@@ -13,7 +13,7 @@ use crate::config::ServerConfig;
 use crate::config::delegation_tokens::DelegationTokenSettings;
 
 /// The SCRAM credential of a token, and the session that it opens.
-pub struct DelegationTokenLogin {
+pub struct DelegationTokenScramCredential {
     pub owner: KafkaPrincipal,
     pub expires_at_ms: i64,
     pub salt: Vec<u8>,
@@ -28,7 +28,7 @@ pub async fn login(
     image: &MetadataImage,
     token_id: &str,
     mechanism: ScramMechanism,
-) -> Option<DelegationTokenLogin> {
+) -> Option<DelegationTokenScramCredential> {
     let signer = config.delegation_tokens.as_ref()?.signer.clone();
     let token = image.delegation_token(token_id);
     let token = token.filter(|token| !is_expired(token, clock::now_ms()))?;
@@ -36,7 +36,7 @@ pub async fn login(
     let owner = KafkaPrincipal::token_owner(token.owner.strip_prefix("User:")?);
     let token_id = token_id.to_owned();
     let credential = ring::compute(move || signer.credential(&token_id, mechanism)).await;
-    Some(DelegationTokenLogin {
+    Some(DelegationTokenScramCredential {
         owner,
         expires_at_ms: expires_at(token).0,
         salt: credential.salt,

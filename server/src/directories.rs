@@ -9,9 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use controller::adopt_logs::LocalLogPartition;
+use controller::adopt_logs::PartitionFoundInLogDir;
 use engine::config::LogConfig;
-use engine::directory::{DirectoryLoadResult, LogDirectory, LogDirectoryError, LogLoadOptions};
+use engine::directory::{LogDirectory, LogDirectoryError, LogDirectoryLoadResult, LogLoadOptions};
 use engine::log::Log;
 use engine::{LogOpenError, MetaPropertiesVersion, TopicPartition};
 use protocol::ids::{BrokerEpoch, LeaderEpoch, Offset, Uuid};
@@ -32,13 +32,13 @@ mod replica_conditions;
 mod standalone_period;
 mod state_by_path;
 
-use locate_metadata_log::DirectoryLayoutError;
-use missing_logs::LogsToRetry;
-pub use open_standalone::StandaloneDirectoryOpener;
-pub use open_zk::ZkDirectoryOpener;
-use replica_conditions::ReplicaConditions;
-pub use replica_conditions::StartingReplica;
-pub use standalone_period::{LeftoverStandaloneMetadataLog, StandalonePeriod};
+use locate_metadata_log::LogDirLayoutError;
+use missing_logs::FailedLogOpensToRetry;
+pub use open_standalone::StandaloneLogDirOpener;
+pub use open_zk::ZkModeLogDirOpener;
+use replica_conditions::IncompleteOrStaleReplicaTracker;
+pub use replica_conditions::LocalReplicaStateAtStartup;
+pub use standalone_period::{LeftoverStandaloneMetadataLog, ZkBrokerStandaloneRunOffsets};
 pub use state_by_path::{LogDirDescription, LogDirStatus};
 
 /// Why the log directories cannot be used.
@@ -59,7 +59,7 @@ pub enum LogDirectoriesError {
         second: PathBuf,
     },
     #[error(transparent)]
-    Rejected(#[from] DirectoryLayoutError),
+    Rejected(#[from] LogDirLayoutError),
 }
 
 /// Adds the path of a directory to an error.
@@ -100,8 +100,8 @@ pub struct LogDirectories {
     incomplete: bool,
     /// The ids of missing directories that have replicas.
     absent: Vec<Uuid>,
-    missing: LogsToRetry,
-    replicas: ReplicaConditions,
+    missing: FailedLogOpensToRetry,
+    replicas: IncompleteOrStaleReplicaTracker,
     /// The requested directories of partitions that do not exist yet.
     requested: Mutex<HashMap<TopicPartition, Uuid>>,
 }
@@ -117,7 +117,7 @@ impl LogDirectories {
     /// A partition in several directories is returned once, with the first of them.
     pub fn of_zookeeper_broker(
         &self,
-    ) -> Result<Option<Vec<LocalLogPartition>>, LogDirectoriesError> {
+    ) -> Result<Option<Vec<PartitionFoundInLogDir>>, LogDirectoriesError> {
         if !self.has_zookeeper_identity() {
             return Ok(None);
         }
@@ -128,7 +128,7 @@ impl LogDirectories {
             for one in directory.survey().map_err(at(directory.path()))? {
                 let TopicPartition { topic, partition } = one.partition;
                 let key = (topic.to_string(), partition);
-                found.entry(key).or_insert_with(|| LocalLogPartition {
+                found.entry(key).or_insert_with(|| PartitionFoundInLogDir {
                     topic: topic.to_string(),
                     topic_id: one.topic_id,
                     partition,
@@ -170,7 +170,7 @@ impl LogDirectories {
                     error = %source,
                     "log directory is offline"
                 );
-                Ok(DirectoryLoadResult::default())
+                Ok(LogDirectoryLoadResult::default())
             })?;
             for (path, error) in loaded.failed {
                 tracing::error!(

@@ -23,7 +23,8 @@ mod transactions;
 mod tests;
 
 pub use apis::{
-    ApiDescriptor, RequestHandler, RequestMemoryEstimate, RequestOrdering, api, is_enabled,
+    ApiDispatchTableEntry, RequestHandler, RequestMemoryEstimationMethod, RequestOrdering, api,
+    is_enabled,
 };
 pub use cluster::api_versions::{
     response as api_versions_response, unsupported as api_versions_unsupported,

@@ -37,10 +37,10 @@ mod tests;
 mod transport;
 mod zk;
 
-pub use metadata::bootstrap_credentials::BootstrapCredentials;
-pub use start::recover_zookeeper_command::{RecoverZooKeeperError, recover_zookeeper};
-pub use start::{ServeError, serve};
-pub use zk::offline_recovery::ZkRecoveryProgress;
+pub use metadata::bootstrap_credentials::BootstrapScramCredentials;
+pub use start::recover_zookeeper_command::{RecoverZooKeeperCommandError, recover_zookeeper};
+pub use start::{BrokerStartOrRunError, serve};
+pub use zk::offline_recovery::ZkMetadataRebuildProgress;
 
 const _: () = assert!(
     !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),

@@ -3,7 +3,7 @@
 //!
 //! A shard moves its own partitions. `start_move` starts and cancels moves for clients, `copy_log` runs them,
 //! the partition exchanges its log for the copy, `node/move_slots` limits concurrent moves and
-//! `Node::move_rate` their rate.
+//! `SharedNodeState::move_rate` their rate.
 //!
 //! Invariants: a partition has at most one move. A task that works on a copy takes it out of its
 //! [`LogDirMove`], and puts it back before it waits for anything but the disk.
@@ -22,18 +22,18 @@ use engine::log::Log;
 use protocol::ids::{Offset, Uuid};
 use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
-pub use start_move::{RequestedLogDir, StartLogDirMoves};
+pub use start_move::{LogDirMovesShardRequest, RequestedLogDirMove};
 
 use crate::directories::PartitionCheckpointOffsets;
-use crate::node::Node;
-use crate::partition::{Partition, PartitionKey};
+use crate::node::SharedNodeState;
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
-use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 
 /// The moves of one shard.
 #[derive(Default)]
 pub struct LogDirMoves {
-    all: RefCell<HashMap<PartitionKey, Rc<LogDirMove>>>,
+    all: RefCell<HashMap<TopicIdAndPartitionIndex, Rc<LogDirMove>>>,
     /// Notified when a move of this shard has released its slot.
     slot_free: LocalNotify,
     /// Started with the first move.
@@ -46,7 +46,7 @@ pub struct LogDirMove {
     to: Uuid,
     /// `None` while a task works on the copy.
     copy: RefCell<Option<Log>>,
-    seen: RefCell<FutureLogStatus>,
+    seen: RefCell<FutureLogSizeAndOffsets>,
     is_stopped: Cell<bool>,
     /// Whether the copy has replaced the log, or is unusable.
     is_done: Cell<bool>,
@@ -56,17 +56,17 @@ pub struct LogDirMove {
 
 /// The state of a copy when it was last put back.
 #[derive(Clone)]
-pub struct FutureLogStatus {
+pub struct FutureLogSizeAndOffsets {
     /// The entry for the copy in its directory's checkpoints.
     pub checkpoint: PartitionCheckpointOffsets,
     pub bytes: u64,
     pub end: Offset,
 }
 
-impl FutureLogStatus {
-    fn of(shard: &Shard, copy: &Log) -> FutureLogStatus {
+impl FutureLogSizeAndOffsets {
+    fn of(shard: &Shard, copy: &Log) -> FutureLogSizeAndOffsets {
         let end = copy.log_end_offset();
-        FutureLogStatus {
+        FutureLogSizeAndOffsets {
             checkpoint: shard.node.directories.checkpoint_of(copy, end),
             bytes: copy.size_bytes(),
             end,
@@ -77,7 +77,7 @@ impl FutureLogStatus {
 /// Cancels the moves of deleted partitions.
 pub struct LogDirMoveCanceller;
 
-impl RoleChangeHook for LogDirMoveCanceller {
+impl ReplicaRoleChangeListener for LogDirMoveCanceller {
     fn release_log<'a>(
         &'a self,
         shard: &'a Rc<Shard>,
@@ -93,21 +93,21 @@ impl LogDirMoves {
     }
 
     /// The state of every copy, with its partition.
-    pub fn seen(&self) -> Vec<(Rc<Partition>, FutureLogStatus)> {
+    pub fn seen(&self) -> Vec<(Rc<Partition>, FutureLogSizeAndOffsets)> {
         let moves = self.all.borrow();
         let seen = |it: &Rc<LogDirMove>| (it.partition.clone(), it.seen.borrow().clone());
         moves.values().map(seen).collect()
     }
 
     /// Cancels a move. Returns its copy, unless that has become the log or is unusable.
-    pub async fn cancel(&self, key: &PartitionKey) -> Option<Log> {
+    pub async fn cancel(&self, key: &TopicIdAndPartitionIndex) -> Option<Log> {
         let log_move = self.find(key)?;
         let copy = log_move.stop().await;
         self.forget(&log_move);
         copy
     }
 
-    fn find(&self, key: &PartitionKey) -> Option<Rc<LogDirMove>> {
+    fn find(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<LogDirMove>> {
         self.all.borrow().get(key).cloned()
     }
 
@@ -120,7 +120,7 @@ impl LogDirMoves {
         }
     }
 
-    fn helpers(&self, node: &Node) -> &LowPriorityThreadPool {
+    fn helpers(&self, node: &SharedNodeState) -> &LowPriorityThreadPool {
         let threads = node.move_slots.count().div_ceil(node.shards);
         let start = || LowPriorityThreadPool::start("log-mover", threads);
         self.helpers.get_or_init(start)
@@ -146,7 +146,7 @@ fn begin(
     let log_move = Rc::new(LogDirMove {
         partition: partition.clone(),
         to,
-        seen: RefCell::new(FutureLogStatus::of(shard, &copy)),
+        seen: RefCell::new(FutureLogSizeAndOffsets::of(shard, &copy)),
         copy: RefCell::new(Some(copy)),
         is_stopped: Cell::new(false),
         is_done: Cell::new(false),
@@ -167,7 +167,7 @@ impl LogDirMove {
     }
 
     fn put_back(&self, shard: &Shard, copy: Log) {
-        *self.seen.borrow_mut() = FutureLogStatus::of(shard, &copy);
+        *self.seen.borrow_mut() = FutureLogSizeAndOffsets::of(shard, &copy);
         *self.copy.borrow_mut() = Some(copy);
         self.returned.notify();
     }

@@ -23,18 +23,18 @@ use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
-use crate::node::connection_limits::ConnectionLimits;
+use crate::node::connection_limits::ConnectionLimiter;
 use crate::node::listener_names::ListenerNames;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
-use crate::node::rejected_first_batches::RejectedFirstBatches;
+use crate::node::rejected_first_batches::RejectedFirstProducerBatchTracker;
 use crate::partition::offline::OfflinePartitions;
-use crate::quota::address_rates::AddressRates;
+use crate::quota::address_rates::PerIpConnectionRateLimiter;
 use crate::quota::bucket_registry::QuotaBucketRegistry;
 
-pub struct Node {
+pub struct SharedNodeState {
     pub config: Arc<ServerConfig>,
     /// The number of shards.
     pub shards: usize,
@@ -44,7 +44,7 @@ pub struct Node {
     pub directories: Arc<LogDirectories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
-    pub first_batches: RejectedFirstBatches,
+    pub first_batches: RejectedFirstProducerBatchTracker,
     pub listener_names: ListenerNames,
     /// The certificates and logins of the open listeners.
     pub listener_security: Arc<ListenerSecurityRegistry>,
@@ -56,8 +56,8 @@ pub struct Node {
     pub leader_throttle: Mutex<ReplicationThrottle>,
     /// Limits what throttled partitions fetch from leaders.
     pub follower_throttle: Mutex<ReplicationThrottle>,
-    pub connection_limits: Arc<ConnectionLimits>,
-    pub address_rates: Arc<AddressRates>,
+    pub connection_limits: Arc<ConnectionLimiter>,
+    pub address_rates: Arc<PerIpConnectionRateLimiter>,
     /// What users and client ids have used of their quotas.
     pub quota_buckets: Arc<QuotaBucketRegistry>,
     /// The memory that requests may use.
@@ -65,7 +65,7 @@ pub struct Node {
 }
 
 /// The address of a broker for the clients of one listener.
-pub struct BrokerAddress {
+pub struct AdvertisedBrokerAddress {
     pub id: BrokerId,
     /// The advertised host.
     pub host: String,
@@ -74,45 +74,49 @@ pub struct BrokerAddress {
     pub rack: Option<String>,
 }
 
-impl Node {
+impl SharedNodeState {
     /// A node with these directories. `image` has its dynamic settings.
     pub fn new(
         config: ServerConfig,
         metadata_mode: MetadataMode,
         directories: LogDirectories,
         image: &MetadataImage,
-    ) -> Node {
+    ) -> SharedNodeState {
         let cores = thread::available_parallelism().map_or(1, |n| n.get());
-        Node {
+        SharedNodeState {
             shards: config.num_shards.unwrap_or(cores),
             broker_id: config.node_id,
             metadata_mode,
             memory_budget: NodeMemoryLimits::new(config.queued_max_request_bytes, Path::new("/")),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
-            first_batches: RejectedFirstBatches::default(),
+            first_batches: RejectedFirstProducerBatchTracker::default(),
             listener_names: ListenerNames::new(&config),
             listener_security: ListenerSecurityRegistry::new(&config).into(),
             move_rate: Mutex::default(),
             leader_throttle: Mutex::default(),
             follower_throttle: Mutex::default(),
             move_slots: LogDirMoveSlots::new(config.num_replica_alter_log_dirs_threads),
-            connection_limits: ConnectionLimits::new(&config.with_dynamic(image).connections)
+            connection_limits: ConnectionLimiter::new(&config.with_dynamic(image).connections)
                 .into(),
-            address_rates: AddressRates::new(config.quota_windows, image),
+            address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
             quota_buckets: Arc::default(),
             config: Arc::new(config),
         }
     }
 
     /// Returns the brokers that have an endpoint for the listener with this number.
-    pub fn brokers_for(&self, image: &MetadataImage, listener: usize) -> Vec<BrokerAddress> {
+    pub fn brokers_for(
+        &self,
+        image: &MetadataImage,
+        listener: usize,
+    ) -> Vec<AdvertisedBrokerAddress> {
         let name = self.listener_names.name(listener);
         let brokers = image.brokers().filter(|broker| !broker.fenced);
         brokers
             .filter_map(|broker| {
                 let endpoint = broker.endpoint(&name)?;
-                Some(BrokerAddress {
+                Some(AdvertisedBrokerAddress {
                     id: broker.id,
                     host: endpoint.host.clone(),
                     port: endpoint.port,

@@ -58,30 +58,30 @@ use replication::ReplicaRole;
 use ring::event::LocalNotify;
 
 use crate::config::topic_log::{DownConversionSettings, TopicSettings};
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::unflushed_writes::UnflushedWrites;
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::unflushed_writes::LogWritesAwaitingFlush;
 use admit_acks_all::LastAppendRejection;
-use append_as_leader::AppendBacklog;
+use append_as_leader::AppendsAwaitingValidation;
 use delete_records::DeleteRecordsPurgatory;
-use log_ownership::PartitionLogSlot;
+use log_ownership::PartitionLogHolder;
 use pending_appends::UnacknowledgedAppends;
-pub use replace_log::PartitionFilesGuard;
-use stalled_disk::PendingDiskOperations;
-use task_states::{CleanerTaskState, FlushTaskState, WriteTaskState};
+pub use replace_log::PartitionFilesLockGuard;
+use stalled_disk::InFlightLogWriteAndFlush;
+use task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
-use waiting_fetches::PendingFetches;
-use write_failures::WriteFailurePeriod;
+use waiting_fetches::FetchesWaitingOnPartition;
+use write_failures::LogWriteFailurePeriod;
 
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PartitionKey {
+pub struct TopicIdAndPartitionIndex {
     pub topic_id: Uuid,
     pub partition: PartitionIndex,
 }
 
-impl PartitionKey {
-    pub fn new(topic_id: Uuid, partition: PartitionIndex) -> PartitionKey {
-        PartitionKey {
+impl TopicIdAndPartitionIndex {
+    pub fn new(topic_id: Uuid, partition: PartitionIndex) -> TopicIdAndPartitionIndex {
+        TopicIdAndPartitionIndex {
             topic_id,
             partition,
         }
@@ -106,7 +106,7 @@ impl PartitionKey {
 }
 
 /// Hashed as one integer, for `shard/integer_hash_map`: topic ids are random.
-impl Hash for PartitionKey {
+impl Hash for TopicIdAndPartitionIndex {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let partition = self.partition.0 as u64;
         state.write_u64(self.topic_number().wrapping_add(partition));
@@ -167,7 +167,7 @@ pub struct DelayedProduce {
     /// When an acks=all wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
     /// The outcomes of the request.
-    pub gather: Rc<ResultCollector<AppendOutcome>>,
+    pub gather: Rc<PerPartitionResultCollector<AppendOutcome>>,
     /// The index of this partition's outcome.
     pub slot: usize,
 }
@@ -175,7 +175,7 @@ pub struct DelayedProduce {
 /// The arguments of [`Partition::open`] that do not come from the metadata.
 pub struct OpenPartitionArgs<'a> {
     pub topic: Arc<str>,
-    pub key: PartitionKey,
+    pub key: TopicIdAndPartitionIndex,
     pub log: Log,
     /// The high watermark in `replication-offset-checkpoint`, if there is one.
     pub high_watermark: Option<Offset>,
@@ -185,30 +185,30 @@ pub struct OpenPartitionArgs<'a> {
 /// A replica that this node hosts. Owned by one shard, shared on it by `Rc`.
 pub struct Partition {
     pub topic: Arc<str>,
-    pub key: PartitionKey,
+    pub key: TopicIdAndPartitionIndex,
     state: RefCell<PartitionMutableState>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
     task_ended: LocalNotify,
-    /// Notified when the number of waiting appends reaches that in [`FlushTaskState::Lingering`].
+    /// Notified when the number of waiting appends reaches that in [`LogFlushTaskState::Lingering`].
     linger_ended: LocalNotify,
 }
 
 struct PartitionMutableState {
-    log: PartitionLogSlot,
+    log: PartitionLogHolder,
     role: ReplicaRole,
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// `Some` while writes fail.
-    write_failures: Option<WriteFailurePeriod>,
-    disk_waits: PendingDiskOperations,
+    write_failures: Option<LogWriteFailurePeriod>,
+    disk_waits: InFlightLogWriteAndFlush,
     rejection: Option<LastAppendRejection>,
     conversion: DownConversionSettings,
     throttled: ReplicaThrottleFlags,
-    arriving: AppendBacklog,
-    writer: WriteTaskState,
-    flusher: FlushTaskState,
-    cleaner: CleanerTaskState,
+    arriving: AppendsAwaitingValidation,
+    writer: LogWriteTaskState,
+    flusher: LogFlushTaskState,
+    cleaner: LogCleanupTaskState,
     /// `flush.ms` has passed since a write.
     flush_wanted: bool,
     /// A timer for `flush.ms` is running.
@@ -216,10 +216,10 @@ struct PartitionMutableState {
     /// The log is being moved to another directory.
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
-    unflushed: UnflushedWrites,
+    unflushed: LogWritesAwaitingFlush,
     appends: UnacknowledgedAppends,
     deletions: DeleteRecordsPurgatory,
-    fetches: PendingFetches,
+    fetches: FetchesWaitingOnPartition,
 }
 
 impl Partition {
@@ -242,26 +242,26 @@ impl Partition {
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
         let state = PartitionMutableState {
-            log: PartitionLogSlot::new(log),
+            log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             min_insync_replicas,
             live_brokers: Rc::default(),
             write_failures: None,
-            disk_waits: PendingDiskOperations::default(),
+            disk_waits: InFlightLogWriteAndFlush::default(),
             rejection: None,
             conversion: settings.conversion,
             throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
-            arriving: AppendBacklog::default(),
-            writer: WriteTaskState::default(),
-            flusher: FlushTaskState::default(),
-            cleaner: CleanerTaskState::default(),
+            arriving: AppendsAwaitingValidation::default(),
+            writer: LogWriteTaskState::default(),
+            flusher: LogFlushTaskState::default(),
+            cleaner: LogCleanupTaskState::default(),
             flush_wanted: false,
             flush_timer: false,
             moving: false,
-            unflushed: UnflushedWrites::default(),
+            unflushed: LogWritesAwaitingFlush::default(),
             appends: UnacknowledgedAppends::default(),
             deletions: DeleteRecordsPurgatory::default(),
-            fetches: PendingFetches::default(),
+            fetches: FetchesWaitingOnPartition::default(),
         };
         Rc::new(Partition {
             topic: opening.topic,

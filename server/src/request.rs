@@ -9,15 +9,15 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
-use ring::buffer::MemoryCharge;
+use protocol::wire::{DecodeError, EncodeError, EncodedFrame, WireDecoder, WireEncoder};
+use ring::buffer::BufferPoolAccountingGuard;
 use ring::event::OneshotSender;
-use ring::net::OutgoingChunk;
+use ring::net::BytesOrFileSliceToSend;
 use security::principal::KafkaPrincipal;
 
 use crate::quota::request_quotas::QuotasOfRequest;
 use crate::shard::Shard;
-use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
+use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, LargeRequestMemoryPermit};
 
 /// The size at the beginning of a frame.
 pub const SIZE_PREFIX_BYTES: usize = 4;
@@ -46,7 +46,7 @@ pub fn budget_bytes(frame_bytes: usize) -> usize {
 
 /// The data and file slices of the response, including the size prefix. There are none if the request has no
 /// response (a produce request with acks=0).
-pub type RequestOutcome = Result<Vec<OutgoingChunk>, ConnectionCloseReason>;
+pub type RequestOutcome = Result<Vec<BytesOrFileSliceToSend>, ConnectionCloseReason>;
 
 /// Why a request closes its connection, after earlier responses are sent. It is logged.
 pub struct ConnectionCloseReason(pub String);
@@ -68,7 +68,7 @@ pub struct ApiRequest {
     /// Counts the request, and sets the throttle time of its response.
     pub quotas: QuotasOfRequest,
     /// The permit of a large request, held until its response is sent.
-    pub permit: Cell<Option<MemoryPermit>>,
+    pub permit: Cell<Option<LargeRequestMemoryPermit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.
     pub next: Cell<Option<OneshotSender<()>>>,
 }
@@ -85,7 +85,7 @@ impl ApiRequest {
 
     /// The `client.id` in the header.
     pub fn client_id(&self) -> String {
-        let mut decoder = Decoder::new(&self.frame);
+        let mut decoder = WireDecoder::new(&self.frame);
         let version = self.api.spec().request_header_version(self.api_version);
         let header = RequestHeader::decode(&mut decoder, version);
         let client_id = header.ok().and_then(|header| header.client_id);
@@ -100,10 +100,10 @@ impl ApiRequest {
     /// Decodes the body. A body that is invalid or exceeds its memory budget closes the connection.
     pub fn body<'a, T>(
         &'a self,
-        decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
+        decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
     ) -> Result<T, ConnectionCloseReason> {
         let budget = budget_bytes(self.frame.len());
-        let mut decoder = Decoder::with_weights(
+        let mut decoder = WireDecoder::with_weights(
             &self.frame[self.body_at..],
             budget,
             TIMES_AN_ELEMENT,
@@ -123,10 +123,10 @@ impl ApiRequest {
     /// on another thread, and with a larger memory budget.
     pub async fn body_from_peer<T: Send + 'static>(
         &self,
-        decode: impl FnOnce(&mut Decoder<'_>, i16) -> Result<T, DecodeError> + Send + 'static,
+        decode: impl FnOnce(&mut WireDecoder<'_>, i16) -> Result<T, DecodeError> + Send + 'static,
     ) -> Result<T, ConnectionCloseReason> {
         let (body, version) = (self.frame.slice(self.body_at..), self.api_version);
-        let decoded = ring::compute(move || decode(&mut Decoder::from_peer(&body), version));
+        let decoded = ring::compute(move || decode(&mut WireDecoder::from_peer(&body), version));
         decoded.await.map_err(|error| self.undecodable(&error))
     }
 
@@ -134,7 +134,7 @@ impl ApiRequest {
     pub fn respond<T>(
         &self,
         body: &T,
-        encode: impl FnOnce(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
+        encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> RequestOutcome {
         self.respond_with_slices(body, encode, |_| {
             unreachable!("this response has no file slices")
@@ -146,8 +146,8 @@ impl ApiRequest {
     pub fn respond_with_slices<T>(
         &self,
         body: &T,
-        encode: impl FnOnce(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
-        slice: impl FnMut(u64) -> OutgoingChunk,
+        encode: impl FnOnce(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
+        slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
     ) -> RequestOutcome {
         let mut encoder = self.begin_response();
         // The encoder keeps the first error.
@@ -156,8 +156,8 @@ impl ApiRequest {
     }
 
     /// Begins a response with its header, for bodies that are encoded element by element.
-    pub fn begin_response(&self) -> Encoder {
-        let mut encoder = Encoder::with_capacity(RESPONSE_BYTES_USUAL);
+    pub fn begin_response(&self) -> WireEncoder {
+        let mut encoder = WireEncoder::with_capacity(RESPONSE_BYTES_USUAL);
         encoder.i32(0); // The size, filled in at the end.
         let header = ResponseHeader {
             correlation_id: self.correlation_id,
@@ -169,7 +169,7 @@ impl ApiRequest {
     }
 
     /// Completes a response that [`ApiRequest::begin_response`] began.
-    pub fn finish_response(&self, encoder: Encoder) -> RequestOutcome {
+    pub fn finish_response(&self, encoder: WireEncoder) -> RequestOutcome {
         self.finish_response_with_slices(encoder, |_| {
             unreachable!("this response has no file slices")
         })
@@ -178,8 +178,8 @@ impl ApiRequest {
     /// Completes a response with record sets from files.
     pub fn finish_response_with_slices(
         &self,
-        mut encoder: Encoder,
-        slice: impl FnMut(u64) -> OutgoingChunk,
+        mut encoder: WireEncoder,
+        slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
     ) -> RequestOutcome {
         self.quotas.complete(&mut encoder);
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
@@ -196,7 +196,7 @@ impl ApiRequest {
 
     /// Whether the response is short enough to include error messages, which may be much longer than the
     /// invalid elements.
-    pub fn has_room_for_texts(&self, encoder: &Encoder) -> bool {
+    pub fn has_room_for_texts(&self, encoder: &WireEncoder) -> bool {
         encoder.len() < TEXTS_BASE_BYTES + TEXTS_PER_FRAME_BYTE * self.frame.len()
     }
 
@@ -211,20 +211,20 @@ impl ApiRequest {
 }
 
 /// The encoded response, which counts as used memory until it is sent.
-struct ChargedResponseBytes {
+struct MemoryAccountedResponseBytes {
     bytes: Vec<u8>,
-    _permit: Option<MemoryPermit>,
-    _charge: Option<MemoryCharge>,
+    _permit: Option<LargeRequestMemoryPermit>,
+    _charge: Option<BufferPoolAccountingGuard>,
 }
 
-impl AsRef<[u8]> for ChargedResponseBytes {
+impl AsRef<[u8]> for MemoryAccountedResponseBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
 /// Converts an encoded response. The memory of small ones is not counted.
-fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
+fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
     if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
         return Bytes::from(bytes);
     }
@@ -233,9 +233,9 @@ fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
             permit.resize(bytes.capacity());
             None
         }
-        None => Some(MemoryCharge::new(bytes.capacity())),
+        None => Some(BufferPoolAccountingGuard::new(bytes.capacity())),
     };
-    Bytes::from_owner(ChargedResponseBytes {
+    Bytes::from_owner(MemoryAccountedResponseBytes {
         bytes,
         _permit: permit,
         _charge: charge,
@@ -244,9 +244,9 @@ fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
 
 fn pieces(
     encoded: EncodedFrame,
-    mut slice: impl FnMut(u64) -> OutgoingChunk,
-    permit: Option<MemoryPermit>,
-) -> Vec<OutgoingChunk> {
+    mut slice: impl FnMut(u64) -> BytesOrFileSliceToSend,
+    permit: Option<LargeRequestMemoryPermit>,
+) -> Vec<BytesOrFileSliceToSend> {
     let EncodedFrame { mut bytes, splices } = encoded;
     let external: usize = splices.iter().map(|splice| splice.len as usize).sum();
     let size = (bytes.len() + external - SIZE_PREFIX_BYTES) as i32;
@@ -256,13 +256,13 @@ fn pieces(
     let mut at = 0;
     for splice in splices {
         if splice.at > at {
-            pieces.push(OutgoingChunk::Bytes(bytes.slice(at..splice.at)));
+            pieces.push(BytesOrFileSliceToSend::Bytes(bytes.slice(at..splice.at)));
             at = splice.at;
         }
         pieces.push(slice(splice.token));
     }
     if at < bytes.len() {
-        pieces.push(OutgoingChunk::Bytes(bytes.slice(at..)));
+        pieces.push(BytesOrFileSliceToSend::Bytes(bytes.slice(at..)));
     }
     pieces
 }

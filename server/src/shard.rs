@@ -27,16 +27,16 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::LocalNotify;
 
 use crate::config::ServerConfig;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::quota::shard_quotas::ShardQuotas;
 use crate::shard::integer_hash_map::TrustedKeyMap;
-use crate::shard::memory_admission::{LargeRequestAdmission, OverLimitPermit};
+use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
-use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::{ShardService, ShardServiceRegistry};
-use crate::shard::task_lock::TaskLock;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// The number of a shard, from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -58,16 +58,16 @@ const MESSAGE_BACKLOG_MAX: usize = 256;
 pub struct Shard {
     pub id: ShardId,
     /// The state that all shards share.
-    pub node: Arc<Node>,
+    pub node: Arc<SharedNodeState>,
     /// The configuration at startup; [`Shard::live`] is the current one.
     pub config: Arc<ServerConfig>,
     pub outbox: Rc<ShardOutbox>,
     /// Admits large requests.
-    pub admission: LargeRequestAdmission,
+    pub admission: LargeRequestMemoryQueue,
     pub quotas: Rc<ShardQuotas>,
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
-    pub log_creation: TaskLock,
+    pub log_creation: ShardLocalAsyncMutex,
     /// The offset of the image's last record, or of an earlier one. It never decreases.
     pub metadata_offset: Cell<Offset>,
     /// Notified when the shard's thread may end.
@@ -76,9 +76,9 @@ pub struct Shard {
     live: RefCell<Arc<ServerConfig>>,
     /// The brokers that are not fenced, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
-    partitions: RefCell<TrustedKeyMap<PartitionKey, Rc<Partition>>>,
+    partitions: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<Partition>>>,
     services: ShardServiceRegistry,
-    hooks: &'static [&'static dyn RoleChangeHook],
+    hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     stopping: Cell<bool>,
 }
 
@@ -86,11 +86,11 @@ impl Shard {
     /// A shard without partitions and connections.
     pub fn new(
         id: ShardId,
-        node: Arc<Node>,
+        node: Arc<SharedNodeState>,
         outbox: Rc<ShardOutbox>,
         image: Arc<MetadataImage>,
         services: ShardServiceRegistry,
-        hooks: &'static [&'static dyn RoleChangeHook],
+        hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     ) -> Rc<Shard> {
         let config = node.config.clone();
         let metadata_offset = match &node.metadata_mode {
@@ -103,9 +103,9 @@ impl Shard {
             node,
             config: config.clone(),
             outbox,
-            admission: LargeRequestAdmission::default(),
+            admission: LargeRequestMemoryQueue::default(),
             quotas: Rc::new(quotas),
-            log_creation: TaskLock::default(),
+            log_creation: ShardLocalAsyncMutex::default(),
             metadata_offset: Cell::new(Offset(metadata_offset)),
             ended: LocalNotify::new(),
             live: RefCell::new(Arc::new(config.with_dynamic(&image))),
@@ -185,11 +185,11 @@ impl Shard {
         &self,
         is_partial: bool,
         holds: impl Fn() -> bool,
-        priority: &mut Option<OverLimitPermit>,
+        priority: &mut Option<ExceedMemoryLimitPermit>,
     ) {
         let pool = ring::buffer::pool();
         let begin = ring::timer::now();
-        let mut wait = memory_admission::MemoryWaitWarning::begin();
+        let mut wait = memory_admission::MemoryWaitWarningTimer::begin();
         loop {
             let messages = self.outbox.backlog() >= MESSAGE_BACKLOG_MAX;
             if !messages && (!pool.is_over_limit() || !holds() || self.has_reserve()) {
@@ -254,16 +254,16 @@ impl Shard {
 
     /// The shard that owns a partition. The partitions of a topic are assigned to shards in turn,
     /// beginning with one that depends on the topic's id.
-    pub fn owner(&self, key: &PartitionKey) -> ShardId {
+    pub fn owner(&self, key: &TopicIdAndPartitionIndex) -> ShardId {
         owner(key, self.node.shards)
     }
 
-    pub fn partition(&self, key: &PartitionKey) -> Option<Rc<Partition>> {
+    pub fn partition(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<Partition>> {
         self.partitions.borrow().get(key).cloned()
     }
 
     /// A partition of this shard, or the error for a request that expects it here.
-    pub fn hosted(&self, key: &PartitionKey) -> Result<Rc<Partition>, ErrorCode> {
+    pub fn hosted(&self, key: &TopicIdAndPartitionIndex) -> Result<Rc<Partition>, ErrorCode> {
         self.partition(key)
             .ok_or_else(|| match self.node.offline.contains(key) {
                 true => ErrorCode::KafkaStorageError,
@@ -287,7 +287,7 @@ fn live_brokers(image: &MetadataImage) -> Rc<[(BrokerId, BrokerEpoch)]> {
 }
 
 /// See [`Shard::owner`].
-pub fn owner(key: &PartitionKey, shards: usize) -> ShardId {
+pub fn owner(key: &TopicIdAndPartitionIndex, shards: usize) -> ShardId {
     let turn = key.topic_number().wrapping_add(key.partition.0 as u64);
     ShardId((turn % shards as u64) as usize)
 }

@@ -20,16 +20,16 @@ use std::thread;
 use std::time::Instant;
 
 use controller::image::MetadataImage;
-use ring::mailbox::Receiver;
+use ring::mailbox::MailboxReceiver;
 use ring::signal::TerminationSignal;
 
 use crate::config::ServerConfig;
 use crate::connection::registry;
-use crate::coordination::CoordinatorRoleHook;
+use crate::coordination::CoordinatorLeadershipListener;
 use crate::directories::LogDirectoriesError;
 use crate::inter_broker;
-use crate::inter_broker::replica_fetcher::FetcherRoleHook;
-use crate::listeners::accept::{BindError, BoundListener};
+use crate::inter_broker::replica_fetcher::ReplicaFetcherLeadershipListener;
+use crate::listeners::accept::{BoundListener, ListenerBindError};
 use crate::listeners::reconfigure;
 use crate::log_dir_moves;
 use crate::log_dir_moves::LogDirMoveCanceller;
@@ -37,36 +37,39 @@ use crate::maintenance::{
     checkpoints, cleaner, expire_delayed_operations, producer_expiry, reopen_logs, retention,
     token_expiry,
 };
-use crate::metadata::bootstrap_credentials::BootstrapCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
 use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
-use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
 use crate::transport::reload_stores;
-use crate::zk::join_cluster::{JoinClusterError, RegisteredZkBroker};
+use crate::zk::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
 use crate::zk::reregister_and_reload;
 
 /// The parts of the server that follow changes to a shard's partitions.
-const OBSERVERS: &[&dyn RoleChangeHook] =
-    &[&CoordinatorRoleHook, &FetcherRoleHook, &LogDirMoveCanceller];
+const OBSERVERS: &[&dyn ReplicaRoleChangeListener] = &[
+    &CoordinatorLeadershipListener,
+    &ReplicaFetcherLeadershipListener,
+    &LogDirMoveCanceller,
+];
 
 const DYNAMIC_SECURITY_HINT: &str =
     ". Settings of this listener were set at run time, and take precedence over the file";
 
 /// Why the node could not start, or ended early.
 #[derive(Debug, thiserror::Error)]
-pub enum ServeError {
+pub enum BrokerStartOrRunError {
     /// The configured kernel interface is not available.
     #[error(transparent)]
     Ring(#[from] ring::UringSetupError),
     /// An address cannot be bound.
     #[error(transparent)]
-    Bind(#[from] BindError),
+    Bind(#[from] ListenerBindError),
     /// The stores or logins of a listener cannot be loaded.
     #[error("{error}{}", if *.is_dynamic { DYNAMIC_SECURITY_HINT } else { "" })]
     ListenerSecurity {
@@ -112,39 +115,42 @@ pub enum ServeError {
 }
 
 /// The node, logs and metadata store that startup passes to the shards.
-struct PreparedNode {
-    node: Arc<Node>,
+struct BrokerStateBeforeShardsStart {
+    node: Arc<SharedNodeState>,
     /// The logs of each shard.
     logs: Vec<Vec<ShardAssignedLog>>,
     store: Box<dyn MetadataStore>,
     /// The ZooKeeper session and registration, in ZooKeeper mode.
-    joined: Option<RegisteredZkBroker>,
+    joined: Option<OwnZkSessionAndRegistration>,
     listeners: Vec<BoundListener>,
 }
 
 /// The initial state of a shard, passed to its thread.
-struct ShardSetup {
+struct ShardThreadStartArgs {
     id: ShardId,
-    node: Arc<Node>,
+    node: Arc<SharedNodeState>,
     image: Arc<MetadataImage>,
     logs: Vec<ShardAssignedLog>,
-    senders: Vec<ring::mailbox::Sender<ShardMessage>>,
-    mailbox: Receiver<ShardMessage>,
+    senders: Vec<ring::mailbox::MailboxSender<ShardMessage>>,
+    mailbox: MailboxReceiver<ShardMessage>,
     /// The metadata store, for [`METADATA_SHARD`].
     store: Option<Box<dyn MetadataStore>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
-    joined: Option<RegisteredZkBroker>,
+    joined: Option<OwnZkSessionAndRegistration>,
     /// For [`METADATA_SHARD`], which accepts all connections.
     listeners: Option<Vec<BoundListener>>,
 }
 
 /// Runs a node until SIGTERM, SIGINT or SIGHUP.
-pub fn serve(config: ServerConfig, credentials: &BootstrapCredentials) -> Result<(), ServeError> {
+pub fn serve(
+    config: ServerConfig,
+    credentials: &BootstrapScramCredentials,
+) -> Result<(), BrokerStartOrRunError> {
     let began = Instant::now();
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    ring::signal::block().map_err(|source| ServeError::System {
+    ring::signal::block().map_err(|source| BrokerStartOrRunError::System {
         what: "could not block signals",
         source,
     })?;
@@ -161,7 +167,7 @@ pub fn serve(config: ServerConfig, credentials: &BootstrapCredentials) -> Result
     let prepared = match config.zookeeper.clone() {
         None => standalone::prepare(config, credentials)?,
         Some(settings) => match zk_broker::prepare(&config, &settings, interface, credentials) {
-            Err(ServeError::Join(JoinClusterError::Ended(signal))) => {
+            Err(BrokerStartOrRunError::Join(JoinClusterError::Ended(signal))) => {
                 tracing::info!(?signal, "ended before the node has joined its cluster");
                 return Ok(());
             }
@@ -171,7 +177,7 @@ pub fn serve(config: ServerConfig, credentials: &BootstrapCredentials) -> Result
     run_shards(setups(prepared), interface, began)
 }
 
-fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
+fn setups(prepared: BrokerStateBeforeShardsStart) -> Vec<ShardThreadStartArgs> {
     let (node, image) = (prepared.node, prepared.store.image());
     let authorizer = node.config.authorizer.as_ref();
     if authorizer.is_some_and(|it| it.allows_everything(image.acls())) {
@@ -187,7 +193,7 @@ fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
     let mut joined = prepared.joined;
     let setups = mailboxes.into_iter().zip(prepared.logs).enumerate();
     setups
-        .map(|(n, (mailbox, logs))| ShardSetup {
+        .map(|(n, (mailbox, logs))| ShardThreadStartArgs {
             id: ShardId(n),
             node: node.clone(),
             image: image.clone(),
@@ -203,10 +209,10 @@ fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
 
 /// Runs a thread for each shard until all have ended, or one has failed.
 fn run_shards(
-    setups: Vec<ShardSetup>,
-    interface: ring::IoInterface,
+    setups: Vec<ShardThreadStartArgs>,
+    interface: ring::KernelIoInterfaceKind,
     began: Instant,
-) -> Result<(), ServeError> {
+) -> Result<(), BrokerStartOrRunError> {
     let (ended, ends) = mpsc::channel();
     let mut threads = Vec::new();
     for setup in setups {
@@ -217,14 +223,15 @@ fn run_shards(
                 let result = run_shard(setup, interface, began);
                 let _ = ended.send(result); // The main thread may have returned with an error.
             })
-            .map_err(|source| ServeError::System {
+            .map_err(|source| BrokerStartOrRunError::System {
                 what: "could not start a thread",
                 source,
             })?;
         threads.push(thread);
     }
     drop(ended);
-    ends.into_iter().collect::<Result<(), ServeError>>()?;
+    ends.into_iter()
+        .collect::<Result<(), BrokerStartOrRunError>>()?;
     for thread in threads {
         thread.join().expect("a panic ends the process");
     }
@@ -266,10 +273,10 @@ fn abort_on_panic() {
 }
 
 fn run_shard(
-    mut setup: ShardSetup,
-    interface: ring::IoInterface,
+    mut setup: ShardThreadStartArgs,
+    interface: ring::KernelIoInterfaceKind,
     began: Instant,
-) -> Result<(), ServeError> {
+) -> Result<(), BrokerStartOrRunError> {
     let budget = setup.node.memory_budget;
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
         interface,
@@ -303,9 +310,9 @@ fn run_shard(
 }
 
 fn build(
-    setup: ShardSetup,
-    joined: Option<&RegisteredZkBroker>,
-) -> (Rc<Shard>, Receiver<ShardMessage>) {
+    setup: ShardThreadStartArgs,
+    joined: Option<&OwnZkSessionAndRegistration>,
+) -> (Rc<Shard>, MailboxReceiver<ShardMessage>) {
     let outbox = ShardOutbox::new(setup.id, setup.senders);
     let parts = shard_service_list::of_shard(setup.id, &setup.node, setup.store, joined);
     let image = setup.image.clone();
@@ -334,7 +341,7 @@ fn build(
     (shard, setup.mailbox)
 }
 
-async fn drain(shard: Rc<Shard>, mut mailbox: Receiver<ShardMessage>) {
+async fn drain(shard: Rc<Shard>, mut mailbox: MailboxReceiver<ShardMessage>) {
     let mut messages = Vec::new();
     loop {
         mailbox.recv_batch(&mut messages).await;

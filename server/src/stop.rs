@@ -5,13 +5,13 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::MetadataDecision;
-use controller::standalone_bootstrap::{self, NodeLifecycleStage};
+use controller::MetadataRecordsAndResponse;
+use controller::standalone_bootstrap::{self, RegisteredBrokerState};
 use engine::ClosedLogCheckpoint;
 use engine::log::Log;
 use protocol::ids::Offset;
 use ring::DiskCallKind;
-use ring::event::{FirstFinished, first_of};
+use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination;
@@ -22,7 +22,7 @@ use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
+use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
 use crate::zk;
 
 /// The time allowed to complete requests in progress.
@@ -51,7 +51,7 @@ async fn drain_shard(shard: &Rc<Shard>) {
     let connections = ConnectionRegistry::of(shard);
     shard.stop();
     connections.close_idle(REASON);
-    shard.service::<FetchWakeups>().end();
+    shard.service::<DelayedFetchWakeupRegistry>().end();
     coordination::end_all(shard);
     let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {
@@ -141,7 +141,9 @@ pub async fn stop_node(shard: &Rc<Shard>) {
     if let Some(member) = shard.node.zk_broker() {
         member.begin_leaving();
         let handing_over = controlled_shutdown::hand_over(shard);
-        if let FirstFinished::B(()) = first_of(handing_over, zk::wrong_zookeeper(shard)).await {
+        if let FirstFinishedFutureOutput::B(()) =
+            first_of(handing_over, zk::wrong_zookeeper(shard)).await
+        {
             tracing::warn!(
                 "stopping without handing leaderships over, which needs the right ZooKeeper"
             );
@@ -157,8 +159,8 @@ pub async fn stop_node(shard: &Rc<Shard>) {
     let epoch = shard.node.broker_epoch(&shard.image());
     let node = shard.node.broker_id;
     let stopped = MetadataChangeShardRequest::new(move |_| {
-        let record = standalone_bootstrap::advance(node, epoch, NodeLifecycleStage::Stopped);
-        Ok(MetadataDecision {
+        let record = standalone_bootstrap::advance(node, epoch, RegisteredBrokerState::Stopped);
+        Ok(MetadataRecordsAndResponse {
             records: vec![record],
             outcome: (),
         })

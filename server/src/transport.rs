@@ -17,11 +17,11 @@ use std::cell::OnceCell;
 use std::io;
 
 use bytes::Bytes;
-use ring::net::{OutgoingChunk, TcpStream};
-use security::tls::{PeerRole, TlsFailure};
+use ring::net::{BytesOrFileSliceToSend, TcpStream};
+use security::tls::{TlsFailure, TlsPeerRole};
 
 use crate::request::frame::{FrameError, FrameReader};
-use crate::transport::tls_stream::TlsStream;
+use crate::transport::tls_stream::TlsConnectionState;
 
 /// Why a connection cannot continue.
 #[derive(Debug, thiserror::Error)]
@@ -36,21 +36,21 @@ pub enum TransportError {
 }
 
 impl TransportError {
-    fn of_tls(failure: TlsFailure, peer: PeerRole) -> TransportError {
+    fn of_tls(failure: TlsFailure, peer: TlsPeerRole) -> TransportError {
         TransportError::Tls(failure.explain(peer))
     }
 }
 
 /// A connected socket, with its TLS state after a handshake.
-pub struct Transport {
+pub struct PlaintextOrTlsSocket {
     socket: TcpStream,
-    tls: OnceCell<Box<TlsStream>>,
+    tls: OnceCell<Box<TlsConnectionState>>,
 }
 
-impl Transport {
+impl PlaintextOrTlsSocket {
     /// A transport that is plain until a handshake (`tls_handshake`).
-    pub fn new(socket: TcpStream) -> Transport {
-        Transport {
+    pub fn new(socket: TcpStream) -> PlaintextOrTlsSocket {
+        PlaintextOrTlsSocket {
             socket,
             tls: OnceCell::new(),
         }
@@ -76,7 +76,10 @@ impl Transport {
     }
 
     /// Sends all `pieces`, in order. After an error the transport must be closed.
-    pub async fn send_pieces(&self, pieces: Vec<OutgoingChunk>) -> Result<(), TransportError> {
+    pub async fn send_pieces(
+        &self,
+        pieces: Vec<BytesOrFileSliceToSend>,
+    ) -> Result<(), TransportError> {
         match self.tls.get() {
             Some(tls) => tls.send_pieces(&self.socket, pieces).await,
             None => Ok(self.socket.send_pieces(pieces).await?),
@@ -92,9 +95,9 @@ impl Transport {
     }
 
     /// Returns the transport that continues on another thread. This one can no longer use TLS.
-    pub fn hand_over(&self) -> Transport {
+    pub fn hand_over(&self) -> PlaintextOrTlsSocket {
         let tls = self.tls.get().map(|tls| Box::new(tls.hand_over()));
-        Transport {
+        PlaintextOrTlsSocket {
             socket: self.socket.clone(),
             tls: tls.map_or_else(OnceCell::new, OnceCell::from),
         }

@@ -46,26 +46,28 @@ use crate::shard::Shard;
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 
 /// The state of a broker in ZooKeeper mode, on the metadata shard.
-pub struct ZkServices {
+pub struct ZkModeBrokerComponents {
     session: Arc<zookeeper::session::ZkSession>,
-    verifier: Arc<detect_wrong_zookeeper::ZkConnectionVerifier>,
-    stored_count: directory_change_count::DirectoryChangeCountTracker,
+    verifier: Arc<detect_wrong_zookeeper::WrongOrStaleZkDetector>,
+    stored_count: directory_change_count::LogDirMetadataChangeCounter,
     acls: acl_store::ZkAclStore,
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,
 }
 
-impl ZkServices {
+impl ZkModeBrokerComponents {
     /// `None` on other shards and on a standalone node.
-    fn of(shard: &Shard) -> Option<&Rc<ZkServices>> {
-        shard.service::<Option<Rc<ZkServices>>>().as_ref()
+    fn of(shard: &Shard) -> Option<&Rc<ZkModeBrokerComponents>> {
+        shard
+            .service::<Option<Rc<ZkModeBrokerComponents>>>()
+            .as_ref()
     }
 }
 
 /// Completes once the broker reaches a ZooKeeper of another cluster, or an outdated one.
 pub async fn wrong_zookeeper(shard: &Shard) {
     const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-    let verifier = ZkServices::of(shard).map(|broker| &broker.verifier);
+    let verifier = ZkModeBrokerComponents::of(shard).map(|broker| &broker.verifier);
     while !verifier.is_some_and(|verifier| verifier.has_mismatch()) {
         ring::timer::sleep(LOOK_INTERVAL).await;
     }
@@ -74,7 +76,7 @@ pub async fn wrong_zookeeper(shard: &Shard) {
 /// Ends the session of a broker, and with it the registration: the last step of a shutdown, since the
 /// controller elects other leaders then.
 pub async fn leave(shard: &Rc<Shard>) {
-    if let Some(broker) = ZkServices::of(shard) {
+    if let Some(broker) = ZkModeBrokerComponents::of(shard) {
         broker.stored_count.count_shutdown().await;
         if let Some(thread) = &broker.controller {
             thread.stop();

@@ -9,12 +9,12 @@ use chiplog_tests::state::{SOON, reach};
 use controller::image::{AdvertisedEndpoint, LeaderRecoveryState};
 use controller::scram;
 use controller::zookeeper::{
-    AclChangeNotification, ActiveController, AdminPreferredElections, AdminReassignments,
-    ClusterId, ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntityConfigs,
-    FinalizedFeatures, IsrChangeNotification, LogDirFailureNotification, NotificationKind,
-    PartitionReassignment, PartitionState, ProducerIdBlock, ReplicaAssignment, ResourceAcls,
-    TopicAssignment, ZkBrokerRegistration, Znode, ZnodeContent, credential, credential_text,
-    quota_text, quotas, read,
+    AclChangeNotification, ClusterId, ConfigChangeNotification, ConfigEntity, ControllerEpoch,
+    ControllerZnodeContent, EntityConfigs, FinalizedFeatures, IsrChangeNotification,
+    LogDirFailureNotification, PartitionReassignment, PartitionState,
+    PreferredReplicaElectionZnode, ProducerIdBlock, ReassignPartitionsZnode, ReplicaAssignment,
+    ResourceAcls, TopicAssignment, ZkBrokerRegistration, ZkNotificationKind, ZnodeContent,
+    ZnodePath, credential, credential_text, quota_text, quotas, read,
 };
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 use protocol::scram_formatter::ScramMechanism;
@@ -36,22 +36,22 @@ fn add_kafka(cluster: &mut Cluster) {
     cluster.add(vec![(KAFKA.0, setup)]);
 }
 
-fn read_znode<C: ZnodeContent>(cluster: &Cluster, znode: &Znode) -> C {
+fn read_znode<C: ZnodeContent>(cluster: &Cluster, znode: &ZnodePath) -> C {
     let znodes = cluster.zookeeper.znodes();
     let data = &znodes[&znode.to_string()];
     read(znode, data.as_bytes()).unwrap_or_else(|invalid| panic!("{invalid}"))
 }
 
-fn write_znode(cluster: &Cluster, znode: &Znode, content: &impl ZnodeContent) {
+fn write_znode(cluster: &Cluster, znode: &ZnodePath, content: &impl ZnodeContent) {
     write_path(cluster, &znode.to_string(), content);
 }
 
 fn write_config(cluster: &Cluster, entity: ConfigEntity, pairs: &[(&str, &str)]) {
-    write_znode(cluster, &Znode::Config(entity), &settings(pairs));
+    write_znode(cluster, &ZnodePath::Config(entity), &settings(pairs));
 }
 
 fn notify(cluster: &Cluster, change: &ConfigChangeNotification) {
-    let prefix = NotificationKind::ConfigChanges.path_prefix();
+    let prefix = ZkNotificationKind::ConfigChanges.path_prefix();
     write_path(cluster, prefix, change);
 }
 
@@ -85,60 +85,62 @@ fn settings(settings: &[(&str, &str)]) -> EntityConfigs {
 }
 
 /// Reads the data of a znode, and returns it as it is written again.
-fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
-    fn again<C: ZnodeContent>(znode: &Znode, data: &[u8]) -> Vec<u8> {
+fn written_again(znode: &ZnodePath, data: &[u8]) -> Vec<u8> {
+    fn again<C: ZnodeContent>(znode: &ZnodePath, data: &[u8]) -> Vec<u8> {
         let content = read::<C>(znode, data);
         content
             .unwrap_or_else(|invalid| panic!("{invalid}"))
             .to_bytes()
     }
     let again = match znode {
-        Znode::Broker(_) => again::<ZkBrokerRegistration>,
-        Znode::Topic(_) => again::<TopicAssignment>,
-        Znode::PartitionState(..) => again::<PartitionState>,
-        Znode::Controller => again::<ActiveController>,
-        Znode::ControllerEpoch => again::<ControllerEpoch>,
-        Znode::Config(_) => again::<EntityConfigs>,
-        Znode::Notification(NotificationKind::ConfigChanges, _) => {
+        ZnodePath::Broker(_) => again::<ZkBrokerRegistration>,
+        ZnodePath::Topic(_) => again::<TopicAssignment>,
+        ZnodePath::PartitionState(..) => again::<PartitionState>,
+        ZnodePath::Controller => again::<ControllerZnodeContent>,
+        ZnodePath::ControllerEpoch => again::<ControllerEpoch>,
+        ZnodePath::Config(_) => again::<EntityConfigs>,
+        ZnodePath::Notification(ZkNotificationKind::ConfigChanges, _) => {
             again::<ConfigChangeNotification>
         }
-        Znode::Notification(NotificationKind::IsrChanges, _) => again::<IsrChangeNotification>,
-        Znode::Notification(NotificationKind::LogDirFailures, _) => {
+        ZnodePath::Notification(ZkNotificationKind::IsrChanges, _) => {
+            again::<IsrChangeNotification>
+        }
+        ZnodePath::Notification(ZkNotificationKind::LogDirFailures, _) => {
             again::<LogDirFailureNotification>
         }
-        Znode::Notification(
-            NotificationKind::LiteralAclChanges | NotificationKind::PrefixedAclChanges,
+        ZnodePath::Notification(
+            ZkNotificationKind::LiteralAclChanges | ZkNotificationKind::PrefixedAclChanges,
             _,
         ) => again::<AclChangeNotification>,
-        Znode::Acls(_) => again::<ResourceAcls>,
-        Znode::DelegationToken(_) => again::<controller::delegation_tokens::DelegationToken>,
+        ZnodePath::Acls(_) => again::<ResourceAcls>,
+        ZnodePath::DelegationToken(_) => again::<controller::delegation_tokens::DelegationToken>,
         // It is the id of a token.
-        Znode::Notification(NotificationKind::TokenChanges, _) => return data.to_vec(),
-        Znode::Reassignments => again::<AdminReassignments>,
-        Znode::PreferredElections => again::<AdminPreferredElections>,
-        Znode::ProducerIds => again::<ProducerIdBlock>,
-        Znode::ClusterId => again::<ClusterId>,
-        Znode::Features => again::<FinalizedFeatures>,
-        Znode::Consumers
-        | Znode::Brokers
-        | Znode::BrokerSequence
-        | Znode::Topics
-        | Znode::Partitions(_)
-        | Znode::Partition(..)
-        | Znode::ConfigEntities(_)
-        | Znode::AclPatterns(..)
-        | Znode::DelegationTokens
-        | Znode::Notifications(_)
-        | Znode::DeletedTopics
-        | Znode::DeletedTopic(_) => panic!("{znode} is empty"),
-        Znode::ChangeCounts
-        | Znode::ChangeCount(_)
-        | Znode::StoredCounts
-        | Znode::StoredCount(_)
-        | Znode::Recovery
-        | Znode::LogReport(..)
-        | Znode::HashedTopics
-        | Znode::HashedPartitions(_) => {
+        ZnodePath::Notification(ZkNotificationKind::TokenChanges, _) => return data.to_vec(),
+        ZnodePath::Reassignments => again::<ReassignPartitionsZnode>,
+        ZnodePath::PreferredElections => again::<PreferredReplicaElectionZnode>,
+        ZnodePath::ProducerIds => again::<ProducerIdBlock>,
+        ZnodePath::ClusterId => again::<ClusterId>,
+        ZnodePath::Features => again::<FinalizedFeatures>,
+        ZnodePath::Consumers
+        | ZnodePath::Brokers
+        | ZnodePath::BrokerSequence
+        | ZnodePath::Topics
+        | ZnodePath::Partitions(_)
+        | ZnodePath::Partition(..)
+        | ZnodePath::ConfigEntities(_)
+        | ZnodePath::AclPatterns(..)
+        | ZnodePath::DelegationTokens
+        | ZnodePath::Notifications(_)
+        | ZnodePath::DeletedTopics
+        | ZnodePath::DeletedTopic(_) => panic!("{znode} is empty"),
+        ZnodePath::ChangeCounts
+        | ZnodePath::ChangeCount(_)
+        | ZnodePath::StoredCounts
+        | ZnodePath::StoredCount(_)
+        | ZnodePath::Recovery
+        | ZnodePath::LogReport(..)
+        | ZnodePath::HashedTopics
+        | ZnodePath::HashedPartitions(_) => {
             panic!("Kafka does not write {znode}")
         }
     };
@@ -217,7 +219,7 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         logs: Default::default(),
         adoptable_logs: None,
     };
-    write_znode(cluster, &Znode::Broker(absent), &registration);
+    write_znode(cluster, &ZnodePath::Broker(absent), &registration);
     let reassignment = PartitionReassignment {
         topic: topic.into(),
         partition: PartitionIndex(0),
@@ -225,8 +227,8 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
     };
     write_znode(
         cluster,
-        &Znode::Reassignments,
-        &AdminReassignments(vec![reassignment]),
+        &ZnodePath::Reassignments,
+        &ReassignPartitionsZnode(vec![reassignment]),
     );
     let expected = ReplicaAssignment {
         replicas: vec![absent, KAFKA],
@@ -234,7 +236,7 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         removing: vec![KAFKA],
     };
     reach("Kafka begins the reassignment", SOON, || {
-        let topic: TopicAssignment = read_znode(cluster, &Znode::Topic(topic.into()));
+        let topic: TopicAssignment = read_znode(cluster, &ZnodePath::Topic(topic.into()));
         (topic.partitions[0].1 == expected).then_some(())
     });
 }
@@ -257,7 +259,7 @@ fn znodes_of_kafka_are_written_again_as_the_same_text() {
     begin_reassignment(&cluster, "moving");
 
     let znodes = cluster.zookeeper.znodes();
-    for znode in Znode::persistent() {
+    for znode in ZnodePath::persistent() {
         assert!(znodes.contains_key(&znode.to_string()), "{znode}");
     }
     let mut compared = Vec::new();
@@ -265,10 +267,10 @@ fn znodes_of_kafka_are_written_again_as_the_same_text() {
         if data.is_empty() || path.starts_with("/zookeeper/") {
             continue;
         }
-        let znode = Znode::from_path(path).unwrap_or_else(|| panic!("{path} is not known"));
+        let znode = ZnodePath::from_path(path).unwrap_or_else(|| panic!("{path} is not known"));
         let again = String::from_utf8(written_again(&znode, data.as_bytes()));
         assert_eq!(again.as_ref(), Ok(data), "{path}");
-        if let Znode::Config(entity) = &znode
+        if let ZnodePath::Config(entity) = &znode
             && !matches!(entity, ConfigEntity::Topic(_) | ConfigEntity::Broker(_))
         {
             let settings = read(&znode, data.as_bytes()).expect("it was read");
@@ -318,15 +320,23 @@ fn kafka_understands_the_znodes_written_here() {
         incomplete: Vec::new(),
     };
     let cluster_id = ClusterId("AAAAAAAAAAAAAAAAAAAAAQ".into());
-    write_znode(&cluster, &Znode::ClusterId, &cluster_id);
-    write_znode(&cluster, &Znode::ControllerEpoch, &state.controller_epoch);
+    write_znode(&cluster, &ZnodePath::ClusterId, &cluster_id);
+    write_znode(
+        &cluster,
+        &ZnodePath::ControllerEpoch,
+        &state.controller_epoch,
+    );
     let assignment = TopicAssignment {
         topic_id: Some(id),
         partitions: partitions.map(|it| (it, replicas.clone())).into(),
     };
-    write_znode(&cluster, &Znode::Topic(topic()), &assignment);
+    write_znode(&cluster, &ZnodePath::Topic(topic()), &assignment);
     for partition in partitions {
-        write_znode(&cluster, &Znode::PartitionState(topic(), partition), &state);
+        write_znode(
+            &cluster,
+            &ZnodePath::PartitionState(topic(), partition),
+            &state,
+        );
     }
     let of_topic = [("retention.ms", "5000")];
     write_config(&cluster, ConfigEntity::Topic(topic()), &of_topic);
@@ -362,12 +372,12 @@ fn kafka_understands_the_znodes_written_here() {
         "SCRAM credential configs for user-principal 'a b' are SCRAM-SHA-256=iterations=4097",
     ];
     reach_output(Tool::Configs, kafka, &describe, &expected);
-    let kept: ClusterId = read_znode(&cluster, &Znode::ClusterId);
+    let kept: ClusterId = read_znode(&cluster, &ZnodePath::ClusterId);
     assert_eq!(kept, cluster_id);
-    let epoch: ControllerEpoch = read_znode(&cluster, &Znode::ControllerEpoch);
+    let epoch: ControllerEpoch = read_znode(&cluster, &ZnodePath::ControllerEpoch);
     assert_eq!(epoch, ControllerEpoch(42));
     let unchanged =
-        read_znode::<PartitionState>(&cluster, &Znode::PartitionState(topic(), partitions[1]));
+        read_znode::<PartitionState>(&cluster, &ZnodePath::PartitionState(topic(), partitions[1]));
     assert_eq!(unchanged, state);
 
     // The broker reads its own settings again only after a notification.

@@ -21,12 +21,12 @@ pub struct JaasSection {
     /// The name before the braces, such as `Client`.
     pub name: String,
     /// The login modules, in their order.
-    pub modules: Vec<LoginModule>,
+    pub modules: Vec<JaasLoginModuleEntry>,
 }
 
 /// A login module with its options, which may be secret.
 #[derive(Clone)]
-pub struct LoginModule {
+pub struct JaasLoginModuleEntry {
     /// The name of the Java class that implements the module.
     pub class: String,
     /// Its options by name.
@@ -64,7 +64,7 @@ pub fn parse(text: &str) -> Result<Vec<JaasSection>, String> {
 }
 
 /// Parses the value of `sasl.jaas.config`: login modules without a section around them.
-pub fn parse_modules(text: &str) -> Result<Vec<LoginModule>, String> {
+pub fn parse_modules(text: &str) -> Result<Vec<JaasLoginModuleEntry>, String> {
     let mut words = JaasTokenizer::new(text)?;
     let mut modules = Vec::new();
     while words.next != JaasToken::End {
@@ -73,13 +73,13 @@ pub fn parse_modules(text: &str) -> Result<Vec<LoginModule>, String> {
     Ok(modules)
 }
 
-fn login_module(words: &mut JaasTokenizer<'_>) -> Result<LoginModule, String> {
+fn login_module(words: &mut JaasTokenizer<'_>) -> Result<JaasLoginModuleEntry, String> {
     let parsed = class_and_options(words);
     let curly_quotes = words.curly_quote_line.take().map(|line| {
         format!("line {line}: a value is in curly quotes: replace them with straight ones (\")")
     });
     match parsed {
-        Ok((class, options)) => Ok(LoginModule {
+        Ok((class, options)) => Ok(JaasLoginModuleEntry {
             class,
             options,
             curly_quotes,
@@ -294,7 +294,7 @@ mod tests {
         let mut lines = Vec::new();
         for JaasSection { name, modules } in parse(text)? {
             lines.push(name);
-            for LoginModule { class, options, .. } in modules {
+            for JaasLoginModuleEntry { class, options, .. } in modules {
                 lines.push(class);
                 lines.extend(
                     options
@@ -339,7 +339,7 @@ mod tests {
     #[test]
     fn settings_have_modules_without_a_section() {
         let modules = parse_modules(r#"a.B required username='a"b' password="c'd";"#).unwrap();
-        let [LoginModule { class, options, .. }] = &modules[..] else {
+        let [JaasLoginModuleEntry { class, options, .. }] = &modules[..] else {
             panic!("{} modules", modules.len());
         };
         assert_eq!(class, "a.B");

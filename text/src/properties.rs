@@ -11,7 +11,7 @@ use crate::encoding::{decode, decode_latin1, decode_mixed};
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
 /// A key and its value, with their place in the file.
-pub struct PropertyLine {
+pub struct PropertiesFileEntry {
     /// The number of the line on which the key is.
     pub number: usize,
     /// The key, without escapes.
@@ -29,7 +29,7 @@ pub fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
 }
 
 /// Like [`parse`], but keeps the order of the file and duplicate keys.
-pub fn parse_lines(bytes: &[u8]) -> Result<Vec<PropertyLine>, String> {
+pub fn parse_lines(bytes: &[u8]) -> Result<Vec<PropertiesFileEntry>, String> {
     // The separators of a file in UTF-16 contain zero bytes.
     match bytes.contains(&0) || std::str::from_utf8(bytes).is_ok() {
         true => property_lines(&decode(bytes)?),
@@ -42,13 +42,13 @@ pub fn parse_latin1(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
     property_lines(&decode_latin1(bytes)).map(pairs)
 }
 
-fn pairs(lines: Vec<PropertyLine>) -> BTreeMap<String, String> {
+fn pairs(lines: Vec<PropertiesFileEntry>) -> BTreeMap<String, String> {
     let mut pairs = BTreeMap::new();
     pairs.extend(lines.into_iter().map(|line| (line.key, line.value)));
     pairs
 }
 
-fn property_lines(text: &str) -> Result<Vec<PropertyLine>, String> {
+fn property_lines(text: &str) -> Result<Vec<PropertiesFileEntry>, String> {
     let mut lines = Vec::new();
     for (number, line) in logical_lines(text)? {
         let (key, value) = split(&line);
@@ -56,7 +56,7 @@ fn property_lines(text: &str) -> Result<Vec<PropertyLine>, String> {
         let (Ok(key), Ok(value)) = (unescape(key), unescape(value)) else {
             return Err(format!("line {number}: malformed \\uxxxx encoding"));
         };
-        lines.push(PropertyLine {
+        lines.push(PropertiesFileEntry {
             number,
             key,
             value,

@@ -18,7 +18,7 @@ use protocol::messages::describe_acls::{
 };
 use serde_json::json;
 
-use crate::client::{ClientError, ClusterClient};
+use crate::client::{ToolClientError, ToolClusterClient};
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 pub use options::AclCommandOptions;
@@ -50,7 +50,11 @@ fn act(options: &AclCommandOptions, out: &mut dyn Write) -> ToolResult {
     }
 }
 
-fn add(client: &mut ClusterClient, options: &AclCommandOptions, out: &mut dyn Write) -> ToolResult {
+fn add(
+    client: &mut ToolClusterClient,
+    options: &AclCommandOptions,
+    out: &mut dyn Write,
+) -> ToolResult {
     for (pattern, entries) in options.additions()? {
         if !options.output.is_json() {
             let lines = lines(&entries);
@@ -79,7 +83,7 @@ fn add(client: &mut ClusterClient, options: &AclCommandOptions, out: &mut dyn Wr
 }
 
 fn remove(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &AclCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
@@ -136,7 +140,7 @@ fn is_confirmed(question: &str, out: &mut dyn Write) -> ToolResult<bool> {
 }
 
 fn list(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &AclCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
@@ -168,7 +172,7 @@ fn list(
 
 /// Adds the ACLs that a filter selects.
 fn describe(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     filter: &AclFilter,
     acls: &mut AclsByPattern,
 ) -> ToolResult {
@@ -182,7 +186,7 @@ fn describe(
         operation: filter.operation,
         permission_type: filter.permission_type,
     })?;
-    ClientError::check(response.error_code, response.error_message)?;
+    ToolClientError::check(response.error_code, response.error_message)?;
     for resource in &response.resources {
         let entries: Option<AclEntries> = resource.acls.iter().map(entry_of).collect();
         let (pattern, entries) = pattern_of(resource).zip(entries).ok_or_else(|| {

@@ -27,20 +27,20 @@ use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::metadata::MetadataRequest;
 
 use backoff::ExponentialBackoff;
-use connection::{ResponseTimeouts, ToolBrokerConnection};
+use connection::{ToolBrokerConnection, ToolResponseTimeouts};
 
 use crate::interrupt;
 use crate::note::note;
 
 pub use addresses::host_and_port;
 pub use committed_offsets::{check_commit, commit_request};
-pub use config::{ClientSettings, unknown};
-pub use coordinators::PartialListing;
-pub use error::{ClientError, ClientResult};
+pub use config::{ToolClientSettings, unknown};
+pub use coordinators::PartialResultsByBroker;
+pub use error::{ClientResult, ToolClientError};
 pub use groups::{ConsumerGroupDescription, GroupMemberDescription, assigned_partitions};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
-pub use request_versions::ClientRequest;
+pub use request_versions::ToolClientRequest;
 pub use send_to_leaders::ResultsByPartition;
 pub use transactions::AbortTransactionSpec;
 
@@ -61,8 +61,8 @@ pub enum CoordinatorType {
 pub type AdminChangeResult = (i16, Option<Cow<'static, str>>);
 
 /// Connections to a cluster.
-pub struct ClusterClient {
-    settings: ClientSettings,
+pub struct ToolClusterClient {
+    settings: ToolClientSettings,
     bootstrap: Vec<String>,
     /// `host:port` of every broker in the newest metadata.
     brokers: BTreeMap<i32, String>,
@@ -77,10 +77,10 @@ pub struct ClusterClient {
     is_incomplete: bool,
 }
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Creates a client for these `bootstrap.servers`, without connecting.
-    pub fn new(bootstrap: &str, settings: ClientSettings) -> ClientResult<ClusterClient> {
-        Ok(ClusterClient {
+    pub fn new(bootstrap: &str, settings: ToolClientSettings) -> ClientResult<ToolClusterClient> {
+        Ok(ToolClusterClient {
             settings,
             bootstrap: addresses::parse(bootstrap)?,
             brokers: BTreeMap::new(),
@@ -93,7 +93,7 @@ impl ClusterClient {
         })
     }
 
-    pub fn settings(&self) -> &ClientSettings {
+    pub fn settings(&self) -> &ToolClientSettings {
         &self.settings
     }
 
@@ -103,19 +103,19 @@ impl ClusterClient {
         self.end = end;
     }
 
-    /// Lets calls go on for this time after a signal. Then they fail with [`ClientError::Interrupted`].
+    /// Lets calls go on for this time after a signal. Then they fail with [`ToolClientError::Interrupted`].
     pub fn set_grace(&mut self, grace: Duration) {
         self.grace = grace;
     }
 
     /// Warns that the tool goes on without something, and notes if the cluster was not available.
-    pub fn warn_lacking(&mut self, what: &str, error: &ClientError) {
+    pub fn warn_lacking(&mut self, what: &str, error: &ToolClientError) {
         note!("WARN {what}: {error}");
         self.note_lacking(error);
     }
 
-    /// Like [`ClusterClient::warn_lacking`], for an error that the tool prints.
-    pub fn note_lacking(&mut self, error: &ClientError) {
+    /// Like [`ToolClusterClient::warn_lacking`], for an error that the tool prints.
+    pub fn note_lacking(&mut self, error: &ToolClientError) {
         self.is_incomplete |= error.is_unavailable();
     }
 
@@ -135,7 +135,7 @@ impl ClusterClient {
     pub fn with_request_timeout<T>(
         &mut self,
         timeout: Duration,
-        calls: impl FnOnce(&mut ClusterClient) -> T,
+        calls: impl FnOnce(&mut ToolClusterClient) -> T,
     ) -> T {
         let usual = std::mem::replace(&mut self.settings.request_timeout, timeout);
         let result = calls(self);
@@ -163,7 +163,7 @@ impl ClusterClient {
     }
 
     /// Returns whether a broker supports a request in a version of at least `oldest`.
-    pub fn supports<E: ClientRequest>(&mut self, oldest: i16) -> ClientResult<bool> {
+    pub fn supports<E: ToolClientRequest>(&mut self, oldest: i16) -> ClientResult<bool> {
         self.retry(|client| {
             let address = client.any_address()?;
             let connection = client.connection(&address)?;
@@ -174,7 +174,7 @@ impl ClusterClient {
     /// Runs `attempt` until it succeeds, fails with an error that is not retriable, or times out.
     pub fn retry<T>(
         &mut self,
-        mut attempt: impl FnMut(&mut ClusterClient) -> ClientResult<T>,
+        mut attempt: impl FnMut(&mut ToolClusterClient) -> ClientResult<T>,
     ) -> ClientResult<T> {
         let begin = Instant::now();
         let deadline = self.deadline();
@@ -184,7 +184,7 @@ impl ClusterClient {
             match attempt(self) {
                 Err(error) if error.is_retriable() => {
                     if !backoff.pause_before(deadline) {
-                        return Err(ClientError::TimedOut {
+                        return Err(ToolClientError::TimedOut {
                             after: deadline - begin,
                             last: Box::new(error),
                         });
@@ -205,30 +205,30 @@ impl ClusterClient {
     /// message of each. Retries while another broker is responsible, and returns the first error.
     pub fn change(
         &mut self,
-        mut send: impl FnMut(&mut ClusterClient) -> ClientResult<Vec<AdminChangeResult>>,
+        mut send: impl FnMut(&mut ToolClusterClient) -> ClientResult<Vec<AdminChangeResult>>,
     ) -> ClientResult {
         let outcomes = self.retry(|client| {
             let outcomes = send(client)?.into_iter();
             outcomes
-                .map(|(code, message)| ClientError::check_item(code, message))
+                .map(|(code, message)| ToolClientError::check_item(code, message))
                 .collect::<ClientResult<Vec<_>>>()
         })?;
         outcomes.into_iter().collect()
     }
 
     /// Sends a request to any broker, without retrying.
-    pub fn send_to_any<E: ClientRequest>(&mut self, request: &E) -> ClientResult<E::Response> {
+    pub fn send_to_any<E: ToolClientRequest>(&mut self, request: &E) -> ClientResult<E::Response> {
         let address = self.any_address()?;
         self.send_to_address(&address, request, E::OLDEST)
     }
 
     /// Sends a request to any broker, and retries.
-    pub fn retry_at_any<E: ClientRequest>(&mut self, request: &E) -> ClientResult<E::Response> {
+    pub fn retry_at_any<E: ToolClientRequest>(&mut self, request: &E) -> ClientResult<E::Response> {
         self.retry(|client| client.send_to_any(request))
     }
 
     /// Sends a request to one broker, without retrying.
-    pub fn send_to_broker<E: ClientRequest>(
+    pub fn send_to_broker<E: ToolClientRequest>(
         &mut self,
         broker: i32,
         request: &E,
@@ -237,13 +237,13 @@ impl ClusterClient {
     }
 
     /// Sends a request that only this broker can serve, and retries as long as the cluster lists it.
-    pub fn retry_at_broker<E: ClientRequest>(
+    pub fn retry_at_broker<E: ToolClientRequest>(
         &mut self,
         broker: i32,
         request: &E,
     ) -> ClientResult<E::Response> {
         self.retry(|client| match client.send_to_broker(broker, request) {
-            Err(error @ ClientError::NoSuchBroker(_)) if !client.may_wait_for_election() => {
+            Err(error @ ToolClientError::NoSuchBroker(_)) if !client.may_wait_for_election() => {
                 Ok(Err(error))
             }
             Err(error) => {
@@ -256,7 +256,7 @@ impl ClusterClient {
     }
 
     /// Sends a request to one broker in a version of at least `oldest`, without retrying.
-    pub fn send_to_broker_at_least<E: ClientRequest>(
+    pub fn send_to_broker_at_least<E: ToolClientRequest>(
         &mut self,
         broker: i32,
         request: &E,
@@ -277,16 +277,16 @@ impl ClusterClient {
             self.refresh()?;
         }
         let address = self.brokers.get(&broker).cloned();
-        address.ok_or(ClientError::NoSuchBroker(broker))
+        address.ok_or(ToolClientError::NoSuchBroker(broker))
     }
 
     /// Sends a request to the controller, which it looks up first, without retrying.
-    pub fn send_to_controller<E: ClientRequest>(
+    pub fn send_to_controller<E: ToolClientRequest>(
         &mut self,
         request: &E,
     ) -> ClientResult<E::Response> {
         self.refresh()?;
-        let controller = self.controller.ok_or(ClientError::NoController)?;
+        let controller = self.controller.ok_or(ToolClientError::NoController)?;
         self.send_to_broker(controller, request)
     }
 
@@ -298,7 +298,7 @@ impl ClusterClient {
                 key_type: of as i8,
                 ..Default::default()
             })?;
-            ClientError::check(response.error_code, response.error_message)?;
+            ToolClientError::check(response.error_code, response.error_message)?;
             let address = format!("{}:{}", response.host, response.port);
             client.brokers.insert(response.node_id, address);
             Ok(response.node_id)
@@ -317,7 +317,7 @@ impl ClusterClient {
         Ok(())
     }
 
-    fn send_to_address<E: ClientRequest>(
+    fn send_to_address<E: ToolClientRequest>(
         &mut self,
         address: &str,
         request: &E,
@@ -328,7 +328,8 @@ impl ClusterClient {
         let timeout = self.limited_timeout(self.settings.request_timeout + throttle_time);
         let grace = self.grace;
         let connection = self.connection(address)?;
-        let response = connection.send_within(ResponseTimeouts { timeout, grace }, request, oldest);
+        let response =
+            connection.send_within(ToolResponseTimeouts { timeout, grace }, request, oldest);
         if matches!(&response, Err(error) if error.is_connection_error()) {
             self.connections.remove(address);
         }
@@ -337,7 +338,7 @@ impl ClusterClient {
 
     fn connection(&mut self, address: &str) -> ClientResult<&mut ToolBrokerConnection> {
         if interrupt::is_due(self.grace) {
-            return Err(ClientError::Interrupted);
+            return Err(ToolClientError::Interrupted);
         }
         if !self.connections.contains_key(address) {
             let mut settings = self.settings.clone();
@@ -362,7 +363,7 @@ impl ClusterClient {
             match self.connection(&address) {
                 Ok(_) => return Ok(address),
                 // Waiting for the other brokers would hide a wrong password until the timeout.
-                Err(_) if matches!(last, Some(ClientError::Authentication { .. })) => {}
+                Err(_) if matches!(last, Some(ToolClientError::Authentication { .. })) => {}
                 Err(error) => last = Some(error),
             }
         }

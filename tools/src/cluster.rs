@@ -12,32 +12,32 @@ use std::io::Write;
 use clap::Args;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::client::{ClientTopicPartition, ClusterClient, host_and_port};
-use crate::connection_options::{ConnectionOptions, OutputOptions};
+use crate::client::{ClientTopicPartition, ToolClusterClient, host_and_port};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 
 /// The options.
 #[derive(Args)]
-pub struct ClusterCommandOptions {
+pub struct ClusterStatusCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     /// Also print the lag of every follower. JSON always has them.
     #[arg(long)]
     followers: bool,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
 /// A broker that is registered, or has replicas.
-struct BrokerOverview {
+struct ClusterStatusBrokerEntry {
     id: i32,
     /// `host:port` and rack, unless it is offline.
     address: Option<(String, Option<String>)>,
 }
 
 /// A partition with the lag of its followers.
-struct PartitionOverview {
+struct PartitionReplicationStatus {
     at: ClientTopicPartition,
     leader: Option<i32>,
     replicas: Vec<i32>,
@@ -49,12 +49,12 @@ struct PartitionOverview {
 /// The brokers and partitions that `chiplog cluster` prints.
 struct ClusterReplicationStatus {
     controller: Option<i32>,
-    brokers: Vec<BrokerOverview>,
-    partitions: Vec<PartitionOverview>,
+    brokers: Vec<ClusterStatusBrokerEntry>,
+    partitions: Vec<PartitionReplicationStatus>,
 }
 
 /// Prints the state of the cluster.
-pub fn run(options: &ClusterCommandOptions, out: &mut dyn Write) -> ToolResult {
+pub fn run(options: &ClusterStatusCommandOptions, out: &mut dyn Write) -> ToolResult {
     let mut client = options.connect.client("chiplog-cluster")?;
     let request = MetadataRequest {
         topics: None,
@@ -81,7 +81,7 @@ pub fn run(options: &ClusterCommandOptions, out: &mut dyn Write) -> ToolResult {
     }
 }
 
-impl PartitionOverview {
+impl PartitionReplicationStatus {
     fn followers(&self) -> impl Iterator<Item = i32> {
         let replicas = self.replicas.iter().copied();
         replicas.filter(|replica| Some(*replica) != self.leader)
@@ -98,7 +98,7 @@ impl ClusterReplicationStatus {
         for topic in metadata.topics {
             let name = topic.name.unwrap_or_default();
             for partition in topic.partitions {
-                partitions.push(PartitionOverview {
+                partitions.push(PartitionReplicationStatus {
                     at: ClientTopicPartition::new(name.as_ref(), partition.partition_index),
                     leader: Some(partition.leader_id).filter(|id| *id >= 0),
                     replicas: partition.replica_nodes,
@@ -108,16 +108,16 @@ impl ClusterReplicationStatus {
             }
         }
         partitions.sort_by(|a, b| a.at.cmp(&b.at));
-        let mut brokers: BTreeMap<i32, BrokerOverview> = BTreeMap::new();
+        let mut brokers: BTreeMap<i32, ClusterStatusBrokerEntry> = BTreeMap::new();
         let hosts = partitions.iter().flat_map(|partition| &partition.replicas);
         for &id in hosts {
-            brokers.insert(id, BrokerOverview { id, address: None });
+            brokers.insert(id, ClusterStatusBrokerEntry { id, address: None });
         }
         for broker in metadata.brokers {
             let address = host_and_port(&broker.host, broker.port);
             let (id, rack) = (broker.node_id, broker.rack.map(|rack| rack.into_owned()));
             let address = Some((address, rack));
-            brokers.insert(id, BrokerOverview { id, address });
+            brokers.insert(id, ClusterStatusBrokerEntry { id, address });
         }
         ClusterReplicationStatus {
             controller: Some(metadata.controller_id).filter(|id| *id >= 0),
@@ -127,7 +127,11 @@ impl ClusterReplicationStatus {
     }
 
     /// Fetches the log end offsets of all brokers but the `silent` ones. The error is another silent broker.
-    fn find_lags(&mut self, client: &mut ClusterClient, silent: &BTreeSet<i32>) -> Result<(), i32> {
+    fn find_lags(
+        &mut self,
+        client: &mut ToolClusterClient,
+        silent: &BTreeSet<i32>,
+    ) -> Result<(), i32> {
         let online = self.brokers.iter().filter(|it| it.address.is_some());
         let online = online.map(|it| it.id).filter(|id| !silent.contains(id));
         let online: Vec<i32> = online.collect();
@@ -159,9 +163,9 @@ impl ClusterReplicationStatus {
 
 /// The ends of a broker's logs, as far as it knows them. None if it does not respond.
 fn log_ends<'a>(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     broker: i32,
-    partitions: impl Iterator<Item = &'a PartitionOverview>,
+    partitions: impl Iterator<Item = &'a PartitionReplicationStatus>,
 ) -> Option<BTreeMap<ClientTopicPartition, i64>> {
     let partitions: Vec<_> = partitions.map(|it| it.at.clone()).collect();
     if partitions.is_empty() {

@@ -9,13 +9,13 @@ use crate::tool_error::run_tool;
 
 /// The options of `chiplog completion`.
 #[derive(Args)]
-pub struct CompletionOptions {
+pub struct ShellCompletionOptions {
     /// The shell to write the script for.
     shell: Shell,
 }
 
 /// Prints the script for the command `C`.
-pub fn run<C: CommandFactory>(options: &CompletionOptions) -> ExitCode {
+pub fn run<C: CommandFactory>(options: &ShellCompletionOptions) -> ExitCode {
     let mut command = C::command();
     let name = command.get_name().to_owned();
     // The generator panics if it cannot write.

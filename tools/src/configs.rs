@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::connection_options::{ConnectionOptions, OutputOptions};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::join::join;
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
@@ -22,13 +22,13 @@ use crate::tool_error::{ToolError, ToolResult, exit_code};
 use entity::ConfigEntityType::{
     BrokerLoggers, Brokers, ClientMetrics, Clients, Ips, Topics, Users,
 };
-use entity::{ConfigEntityNames, ConfigEntitySelector, ConfigEntityType};
+use entity::{ConfigEntityNameArgs, ConfigEntitySelector, ConfigEntityType};
 
 /// kafka-configs' options, under its names.
 #[derive(Args)]
 pub struct ConfigCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     /// Alter the configuration for the entity.
     #[arg(long)]
     alter: bool,
@@ -42,7 +42,7 @@ pub struct ConfigCommandOptions {
     #[arg(long)]
     entity_type: Vec<String>,
     #[command(flatten)]
-    entity_names: ConfigEntityNames,
+    entity_names: ConfigEntityNameArgs,
     /// Key Value pairs of configs to add. Square brackets group values which contain commas:
     /// 'k1=v1,k2=[v1,v2,v2],k3=v3'.
     #[arg(long)]
@@ -57,14 +57,14 @@ pub struct ConfigCommandOptions {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    shortcuts: EntityShortcutFlags,
+    shortcuts: ConfigEntityShortcutFlags,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
 /// Flags that set both type and name of an entity.
 #[derive(Args)]
-struct EntityShortcutFlags {
+struct ConfigEntityShortcutFlags {
     /// The topic's name.
     #[arg(long)]
     topic: Option<String>,
@@ -97,7 +97,7 @@ struct EntityShortcutFlags {
     ip_defaults: bool,
 }
 
-impl EntityShortcutFlags {
+impl ConfigEntityShortcutFlags {
     /// Returns the entities in Kafka's order: those with a name, then the defaults.
     fn entities(&self) -> Vec<ConfigEntitySelector> {
         let named = [

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use controller::config_values::ValidatedConfigValues;
-use security::properties_file::KeyOrigins;
+use security::properties_file::ConfigKeySourceLocations;
 
-use crate::client::{ClientError, ClientSettings, ClusterClient, known_properties, unknown};
+use crate::client::{
+    ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, unknown,
+};
 use crate::input_file;
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
@@ -19,7 +21,7 @@ const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 /// The address of the cluster and the properties of the client.
 #[derive(Args)]
-pub struct ConnectionOptions {
+pub struct ToolConnectionOptions {
     /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
     #[arg(long, value_name = "server(s) to connect to")]
     bootstrap_server: Option<String>,
@@ -28,18 +30,18 @@ pub struct ConnectionOptions {
     command_config: Option<PathBuf>,
 }
 
-impl ConnectionOptions {
+impl ToolConnectionOptions {
     /// Creates a client. `client_id` is the default of `client.id`.
-    pub fn client(&self, client_id: &str) -> ToolResult<ClusterClient> {
+    pub fn client(&self, client_id: &str) -> ToolResult<ToolClusterClient> {
         self.client_with(client_id, None)
     }
 
-    /// Like [`ConnectionOptions::client`], with a `limit` instead of `default.api.timeout.ms`.
+    /// Like [`ToolConnectionOptions::client`], with a `limit` instead of `default.api.timeout.ms`.
     pub fn client_with(
         &self,
         client_id: &str,
         limit: Option<Duration>,
-    ) -> ToolResult<ClusterClient> {
+    ) -> ToolResult<ToolClusterClient> {
         let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
         let (properties, origins) =
             input_file::properties_with_origins(self.command_config.as_deref())?;
@@ -50,13 +52,13 @@ impl ConnectionOptions {
         }
         let longest = settings.api_timeout.max(REQUEST_TIMEOUT_MIN);
         settings.request_timeout = settings.request_timeout.min(longest);
-        Ok(ClusterClient::new(bootstrap, settings)?)
+        Ok(ToolClusterClient::new(bootstrap, settings)?)
     }
 }
 
 /// The output format.
 #[derive(Args)]
-pub struct OutputOptions {
+pub struct ToolOutputFormatOptions {
     /// Print as Kafka's tool does, or as JSON for programs.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, global = true)]
     output: OutputFormat,
@@ -68,7 +70,7 @@ enum OutputFormat {
     Json,
 }
 
-impl OutputOptions {
+impl ToolOutputFormatOptions {
     pub fn is_json(&self) -> bool {
         self.output == OutputFormat::Json
     }
@@ -88,12 +90,12 @@ pub fn given_names<const N: usize>(options: [(&str, bool); N]) -> impl Iterator<
 /// Reads the settings of a client, and warns about unknown and doubtful properties.
 pub fn settings(
     values: &ValidatedConfigValues,
-    origins: &KeyOrigins,
+    origins: &ConfigKeySourceLocations,
     client_id: &str,
-) -> ToolResult<ClientSettings> {
-    let settings = ClientSettings::new(values, client_id).map_err(|error| {
+) -> ToolResult<ToolClientSettings> {
+    let settings = ToolClientSettings::new(values, client_id).map_err(|error| {
         let located = origins.locate(&error.to_string(), "");
-        located.map_or(error, ClientError::Settings)
+        located.map_or(error, ToolClientError::Settings)
     })?;
     for key in unknown(values) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");

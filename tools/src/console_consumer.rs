@@ -17,17 +17,17 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use crate::client::{ClientError, ClientTopicPartition, ClusterClient, OffsetSpec};
-use crate::connection_options::{self, OutputOptions, required};
+use crate::client::{ClientTopicPartition, OffsetSpec, ToolClientError, ToolClusterClient};
+use crate::connection_options::{self, ToolOutputFormatOptions, required};
 use crate::interrupt;
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 
-use fetcher::ConsumerFetcher;
+use fetcher::ConsoleConsumerFetcher;
 use formatter::MessageFormatter;
-use membership::{ConsoleGroupMember, HeartbeatOutcome};
-use settings::ConsumerSettings;
+use membership::{ConsoleConsumerGroupMember, ConsoleConsumerHeartbeatResult};
+use settings::ConsoleConsumerSettings;
 
 const DEFAULT_FORMATTER: &str = "org.apache.kafka.tools.consumer.DefaultMessageFormatter";
 
@@ -105,7 +105,7 @@ pub struct ConsoleConsumerOptions {
     #[arg(long)]
     enable_systest_events: bool,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
 /// Prints records until a limit, a timeout or a signal ends the command.
@@ -144,11 +144,11 @@ pub fn run(options: &ConsoleConsumerOptions) -> ExitCode {
 
 struct ConsoleConsumer<'o> {
     options: &'o ConsoleConsumerOptions,
-    settings: ConsumerSettings,
-    client: ClusterClient,
-    fetcher: ConsumerFetcher,
+    settings: ConsoleConsumerSettings,
+    client: ToolClusterClient,
+    fetcher: ConsoleConsumerFetcher,
     formatter: MessageFormatter,
-    membership: Option<ConsoleGroupMember>,
+    membership: Option<ConsoleConsumerGroupMember>,
     topics: Option<TopicFilter>,
     /// The positions after the records that have reached the output. Only those are committed.
     printed: BTreeMap<ClientTopicPartition, i64>,
@@ -167,14 +167,18 @@ struct ConsoleConsumer<'o> {
 impl<'o> ConsoleConsumer<'o> {
     fn new(options: &'o ConsoleConsumerOptions) -> ToolResult<ConsoleConsumer<'o>> {
         let topics = check(options)?;
-        let (settings, values, origins) = ConsumerSettings::new(options)?;
+        let (settings, values, origins) = ConsoleConsumerSettings::new(options)?;
         let bootstrap = required(options.bootstrap_server.as_deref(), "bootstrap-server")?;
         let of_client = connection_options::settings(&values, &origins, "console-consumer")?;
         let membership = match &settings.group {
             None => None,
             Some(group) => {
-                let client = ClusterClient::new(bootstrap, of_client.clone())?;
-                Some(ConsoleGroupMember::new(client, group, settings.clone()))
+                let client = ToolClusterClient::new(bootstrap, of_client.clone())?;
+                Some(ConsoleConsumerGroupMember::new(
+                    client,
+                    group,
+                    settings.clone(),
+                ))
             }
         };
         interrupt::catch()?;
@@ -182,8 +186,8 @@ impl<'o> ConsoleConsumer<'o> {
         let idle_timeout = options.timeout_ms.filter(|millis| *millis >= 0);
         Ok(ConsoleConsumer {
             options,
-            client: ClusterClient::new(bootstrap, of_client)?,
-            fetcher: ConsumerFetcher::new(settings.isolation, settings.reset),
+            client: ToolClusterClient::new(bootstrap, of_client)?,
+            fetcher: ConsoleConsumerFetcher::new(settings.isolation, settings.reset),
             formatter: MessageFormatter::new(&options.formatter, &formatter, &options.output)?,
             membership,
             topics,
@@ -201,7 +205,7 @@ impl<'o> ConsoleConsumer<'o> {
     /// Prints records until the limit is reached or `--timeout-ms` has passed without a record.
     fn consume(&mut self, out: &mut dyn Write) -> ToolResult {
         let reason = match self.print_records(out) {
-            Ok(ConsumerExitReason::TimedOut) => "no record arrived".to_owned(),
+            Ok(ConsoleConsumerExitReason::TimedOut) => "no record arrived".to_owned(),
             // A call fails early if its next attempt would exceed the deadline.
             Err(ToolError::Client(error))
                 if error.is_temporary()
@@ -210,7 +214,8 @@ impl<'o> ConsoleConsumer<'o> {
                 self.client.note_lacking(&error);
                 error.to_string()
             }
-            Ok(ConsumerExitReason::Complete) | Err(ToolError::Client(ClientError::Interrupted)) => {
+            Ok(ConsoleConsumerExitReason::Complete)
+            | Err(ToolError::Client(ToolClientError::Interrupted)) => {
                 return Ok(());
             }
             Err(failure) => {
@@ -226,7 +231,7 @@ impl<'o> ConsoleConsumer<'o> {
         ToolError::if_incomplete(&self.client)
     }
 
-    fn print_records(&mut self, out: &mut dyn Write) -> ToolResult<ConsumerExitReason> {
+    fn print_records(&mut self, out: &mut dyn Write) -> ToolResult<ConsoleConsumerExitReason> {
         let limit = self.options.max_messages.filter(|limit| *limit >= 0);
         self.assign()?;
         while limit != Some(self.count) && !interrupt::is_requested() {
@@ -246,7 +251,7 @@ impl<'o> ConsoleConsumer<'o> {
             // The reader of the output would have to wait for the next fetch otherwise.
             self.flush(out)?;
             if self.is_idle_after(Duration::ZERO) {
-                return Ok(ConsumerExitReason::TimedOut);
+                return Ok(ConsoleConsumerExitReason::TimedOut);
             }
             self.limit_calls(Duration::ZERO);
             self.keep_membership()?;
@@ -254,7 +259,7 @@ impl<'o> ConsoleConsumer<'o> {
                 self.last_progress = Instant::now();
             }
         }
-        Ok(ConsumerExitReason::Complete)
+        Ok(ConsoleConsumerExitReason::Complete)
     }
 
     fn flush(&mut self, out: &mut dyn Write) -> ToolResult {
@@ -312,7 +317,7 @@ impl<'o> ConsoleConsumer<'o> {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
-        if membership.heartbeat()? == HeartbeatOutcome::MustJoin {
+        if membership.heartbeat()? == ConsoleConsumerHeartbeatResult::MustJoin {
             self.commit()?;
             return self.assign();
         }
@@ -343,7 +348,7 @@ impl<'o> ConsoleConsumer<'o> {
             Some(partition) => {
                 let topic = self.options.topic.as_deref().unwrap_or("");
                 let at = ClientTopicPartition::new(topic, partition);
-                if let ConsumerStartOffset::At(offset) = self.settings.begin {
+                if let ConsoleConsumerStartOffset::At(offset) = self.settings.begin {
                     positions.insert(at.clone(), offset);
                 }
                 vec![at]
@@ -364,7 +369,7 @@ impl<'o> ConsoleConsumer<'o> {
             }
         };
         let begin = match (self.options.partition, self.settings.begin) {
-            (Some(_), ConsumerStartOffset::Earliest) => OffsetSpec::Earliest,
+            (Some(_), ConsoleConsumerStartOffset::Earliest) => OffsetSpec::Earliest,
             (Some(_), _) => OffsetSpec::Latest,
             (None, _) => self.settings.reset.unwrap_or(OffsetSpec::Latest),
         };
@@ -378,7 +383,7 @@ impl<'o> ConsoleConsumer<'o> {
 }
 
 /// Why the command ends.
-enum ConsumerExitReason {
+enum ConsoleConsumerExitReason {
     /// `--max-messages` is reached, or the user has interrupted the command.
     Complete,
     /// No record arrived within `--timeout-ms`.
@@ -387,7 +392,7 @@ enum ConsumerExitReason {
 
 /// The start offset in the partition given by `--partition`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ConsumerStartOffset {
+pub(crate) enum ConsoleConsumerStartOffset {
     Earliest,
     Latest,
     At(i64),
@@ -396,7 +401,7 @@ pub(crate) enum ConsumerStartOffset {
 /// Returns the topics to read, with their partitions. Waits for the topic given by `--topic`, which
 /// the broker may create.
 fn subscribed(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &ConsoleConsumerOptions,
     filter: Option<&TopicFilter>,
 ) -> ToolResult<BTreeMap<String, Vec<ClientTopicPartition>>> {

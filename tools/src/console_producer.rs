@@ -20,9 +20,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use controller::config_values::ValidatedConfigValues;
 use protocol::batch::Compression;
-use security::properties_file::KeyOrigins;
+use security::properties_file::ConfigKeySourceLocations;
 
-use crate::client::{ClusterClient, known_properties};
+use crate::client::{ToolClusterClient, known_properties};
 use crate::connection_options::{key_values, required, settings};
 use crate::input_file;
 use crate::interrupt::{self, CHECK_INTERVAL};
@@ -31,7 +31,7 @@ use crate::tool_error::{ToolError, ToolResult};
 
 use parse_line::LineMessageReader;
 use sender::SingleTopicProducer;
-use split_lines::InputLines;
+use split_lines::ConsoleProducerLineSplitter;
 
 /// The maximum number of lines read ahead.
 const LINES_WAITING_MAX: usize = 1024;
@@ -105,7 +105,7 @@ pub struct ConsoleProducerOptions {
     producer_config: Option<PathBuf>,
 }
 
-struct ProducerSettings {
+struct ConsoleProducerSettings {
     topic: String,
     acks: i16,
     compression: Compression,
@@ -153,7 +153,7 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
     if values.is_given("max.block.ms") {
         settings.api_timeout = values.millis("max.block.ms");
     }
-    let mut client = ClusterClient::new(bootstrap, settings)?;
+    let mut client = ToolClusterClient::new(bootstrap, settings)?;
     client.set_grace(interrupt::GRACE);
     interrupt::catch()?;
     let is_sync = options.sync;
@@ -168,7 +168,7 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
 /// of the options.
 fn producer_properties(
     options: &ConsoleProducerOptions,
-) -> ToolResult<(BTreeMap<String, String>, KeyOrigins)> {
+) -> ToolResult<(BTreeMap<String, String>, ConfigKeySourceLocations)> {
     let (mut properties, mut origins) =
         input_file::properties_with_origins(options.producer_config.as_deref())?;
     let given = key_values(&options.producer_property);
@@ -203,7 +203,7 @@ fn sending(
     topic: &str,
     options: &ConsoleProducerOptions,
     values: &ValidatedConfigValues,
-) -> ToolResult<ProducerSettings> {
+) -> ToolResult<ConsoleProducerSettings> {
     let acks = match values.text("acks").as_deref() {
         Some("0") => 0,
         Some("1") => 1,
@@ -225,7 +225,7 @@ fn sending(
         true => request_bytes_max.min(RECORD_BYTES_MAX),
         false => RECORD_BYTES_MAX,
     };
-    Ok(ProducerSettings {
+    Ok(ConsoleProducerSettings {
         topic: topic.to_owned(),
         acks,
         compression,
@@ -243,7 +243,7 @@ fn sending(
 
 /// Sends the lines of standard input to the channel.
 fn read_lines(lines: &SyncSender<io::Result<Vec<u8>>>) {
-    let mut input = InputLines::new(io::stdin().lock());
+    let mut input = ConsoleProducerLineSplitter::new(io::stdin().lock());
     let prompts = io::stdin().is_terminal() && io::stdout().is_terminal();
     while !interrupt::is_requested() {
         if prompts {

@@ -19,19 +19,19 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::client::ClusterClient;
-use crate::connection_options::{ConnectionOptions, OutputOptions, given_names};
+use crate::client::ToolClusterClient;
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, given_names};
 use crate::java_order::{java_hash, map_order};
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-consumer-groups' options, under its names.
 #[derive(Args)]
-pub struct ConsumerGroupsOptions {
+pub struct ConsumerGroupCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     #[command(flatten)]
-    action: GroupActionFlags,
+    action: ConsumerGroupCommandActionFlags,
     /// The consumer group; may be given several times.
     #[arg(long, value_name = "consumer group")]
     group: Vec<String>,
@@ -67,12 +67,12 @@ pub struct ConsumerGroupsOptions {
     #[command(flatten)]
     reset: ResetOffsetsFlags,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
 /// The action; exactly one is required.
 #[derive(Args)]
-struct GroupActionFlags {
+struct ConsumerGroupCommandActionFlags {
     /// List all consumer groups.
     #[arg(long)]
     list: bool,
@@ -145,7 +145,7 @@ impl ResetOffsetsFlags {
     }
 }
 
-pub fn run(options: &ConsumerGroupsOptions) -> ExitCode {
+pub fn run(options: &ConsumerGroupCommandOptions) -> ExitCode {
     let out = &mut io::stdout().lock();
     let timeout = Duration::from_millis(options.timeout);
     let client = check(options).and_then(|()| {
@@ -183,8 +183,8 @@ fn fail(failure: &ToolError, code: ExitCode, out: &mut dyn Write) -> ExitCode {
 }
 
 fn act(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let action = &options.action;
@@ -208,8 +208,8 @@ fn print_error(out: &mut dyn Write, text: &str) -> io::Result<()> {
 
 /// Returns the selected groups, in the order of Kafka's tool.
 fn chosen_groups(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
 ) -> ToolResult<Vec<String>> {
     let groups: Vec<String> = match options.all_groups {
         true => {
@@ -226,7 +226,7 @@ fn chosen_groups(
     Ok(map_order(groups, |group| java_hash(group)))
 }
 
-fn check(options: &ConsumerGroupsOptions) -> ToolResult {
+fn check(options: &ConsumerGroupCommandOptions) -> ToolResult {
     let action = &options.action;
     let actions = [
         ("list", action.list),
@@ -264,7 +264,7 @@ fn check(options: &ConsumerGroupsOptions) -> ToolResult {
 }
 
 /// Checks the options that select groups and topics.
-fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> ToolResult {
+fn check_scope(options: &ConsumerGroupCommandOptions, action_name: &str) -> ToolResult {
     let action = &options.action;
     let needs_groups = action.describe || action.delete || action.reset_offsets;
     if needs_groups && options.group.is_empty() && !options.all_groups {
@@ -295,7 +295,7 @@ fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> ToolResult
 }
 
 /// Checks that `--describe` has at most one kind of report.
-fn check_report(options: &ConsumerGroupsOptions) -> ToolResult {
+fn check_report(options: &ConsumerGroupCommandOptions) -> ToolResult {
     let described = [options.members, options.offsets, options.state.is_some()];
     let described = described.iter().filter(|given| **given).count();
     if options.action.describe && described > 1 {
@@ -311,7 +311,7 @@ fn check_report(options: &ConsumerGroupsOptions) -> ToolResult {
     Ok(())
 }
 
-fn check_reset(options: &ConsumerGroupsOptions) -> ToolResult {
+fn check_reset(options: &ConsumerGroupCommandOptions) -> ToolResult {
     let reset = &options.reset;
     if reset.dry_run && reset.execute {
         return Err(ToolError::usage(

@@ -12,28 +12,28 @@ use protocol::messages::delete_records::{
 use serde_json::{Value, json};
 
 use crate::client::{
-    ClientError, ClientResult, ClientTopicPartition, ClusterClient, ResultsByPartition,
+    ClientResult, ClientTopicPartition, ResultsByPartition, ToolClientError, ToolClusterClient,
 };
-use crate::connection_options::{ConnectionOptions, OutputOptions, required};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, required};
 use crate::input_file;
 use crate::java_order::{map_order, partition_hash};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-delete-records' options, under its names.
 #[derive(Args)]
-pub struct DeleteRecordsOptions {
+pub struct DeleteRecordsCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     /// REQUIRED: The JSON file with an offset for each partition:
     /// {"partitions": [{"topic": "foo", "partition": 1, "offset": 1}], "version": 1}.
     /// Records before the offset are deleted; -1 deletes all records.
     #[arg(long, value_name = "Offset json file path")]
     offset_json_file: Option<PathBuf>,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
-pub fn run(options: &DeleteRecordsOptions, out: &mut dyn Write) -> ToolResult {
+pub fn run(options: &DeleteRecordsCommandOptions, out: &mut dyn Write) -> ToolResult {
     let path = required(options.offset_json_file.as_ref(), "offset-json-file")?;
     let mut client = options.connect.client("chiplog-delete-records")?;
     let offsets = parse(&input_file::text(path)?)?;
@@ -72,7 +72,7 @@ pub fn run(options: &DeleteRecordsOptions, out: &mut dyn Write) -> ToolResult {
 
 /// Deletes the records, and returns the new log start offset of each partition.
 fn delete_before(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     offsets: &BTreeMap<ClientTopicPartition, i64>,
 ) -> ClientResult<ResultsByPartition<i64>> {
     client.send_to_leaders(offsets.keys().cloned(), |client, leader, partitions| {
@@ -95,7 +95,7 @@ fn delete_before(
         for topic in response.topics {
             for partition in topic.partitions {
                 let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
-                let checked = ClientError::check(partition.error_code, None);
+                let checked = ToolClientError::check(partition.error_code, None);
                 responses.insert(at, checked.map(|()| partition.low_watermark));
             }
         }

@@ -32,9 +32,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use decoder::RecordDecoder;
-use fatal_error::{DumpResult, FatalDumpError};
-use mismatches::DumpMismatches;
+use decoder::DumpLogRecordDecoder;
+use fatal_error::{DumpLogFatalError, DumpResult};
+use mismatches::DumpLogIndexAndOffsetMismatches;
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 
@@ -94,19 +94,19 @@ impl DumpLogOptions {
             || self.value_decoder_class.is_some()
     }
 
-    fn decoders(&self, out: &mut dyn Write) -> DumpResult<RecordDecoder> {
+    fn decoders(&self, out: &mut dyn Write) -> DumpResult<DumpLogRecordDecoder> {
         Ok(if self.offsets_decoder {
-            RecordDecoder::Offsets
+            DumpLogRecordDecoder::Offsets
         } else if self.transaction_log_decoder {
-            RecordDecoder::Transactions
+            DumpLogRecordDecoder::Transactions
         } else if self.cluster_metadata_decoder {
-            RecordDecoder::Metadata
+            DumpLogRecordDecoder::Metadata
         } else {
             let value = self.value_decoder_class.as_deref();
             let value = decoder::by_class(value.unwrap_or(STRING_DECODER), out)?;
             let key = self.key_decoder_class.as_deref().unwrap_or(STRING_DECODER);
             let key = decoder::by_class(key, out)?;
-            RecordDecoder::Plain { key, value }
+            DumpLogRecordDecoder::Plain { key, value }
         })
     }
 }
@@ -134,7 +134,7 @@ pub fn run(options: &DumpLogOptions) -> ExitCode {
 
 /// Prints all files and returns the exit code.
 fn dump(options: &DumpLogOptions, out: &mut dyn Write, errors: &mut dyn Write) -> u8 {
-    let mut mismatches = DumpMismatches::default();
+    let mut mismatches = DumpLogIndexAndOffsetMismatches::default();
     let dumped = match options.files.is_empty() {
         true => writeln!(errors, "Missing required argument \"[files]\"").map(|()| 1),
         false => match dump_all(options, out, errors, &mut mismatches) {
@@ -151,7 +151,7 @@ fn dump_all(
     options: &DumpLogOptions,
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    mismatches: &mut DumpMismatches,
+    mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
     let log_options = SegmentDumpOptions {
         prints_content: options.prints_content(),
@@ -198,7 +198,7 @@ fn base_offset(path: &Path) -> DumpResult<i64> {
     let stem = stem(path);
     let text = || format!("For input string: \"{stem}\"");
     stem.parse()
-        .map_err(|_| FatalDumpError::new("java.lang.NumberFormatException", text()))
+        .map_err(|_| DumpLogFatalError::new("java.lang.NumberFormatException", text()))
 }
 
 /// Returns the path of another file of the same segment.

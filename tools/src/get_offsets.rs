@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::json;
 
 use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
-use crate::connection_options::{ConnectionOptions, OutputOptions};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::is_internal;
@@ -19,9 +19,9 @@ use partition_rules::TopicPartitionFilter;
 
 /// kafka-get-offsets' options, under its names.
 #[derive(Args)]
-pub struct GetOffsetsOptions {
+pub struct GetOffsetsCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     /// Comma separated list of topic-partition patterns: a regular expression for topics, then
     /// optionally a colon and a partition, or a range of them such as 0-3, 5- or -3 (the upper
     /// bound is not part of it).
@@ -41,15 +41,15 @@ pub struct GetOffsetsOptions {
     #[arg(long)]
     exclude_internal_topics: bool,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
-pub fn run(options: &GetOffsetsOptions) -> ExitCode {
+pub fn run(options: &GetOffsetsCommandOptions) -> ExitCode {
     let result = get_offsets(options, &mut io::stdout().lock());
     exit_code(result, |failure| note!("Error occurred: {failure}"))
 }
 
-fn get_offsets(options: &GetOffsetsOptions, out: &mut dyn Write) -> ToolResult {
+fn get_offsets(options: &GetOffsetsCommandOptions, out: &mut dyn Write) -> ToolResult {
     let spec = offset_spec(&options.time)?;
     let rules = TopicPartitionFilter::new(
         options.topic_partitions.as_deref(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use security::properties_file::{KeyOrigins, PropertiesFile};
+use security::properties_file::{ConfigKeySourceLocations, PropertiesFile};
 
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
@@ -22,9 +22,9 @@ pub fn properties(path: Option<&Path>) -> ToolResult<BTreeMap<String, String>> {
 /// Like [`properties`], with the line of each key.
 pub fn properties_with_origins(
     path: Option<&Path>,
-) -> ToolResult<(BTreeMap<String, String>, KeyOrigins)> {
+) -> ToolResult<(BTreeMap<String, String>, ConfigKeySourceLocations)> {
     let Some(path) = path else {
-        return Ok((BTreeMap::new(), KeyOrigins::default()));
+        return Ok((BTreeMap::new(), ConfigKeySourceLocations::default()));
     };
     let file = read(path, |bytes| PropertiesFile::parse(bytes, |_| false))?;
     let origins = file.origins(path);

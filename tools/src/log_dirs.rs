@@ -10,8 +10,8 @@ use protocol::messages::describe_log_dirs::{
 };
 use serde_json::json;
 
-use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
-use crate::connection_options::{ConnectionOptions, OutputOptions};
+use crate::client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::java_order::{java_hash, map_order, partition_hash};
 use crate::join::join;
 use crate::note::note;
@@ -19,9 +19,9 @@ use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-log-dirs' options, under its names.
 #[derive(Args)]
-pub struct LogDirsOptions {
+pub struct LogDirsCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     /// REQUIRED: Describe the specified log directories on the specified brokers.
     #[arg(long)]
     describe: bool,
@@ -32,17 +32,17 @@ pub struct LogDirsOptions {
     #[arg(long, value_name = "Broker list", default_value = "")]
     broker_list: String,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
-pub fn run(options: &LogDirsOptions, out: &mut dyn Write) -> ToolResult {
+pub fn run(options: &LogDirsCommandOptions, out: &mut dyn Write) -> ToolResult {
     if !options.describe {
         return Err(ToolError::usage("Missing required argument \"[describe]\""));
     }
     let chosen = brokers(&options.broker_list)?;
     let topics: BTreeSet<&str> = words(&options.topic_list).collect();
     let mut client = options.connect.client("log-dirs-tool")?;
-    client.retry(ClusterClient::refresh)?;
+    client.retry(ToolClusterClient::refresh)?;
     let existing: BTreeSet<i32> = client.broker_ids().into_iter().collect();
     let missing: BTreeSet<i32> = chosen.difference(&existing).copied().collect();
     if !missing.is_empty() {
@@ -72,7 +72,7 @@ pub fn run(options: &LogDirsOptions, out: &mut dyn Write) -> ToolResult {
             }
             response => response?,
         };
-        ClientError::check(response.error_code, None)?;
+        ToolClientError::check(response.error_code, None)?;
         let directories = map_order(response.results, |it| java_hash(&it.log_dir));
         let directories = directories.into_iter().map(|it| json_of(it, &topics));
         described.push(object(vec![
@@ -93,7 +93,10 @@ pub fn run(options: &LogDirsOptions, out: &mut dyn Write) -> ToolResult {
 }
 
 /// Names the brokers that have replicas, but are not in the cluster at the moment.
-fn warn_about_stopped_brokers(client: &mut ClusterClient, running: &BTreeSet<i32>) -> ClientResult {
+fn warn_about_stopped_brokers(
+    client: &mut ToolClusterClient,
+    running: &BTreeSet<i32>,
+) -> ClientResult {
     let topics = client.all_topics()?;
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|partition| &partition.replicas);
@@ -105,7 +108,7 @@ fn warn_about_stopped_brokers(client: &mut ClusterClient, running: &BTreeSet<i32
 }
 
 fn json_of(directory: DescribeLogDirsResult<'_>, topics: &BTreeSet<&str>) -> String {
-    let error = match ClientError::check(directory.error_code, None) {
+    let error = match ToolClientError::check(directory.error_code, None) {
         Ok(()) => "null".to_owned(),
         Err(error) => text(&error.java_class()),
     };

@@ -12,9 +12,9 @@ use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
-struct KafkaLogFormat;
+struct Log4jStyleLineFormatter;
 
-impl<S, N> FormatEvent<S, N> for KafkaLogFormat
+impl<S, N> FormatEvent<S, N> for Log4jStyleLineFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -61,7 +61,7 @@ pub fn begin() {
     let lines = tracing_subscriber::fmt()
         // They would be written to standard error, which panics if that is closed too.
         .log_internal_errors(false)
-        .event_format(KafkaLogFormat)
+        .event_format(Log4jStyleLineFormatter)
         .with_env_filter(filter)
         .with_filter_reloading();
     let handle = lines.reload_handle();

@@ -47,35 +47,35 @@ static ALLOCATOR: ring::CachingAllocator = ring::CachingAllocator;
     arg_required_else_help = true,
     infer_long_args = true
 )]
-struct ChiplogArgs {
+struct TopLevelCliArgs {
     #[command(subcommand)]
-    command: ChiplogCommand,
+    command: TopLevelSubcommand,
 }
 
 /// The same command with `serve` alone: a node needs no memory for the options of the tools.
 #[derive(Parser)]
 #[command(name = "chiplog", version, infer_long_args = true)]
-struct ServeOnlyArgs {
+struct ServeOnlyCliArgs {
     #[command(subcommand)]
-    command: ServeOnlyCommand,
+    command: ServeOnlySubcommand,
 }
 
 #[derive(Subcommand)]
-enum ServeOnlyCommand {
+enum ServeOnlySubcommand {
     /// Run a node.
     Serve(serve::ServeCommandOptions),
 }
 
 #[derive(Subcommand)]
-enum ChiplogCommand {
+enum TopLevelSubcommand {
     #[command(flatten)]
-    Node(ServeOnlyCommand),
+    Node(ServeOnlySubcommand),
     /// Print what is in log segments, indexes and snapshots, as kafka-dump-log does.
     DumpLog(dump_log::DumpLogOptions),
     /// Create, list, describe, alter and delete topics, as kafka-topics does.
     Topics(Box<topics::TopicCommandOptions>),
     /// Print offsets of partitions, as kafka-get-offsets does.
-    GetOffsets(get_offsets::GetOffsetsOptions),
+    GetOffsets(get_offsets::GetOffsetsCommandOptions),
     /// Describe and alter settings, as kafka-configs does.
     Configs(Box<configs::ConfigCommandOptions>),
     /// Add, remove and list ACLs, as kafka-acls does.
@@ -83,24 +83,24 @@ enum ChiplogCommand {
     /// Print records, as kafka-console-consumer does.
     ConsoleConsumer(Box<console_consumer::ConsoleConsumerOptions>),
     /// List, describe and delete groups and reset their offsets, as kafka-consumer-groups does.
-    ConsumerGroups(Box<consumer_groups::ConsumerGroupsOptions>),
+    ConsumerGroups(Box<consumer_groups::ConsumerGroupCommandOptions>),
     /// Send lines of standard input as records, as kafka-console-producer does.
     ConsoleProducer(Box<console_producer::ConsoleProducerOptions>),
     /// Delete records before given offsets, as kafka-delete-records does.
-    DeleteRecords(delete_records::DeleteRecordsOptions),
+    DeleteRecords(delete_records::DeleteRecordsCommandOptions),
     /// Print what is in log directories, as kafka-log-dirs does.
-    LogDirs(log_dirs::LogDirsOptions),
+    LogDirs(log_dirs::LogDirsCommandOptions),
     /// List and describe transactions, find and abort hanging ones, as kafka-transactions does.
-    Transactions(transactions::TransactionsOptions),
+    Transactions(transactions::TransactionsCommandOptions),
     /// Measure a broker under load.
     #[command(subcommand)]
     Bench(bench::BenchSubcommand),
     /// Print brokers, leaders, and how far replicas are behind.
-    Cluster(cluster::ClusterCommandOptions),
+    Cluster(cluster::ClusterStatusCommandOptions),
     /// Rebuild a lost or restored ZooKeeper from the logs of the stopped brokers.
     RecoverZookeeper(recover_zookeeper::RecoverZooKeeperOptions),
     /// Print a completion script for a shell.
-    Completion(completion::CompletionOptions),
+    Completion(completion::ShellCompletionOptions),
 }
 
 fn main() -> ExitCode {
@@ -108,9 +108,9 @@ fn main() -> ExitCode {
         .nth(1)
         .is_some_and(|name| name == "serve");
     let parsed = if is_node {
-        ServeOnlyArgs::try_parse().map(|parsed| ChiplogCommand::Node(parsed.command))
+        ServeOnlyCliArgs::try_parse().map(|parsed| TopLevelSubcommand::Node(parsed.command))
     } else {
-        ChiplogArgs::try_parse().map(|parsed| parsed.command)
+        TopLevelCliArgs::try_parse().map(|parsed| parsed.command)
     };
     let command = match parsed {
         Ok(command) => command,
@@ -128,29 +128,29 @@ fn main() -> ExitCode {
     };
     let catches_signals = matches!(
         command,
-        ChiplogCommand::Node(_)
-            | ChiplogCommand::ConsoleConsumer(_)
-            | ChiplogCommand::ConsoleProducer(_)
+        TopLevelSubcommand::Node(_)
+            | TopLevelSubcommand::ConsoleConsumer(_)
+            | TopLevelSubcommand::ConsoleProducer(_)
     );
     if !catches_signals && let Err(error) = interrupt::end_at_once() {
         note!("WARN Signals may not end this command: {error}");
     }
     match command {
-        ChiplogCommand::Node(ServeOnlyCommand::Serve(options)) => serve::run(options),
-        ChiplogCommand::DumpLog(options) => dump_log::run(&options),
-        ChiplogCommand::Topics(options) => topics::run(&options),
-        ChiplogCommand::GetOffsets(options) => get_offsets::run(&options),
-        ChiplogCommand::Configs(options) => configs::run(&options),
-        ChiplogCommand::Acls(options) => acls::run(&options),
-        ChiplogCommand::ConsoleConsumer(options) => console_consumer::run(&options),
-        ChiplogCommand::ConsumerGroups(options) => consumer_groups::run(&options),
-        ChiplogCommand::Transactions(options) => run_tool(transactions::run, &options),
-        ChiplogCommand::ConsoleProducer(options) => console_producer::run(&options),
-        ChiplogCommand::DeleteRecords(options) => run_tool(delete_records::run, &options),
-        ChiplogCommand::LogDirs(options) => run_tool(log_dirs::run, &options),
-        ChiplogCommand::Cluster(options) => run_tool(cluster::run, &options),
-        ChiplogCommand::RecoverZookeeper(options) => recover_zookeeper::run(options),
-        ChiplogCommand::Bench(bench) => bench::run(bench),
-        ChiplogCommand::Completion(options) => completion::run::<ChiplogArgs>(&options),
+        TopLevelSubcommand::Node(ServeOnlySubcommand::Serve(options)) => serve::run(options),
+        TopLevelSubcommand::DumpLog(options) => dump_log::run(&options),
+        TopLevelSubcommand::Topics(options) => topics::run(&options),
+        TopLevelSubcommand::GetOffsets(options) => get_offsets::run(&options),
+        TopLevelSubcommand::Configs(options) => configs::run(&options),
+        TopLevelSubcommand::Acls(options) => acls::run(&options),
+        TopLevelSubcommand::ConsoleConsumer(options) => console_consumer::run(&options),
+        TopLevelSubcommand::ConsumerGroups(options) => consumer_groups::run(&options),
+        TopLevelSubcommand::Transactions(options) => run_tool(transactions::run, &options),
+        TopLevelSubcommand::ConsoleProducer(options) => console_producer::run(&options),
+        TopLevelSubcommand::DeleteRecords(options) => run_tool(delete_records::run, &options),
+        TopLevelSubcommand::LogDirs(options) => run_tool(log_dirs::run, &options),
+        TopLevelSubcommand::Cluster(options) => run_tool(cluster::run, &options),
+        TopLevelSubcommand::RecoverZookeeper(options) => recover_zookeeper::run(options),
+        TopLevelSubcommand::Bench(bench) => bench::run(bench),
+        TopLevelSubcommand::Completion(options) => completion::run::<TopLevelCliArgs>(&options),
     }
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use protocol::ids::BrokerId;
-use server::ZkRecoveryProgress;
+use server::ZkMetadataRebuildProgress;
 
 use crate::join::join;
 use crate::note::note;
@@ -20,7 +20,7 @@ const ACLS_NOTE: &str = "The ACLs are those of the backup, or none without a bac
 #[group(skip)]
 pub struct RecoverZooKeeperOptions {
     #[command(flatten)]
-    broker: serve::ServeOptions,
+    broker: serve::ServerPropertiesCliOptions,
     /// All brokers that still have their log directories. Run the command for each, with the same list.
     #[arg(long, value_name = "ID,ID,...", required = true, value_delimiter = ',', value_parser = broker_id)]
     brokers: Vec<BrokerId>,
@@ -39,13 +39,13 @@ pub fn run(options: RecoverZooKeeperOptions) -> ExitCode {
         Err(code) => return code,
     };
     let lines = match server::recover_zookeeper(&config, &options.brokers) {
-        Ok(ZkRecoveryProgress::AwaitsBrokers(brokers)) => {
+        Ok(ZkMetadataRebuildProgress::AwaitsBrokers(brokers)) => {
             let brokers = join(brokers, ", ");
             vec![format!(
                 "The logs of this broker are reported. Now run the command for: {brokers}"
             )]
         }
-        Ok(ZkRecoveryProgress::Complete { notes }) => {
+        Ok(ZkMetadataRebuildProgress::Complete { notes }) => {
             let last =
                 "ZooKeeper is recovered. Start the brokers, and check the settings of all topics.";
             let notes = notes.iter().map(ToString::to_string);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use server::BootstrapCredentials;
+use server::BootstrapScramCredentials;
 use server::config::ServerConfig;
 
 use crate::log_lines;
@@ -14,7 +14,7 @@ use crate::note::note;
 #[derive(Args)]
 pub struct ServeCommandOptions {
     #[command(flatten)]
-    node: ServeOptions,
+    node: ServerPropertiesCliOptions,
     /// A SCRAM credential for a cluster that has none yet, as for kafka-storage:
     /// 'SCRAM-SHA-256=[name=NAME,password=PASSWORD]'; may be given several times.
     #[arg(long, value_name = "CREDENTIAL")]
@@ -23,7 +23,7 @@ pub struct ServeCommandOptions {
 
 /// The options that configure a node.
 #[derive(Args)]
-pub struct ServeOptions {
+pub struct ServerPropertiesCliOptions {
     /// Kafka's server.properties; without it, a local node with its data in ./data.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -41,7 +41,7 @@ fn property(text: &str) -> Result<(String, String), String> {
     }
 }
 
-impl ServeOptions {
+impl ServerPropertiesCliOptions {
     /// Reads the configuration. Prints an error, and returns the exit code for it.
     pub fn load(self) -> Result<ServerConfig, ExitCode> {
         ServerConfig::load(self.config.as_deref(), self.overrides).map_err(|error| {
@@ -58,7 +58,7 @@ pub fn run(options: ServeCommandOptions) -> ExitCode {
         Err(code) => return code,
     };
     // Clap's errors would show the password.
-    let credentials = match BootstrapCredentials::parse(&options.add_scram) {
+    let credentials = match BootstrapScramCredentials::parse(&options.add_scram) {
         Ok(credentials) => credentials,
         Err(error) => {
             note!("chiplog: {error}");

@@ -25,7 +25,7 @@ pub enum ToolError {
     Setting(#[from] InvalidConfig),
     /// A request to the cluster failed.
     #[error("{0}")]
-    Client(#[from] client::ClientError),
+    Client(#[from] client::ToolClientError),
     /// The tool has done what it could, and has named what it lacks.
     #[error("ERROR The result is incomplete, because a part of the cluster is not available.")]
     Incomplete,
@@ -51,7 +51,7 @@ impl ToolError {
     }
 
     /// Fails if the client has noted that something is lacking.
-    pub fn if_incomplete(client: &client::ClusterClient) -> ToolResult {
+    pub fn if_incomplete(client: &client::ToolClusterClient) -> ToolResult {
         match client.is_incomplete() {
             true => Err(ToolError::Incomplete),
             false => Ok(()),

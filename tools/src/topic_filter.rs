@@ -1,6 +1,6 @@
 //! Selects topics by a regular expression that matches whole names. Commas separate alternatives.
 
-use security::java_pattern::JavaPattern;
+use security::java_pattern::CompiledJavaRegex;
 
 use crate::client::ClientTopicMetadata;
 use crate::tool_error::{ToolError, ToolResult};
@@ -8,7 +8,7 @@ use crate::tool_error::{ToolError, ToolResult};
 /// A pattern for names of topics.
 pub struct TopicFilter {
     text: String,
-    pattern: JavaPattern,
+    pattern: CompiledJavaRegex,
 }
 
 impl TopicFilter {
@@ -17,7 +17,7 @@ impl TopicFilter {
         let text = text.trim().trim_matches(['"', '\'']);
         let invalid =
             |reason| ToolError::message(format!("{text} is an invalid regex. ({reason})"));
-        let pattern = JavaPattern::whole(text).map_err(invalid)?;
+        let pattern = CompiledJavaRegex::whole(text).map_err(invalid)?;
         let text = text.to_owned();
         Ok(TopicFilter { text, pattern })
     }

@@ -16,9 +16,11 @@ use protocol::messages::delete_topics::DeleteTopicsRequest;
 use serde_json::json;
 
 use crate::client::{
-    AdminChangeResult, ClientError, ClientResult, ClientTopicMetadata, ClusterClient,
+    AdminChangeResult, ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient,
 };
-use crate::connection_options::{ConnectionOptions, OutputOptions, given_names, required};
+use crate::connection_options::{
+    ToolConnectionOptions, ToolOutputFormatOptions, given_names, required,
+};
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::{TopicFilter, is_internal};
@@ -27,9 +29,9 @@ use crate::topic_filter::{TopicFilter, is_internal};
 #[derive(Args)]
 pub struct TopicCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     #[command(flatten)]
-    action: TopicActionFlags,
+    action: TopicCommandActionFlags,
     /// The topic; a regular expression, except for --create.
     #[arg(long, value_name = "topic")]
     topic: Option<String>,
@@ -76,7 +78,7 @@ pub struct TopicCommandOptions {
     #[arg(long, value_name = "number of partitions", default_value_t = 2000)]
     partition_size_limit_per_response: i32,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
 }
 
 impl TopicCommandOptions {
@@ -91,7 +93,7 @@ impl TopicCommandOptions {
 
 /// The action; exactly one is required.
 #[derive(Args)]
-struct TopicActionFlags {
+struct TopicCommandActionFlags {
     /// List all available topics.
     #[arg(long)]
     list: bool,
@@ -178,7 +180,7 @@ fn check(options: &TopicCommandOptions) -> ToolResult {
 }
 
 /// Returns the name of the given action; an error unless there is exactly one.
-fn chosen_action(action: &TopicActionFlags) -> ToolResult<&'static str> {
+fn chosen_action(action: &TopicCommandActionFlags) -> ToolResult<&'static str> {
     let actions = [
         ("list", action.list),
         ("describe", action.describe),
@@ -220,7 +222,7 @@ fn inapplicable_option(options: &TopicCommandOptions, action: &str) -> Option<&'
 
 /// Returns the topics that match `--topic`, sorted by name.
 fn chosen_topics(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &TopicCommandOptions,
 ) -> ToolResult<Vec<ClientTopicMetadata>> {
     let filter = TopicFilter::new(options.topic.as_deref().unwrap_or(".*"))?;
@@ -241,7 +243,7 @@ fn ensure_topic_exists(found: &[ClientTopicMetadata], options: &TopicCommandOpti
 }
 
 fn list(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &TopicCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
@@ -255,7 +257,7 @@ fn list(
     Ok(())
 }
 
-fn alter(client: &mut ClusterClient, options: &TopicCommandOptions) -> ToolResult {
+fn alter(client: &mut ToolClusterClient, options: &TopicCommandOptions) -> ToolResult {
     let partitions = required(options.partitions.as_ref(), "partitions")?;
     let assignment = create::assignment(options)?;
     let topics = chosen_topics(client, options)?;
@@ -286,7 +288,7 @@ fn alter(client: &mut ClusterClient, options: &TopicCommandOptions) -> ToolResul
     })
 }
 
-fn delete(client: &mut ClusterClient, options: &TopicCommandOptions) -> ToolResult {
+fn delete(client: &mut ToolClusterClient, options: &TopicCommandOptions) -> ToolResult {
     let topics = chosen_topics(client, options)?;
     ensure_topic_exists(&topics, options)?;
     if topics.is_empty() {
@@ -311,10 +313,10 @@ fn delete(client: &mut ClusterClient, options: &TopicCommandOptions) -> ToolResu
 /// The result for each topic of a request.
 type ResultsByTopic = Vec<(Cow<'static, str>, AdminChangeResult)>;
 
-/// Like [`ClusterClient::change`], whose error is the first one. Of several topics, each that failed is named.
+/// Like [`ToolClusterClient::change`], whose error is the first one. Of several topics, each that failed is named.
 fn change_topics(
-    client: &mut ClusterClient,
-    mut send: impl FnMut(&mut ClusterClient) -> ClientResult<ResultsByTopic>,
+    client: &mut ToolClusterClient,
+    mut send: impl FnMut(&mut ToolClusterClient) -> ClientResult<ResultsByTopic>,
 ) -> ToolResult {
     let mut last = ResultsByTopic::new();
     let changed = client.change(|client| {
@@ -323,7 +325,7 @@ fn change_topics(
     });
     if last.len() > 1 {
         for (topic, (code, message)) in last {
-            if let Err(error) = ClientError::check(code, message) {
+            if let Err(error) = ToolClientError::check(code, message) {
                 note!("WARN The request failed for topic {topic}: {error}");
             }
         }

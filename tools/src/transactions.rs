@@ -10,9 +10,9 @@ use clap::{Args, Subcommand};
 use protocol::messages::describe_producers::ProducerState;
 use protocol::messages::describe_transactions::TransactionState;
 
-use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
+use crate::client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 use crate::clock::now_millis;
-use crate::connection_options::{ConnectionOptions, OutputOptions};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::java_order::{partition_hash, sized_map_order};
 use crate::join::join;
 use crate::table::TextTable;
@@ -20,17 +20,17 @@ use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-transactions' options, under its names.
 #[derive(Args)]
-pub struct TransactionsOptions {
+pub struct TransactionsCommandOptions {
     #[command(flatten)]
-    connect: ConnectionOptions,
+    connect: ToolConnectionOptions,
     #[command(flatten)]
-    output: OutputOptions,
+    output: ToolOutputFormatOptions,
     #[command(subcommand)]
-    command: TransactionsCommand,
+    command: TransactionsSubcommand,
 }
 
 #[derive(Subcommand)]
-enum TransactionsCommand {
+enum TransactionsSubcommand {
     /// List transactions.
     List {
         /// Only transactions that have run for longer than this, in milliseconds.
@@ -56,21 +56,21 @@ enum TransactionsCommand {
         partition: i32,
     },
     /// Abort a hanging transaction.
-    Abort(abort::AbortTransactionOptions),
+    Abort(abort::AbortTransactionCommandOptions),
     /// Find hanging transactions.
-    FindHanging(find_hanging::FindHangingOptions),
+    FindHanging(find_hanging::FindHangingTransactionsOptions),
 }
 
-pub fn run(options: &TransactionsOptions, out: &mut dyn Write) -> ToolResult {
+pub fn run(options: &TransactionsCommandOptions, out: &mut dyn Write) -> ToolResult {
     let mut client = options.connect.client("chiplog-transactions")?;
     let table = match &options.command {
-        TransactionsCommand::List { duration_filter } => {
+        TransactionsSubcommand::List { duration_filter } => {
             list(&mut client, duration_filter.unwrap_or(-1))?
         }
-        TransactionsCommand::Describe { transactional_id } => {
+        TransactionsSubcommand::Describe { transactional_id } => {
             describe(&mut client, transactional_id)?
         }
-        TransactionsCommand::DescribeProducers {
+        TransactionsSubcommand::DescribeProducers {
             broker_id,
             topic,
             partition,
@@ -78,21 +78,21 @@ pub fn run(options: &TransactionsOptions, out: &mut dyn Write) -> ToolResult {
             let at = ClientTopicPartition::new(topic, *partition);
             describe_producers(&mut client, *broker_id, at)?
         }
-        TransactionsCommand::Abort(options) => return abort::abort(&mut client, options),
-        TransactionsCommand::FindHanging(options) => find_hanging::find(&mut client, options)?,
+        TransactionsSubcommand::Abort(options) => return abort::abort(&mut client, options),
+        TransactionsSubcommand::FindHanging(options) => find_hanging::find(&mut client, options)?,
     };
     table.print(options.output.is_json(), out)?;
     ToolError::if_incomplete(&client)
 }
 
 /// Creates an error with the text of Kafka's tool.
-fn failed(what: &str, error: &ClientError) -> ToolError {
+fn failed(what: &str, error: &ToolClientError) -> ToolError {
     ToolError::message(format!(
         "{what}: {error}. Enable debug logging for additional detail."
     ))
 }
 
-fn list(client: &mut ClusterClient, duration_millis: i64) -> ToolResult<TextTable> {
+fn list(client: &mut ToolClusterClient, duration_millis: i64) -> ToolResult<TextTable> {
     let listed = client.list_transactions(&[], duration_millis);
     let listed = listed.map_err(|error| failed("Failed to list transactions", &error))?;
     let mut table = TextTable::new(&[
@@ -117,7 +117,7 @@ fn list(client: &mut ClusterClient, duration_millis: i64) -> ToolResult<TextTabl
     Ok(table)
 }
 
-fn describe(client: &mut ClusterClient, id: &str) -> ToolResult<TextTable> {
+fn describe(client: &mut ToolClusterClient, id: &str) -> ToolResult<TextTable> {
     let described = client.describe_transaction(id);
     let (coordinator, transaction) = described.map_err(|error| {
         let what = format!("Failed to describe transaction state of transactional-id `{id}`");
@@ -151,7 +151,7 @@ fn describe(client: &mut ClusterClient, id: &str) -> ToolResult<TextTable> {
 }
 
 fn describe_producers(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     broker: Option<i32>,
     at: ClientTopicPartition,
 ) -> ToolResult<TextTable> {
@@ -181,7 +181,7 @@ fn describe_producers(
 }
 
 fn producers_of(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     broker: Option<i32>,
     at: &ClientTopicPartition,
 ) -> ClientResult<Vec<ProducerState>> {

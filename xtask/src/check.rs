@@ -12,7 +12,7 @@ use crate::{clients, data, peers};
 
 /// Which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TestCoverage {
+pub enum StandardOrFullTestSuite {
     /// One test of every behaviour.
     Standard,
     /// Also repetitions, long runs and the clients of other languages.
@@ -50,7 +50,7 @@ const QUICK_TESTS: &[&str] = &[
 
 /// Builds everything once, and runs the test programs and the lints. A failing program does not
 /// stop the others.
-pub fn run(coverage: TestCoverage) -> Result<(), XtaskError> {
+pub fn run(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
     let begin = Instant::now();
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
@@ -86,12 +86,12 @@ fn format() -> Result<(), XtaskError> {
     cargo_step("format", &["fmt", "--all", "--check"])
 }
 
-fn download(coverage: TestCoverage) -> Result<(), XtaskError> {
+fn download(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     timed("real data", "cargo xtask data", data::run)?;
     match coverage {
-        TestCoverage::Standard => Ok(()),
-        TestCoverage::Full => clients::download(),
+        StandardOrFullTestSuite::Standard => Ok(()),
+        StandardOrFullTestSuite::Full => clients::download(),
     }
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use rustix::process::Signal;
 
 use self::options::LocalClusterOptions;
-use self::server::{LocalClusterServer, LocalServerProgram};
+use self::server::{LocalClusterServer, LocalClusterServerKind};
 use crate::peers;
 use crate::step::{CargoProfile, XtaskError, chiplog_command, target_directory};
 
@@ -130,12 +130,12 @@ impl LocalCluster {
     fn new(directory: &Path, layout: LocalClusterOptions) -> LocalCluster {
         let broker = |id: u16| {
             let program = match id > layout.brokers - layout.kafka {
-                true => LocalServerProgram::Kafka,
-                false => LocalServerProgram::Chiplog,
+                true => LocalClusterServerKind::Kafka,
+                false => LocalClusterServerKind::Chiplog,
             };
             LocalClusterServer::new(directory, &id.to_string(), program, layout.port + (id - 1))
         };
-        let (program, port) = (LocalServerProgram::ZooKeeper, layout.zookeeper_port);
+        let (program, port) = (LocalClusterServerKind::ZooKeeper, layout.zookeeper_port);
         LocalCluster {
             zookeeper: LocalClusterServer::new(directory, "zookeeper", program, port),
             brokers: (1..=layout.brokers).map(broker).collect(),

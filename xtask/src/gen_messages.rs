@@ -20,7 +20,7 @@ use std::process::Command;
 
 use crate::peers;
 use crate::step::{XtaskError, succeed, target_directory, workspace_root};
-use schema::{MessageSchema, SchemaMessageKind};
+use schema::{MessageSchema, MessageSchemaKind};
 
 /// The version of Kafka whose messages are generated.
 const KAFKA_VERSION: &str = "3.9.1";
@@ -146,7 +146,7 @@ fn modules(messages: Vec<MessageSchema>) -> Result<Vec<GeneratedModuleSchemas>, 
     for ((parent, name), mut messages) in sorted {
         match parent {
             "messages" => {
-                messages.sort_by_key(|message| message.kind == SchemaMessageKind::Response)
+                messages.sort_by_key(|message| message.kind == MessageSchemaKind::Response)
             }
             _ => messages.sort_by(|a, b| (a.key, &a.name).cmp(&(b.key, &b.name))),
         }
@@ -164,17 +164,17 @@ fn module_of(message: &MessageSchema) -> Result<(&'static str, String), XtaskErr
     let name = message.name.as_str();
     let records = |module: &str| Ok(("records", module.to_owned()));
     match message.kind {
-        SchemaMessageKind::Request | SchemaMessageKind::Response => {
+        MessageSchemaKind::Request | MessageSchemaKind::Response => {
             Ok(("messages", names::snake(message.api_name())))
         }
-        SchemaMessageKind::Header => Ok(("messages", "header".to_owned())),
-        SchemaMessageKind::Metadata => records("metadata"),
-        SchemaMessageKind::Data if name.starts_with("ConsumerProtocol") => {
+        MessageSchemaKind::Header => Ok(("messages", "header".to_owned())),
+        MessageSchemaKind::Metadata => records("metadata"),
+        MessageSchemaKind::Data if name.starts_with("ConsumerProtocol") => {
             records("consumer_protocol")
         }
-        SchemaMessageKind::Data if name.starts_with("TransactionLog") => records("transaction"),
-        SchemaMessageKind::Data if name == "DefaultPrincipalData" => records("principal"),
-        SchemaMessageKind::Data
+        MessageSchemaKind::Data if name.starts_with("TransactionLog") => records("transaction"),
+        MessageSchemaKind::Data if name == "DefaultPrincipalData" => records("principal"),
+        MessageSchemaKind::Data
             if name.starts_with("ConsumerGroup")
                 || name.starts_with("ShareGroup")
                 || name.starts_with("GroupMetadata")
@@ -182,7 +182,7 @@ fn module_of(message: &MessageSchema) -> Result<(&'static str, String), XtaskErr
         {
             records("group")
         }
-        SchemaMessageKind::Data
+        MessageSchemaKind::Data
             if matches!(
                 name,
                 "LeaderChangeMessage"
@@ -195,7 +195,7 @@ fn module_of(message: &MessageSchema) -> Result<(&'static str, String), XtaskErr
         {
             records("raft")
         }
-        SchemaMessageKind::Data => Err(XtaskError::new(format!(
+        MessageSchemaKind::Data => Err(XtaskError::new(format!(
             "no module is set for the message {name}"
         ))),
     }

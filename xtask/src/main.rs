@@ -16,7 +16,7 @@ mod step;
 
 use std::process::ExitCode;
 
-use check::TestCoverage;
+use check::StandardOrFullTestSuite;
 use gen_messages::CodegenMode;
 use step::XtaskError;
 
@@ -56,8 +56,8 @@ fn main() -> ExitCode {
 fn run(arguments: &[String]) -> Result<(), XtaskError> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["check"] => check::run(TestCoverage::Standard),
-        ["check", "--full"] => check::run(TestCoverage::Full),
+        ["check"] => check::run(StandardOrFullTestSuite::Standard),
+        ["check", "--full"] => check::run(StandardOrFullTestSuite::Full),
         ["check", "--quick"] => check::run_quick(),
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),

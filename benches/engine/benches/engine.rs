@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput};
-use engine_bench::{BenchLog, DirtyLog, OpenDirtyLog, batch};
+use engine_bench::{BenchLog, CompactionBenchLogCopy, CompactionBenchTemplateLog, batch};
 use protocol::ids::TimestampMs;
 
 const PARENT: &str = env!("CARGO_TARGET_TMPDIR");
@@ -28,7 +28,7 @@ fn runtime() -> ring::Runtime {
     ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring")
 }
 
-/// One write of `batches` batches with `records` records: `enqueue`, `start_write`, `LogWrite::run`,
+/// One write of `batches` batches with `records` records: `enqueue`, `start_write`, `PlannedLogWrite::run`,
 /// `finish_write`.
 fn append(criterion: &mut Criterion) {
     let mut runtime = runtime();
@@ -117,7 +117,7 @@ fn recovery(criterion: &mut Criterion) {
 /// Compacts a log for the first time: reads the keys, and rewrites, syncs and replaces the
 /// segments.
 fn compaction(criterion: &mut Criterion) {
-    let filled = DirtyLog::fill(
+    let filled = CompactionBenchTemplateLog::fill(
         Path::new(PARENT),
         SEGMENT_BYTES,
         COMPACTION_BATCHES,
@@ -129,7 +129,7 @@ fn compaction(criterion: &mut Criterion) {
     group.bench_function("40 MB, a tenth stays", |bencher| {
         bencher.iter_batched(
             || log.turn(),
-            OpenDirtyLog::compact,
+            CompactionBenchLogCopy::compact,
             BatchSize::PerIteration,
         );
     });

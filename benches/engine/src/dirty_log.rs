@@ -26,7 +26,7 @@ const RECORDS_A_BATCH: u64 = 16;
 const KEY_STEP: u64 = 7_919;
 
 /// A closed log with duplicate keys, which each compaction run copies.
-pub struct DirtyLog {
+pub struct CompactionBenchTemplateLog {
     parent: PathBuf,
     directory: TempDir,
     config: Arc<LogConfig>,
@@ -34,13 +34,13 @@ pub struct DirtyLog {
 }
 
 /// An open copy of the log in its own directory.
-pub struct OpenDirtyLog {
+pub struct CompactionBenchLogCopy {
     _directory: TempDir,
     log: Log,
     keys: u64,
 }
 
-impl DirtyLog {
+impl CompactionBenchTemplateLog {
     /// Creates a log in `parent` with `batches` batches of 16 records of 1,000 bytes, using `keys`
     /// keys.
     ///
@@ -82,7 +82,7 @@ impl DirtyLog {
     ///
     /// If the log cannot be opened.
     #[must_use]
-    pub fn turn(&self) -> OpenDirtyLog {
+    pub fn turn(&self) -> CompactionBenchLogCopy {
         let directory = TempDir::new_in(&self.parent).expect("a directory");
         let name = partition().to_string();
         fs::create_dir(directory.path().join(&name)).expect("a directory");
@@ -99,7 +99,7 @@ impl DirtyLog {
         });
         let mut loaded = loaded.expect("the directory can be read");
         assert!(loaded.failed.is_empty(), "{:?}", loaded.failed);
-        OpenDirtyLog {
+        CompactionBenchLogCopy {
             _directory: directory,
             log: loaded.logs.pop().expect("the log"),
             keys: self.keys,
@@ -107,7 +107,7 @@ impl DirtyLog {
     }
 }
 
-impl OpenDirtyLog {
+impl CompactionBenchLogCopy {
     /// Compacts the log: reads the keys, and rewrites, syncs and replaces the segments. The
     /// directory is deleted when the return value is dropped.
     ///

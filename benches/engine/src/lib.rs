@@ -14,12 +14,14 @@ use engine::append::{AppendOrigin, AppendRequest};
 use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogLoadOptions};
 use engine::log::Log;
-use engine::{CompletedAppend, ListOffsetsQuery, LogReadPlan, LogReadRange, TopicPartition};
+use engine::{
+    CompletedAppend, ListOffsetsQuery, LogReadRange, ReadyOrPendingLogRead, TopicPartition,
+};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
 use tempfile::TempDir;
 
-pub use dirty_log::{DirtyLog, OpenDirtyLog};
+pub use dirty_log::{CompactionBenchLogCopy, CompactionBenchTemplateLog};
 
 /// The timestamp of the first record of every log.
 const BEGAN: TimestampMs = TimestampMs(1_700_000_000_000);
@@ -123,8 +125,8 @@ impl BenchLog {
             min_one_batch: true,
         });
         let slice = match read.expect("the offset is in the log") {
-            LogReadPlan::Ready(slice) => slice,
-            LogReadPlan::Pending(read) => read.run().await.expect("the file can be read"),
+            ReadyOrPendingLogRead::Ready(slice) => slice,
+            ReadyOrPendingLogRead::Pending(read) => read.run().await.expect("the file can be read"),
         };
         assert!(slice.len > 0);
         slice.position
@@ -148,7 +150,7 @@ impl BenchLog {
     ///
     /// If an index cannot be deleted.
     #[must_use]
-    pub fn killed(self) -> CrashedLogDir {
+    pub fn killed(self) -> RecoveryBenchCrashedLogDir {
         let Self {
             directory,
             log,
@@ -167,7 +169,7 @@ impl BenchLog {
                 fs::remove_file(path).expect("it was there");
             }
         }
-        CrashedLogDir {
+        RecoveryBenchCrashedLogDir {
             directory,
             segment_bytes_max,
             end,
@@ -176,13 +178,13 @@ impl BenchLog {
 }
 
 /// The directory of a log after a crash.
-pub struct CrashedLogDir {
+pub struct RecoveryBenchCrashedLogDir {
     directory: TempDir,
     segment_bytes_max: u32,
     end: Offset,
 }
 
-impl CrashedLogDir {
+impl RecoveryBenchCrashedLogDir {
     /// Recovers the log: checks all batches and builds all indexes.
     ///
     /// # Panics

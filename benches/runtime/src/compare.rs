@@ -1,6 +1,6 @@
 //! Runs all servers with all loads, interleaved, and prints medians and ranges.
 
-use crate::{AppendServerKind, cpu_time};
+use crate::{RuntimeBenchServerKind, cpu_time};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{BufRead, BufReader, Write};
@@ -21,7 +21,7 @@ pub struct RuntimeCompareOptions {
     runs: usize,
     /// Servers to compare.
     #[arg(long, value_enum, value_delimiter = ',', default_values = ["ring", "epoll"])]
-    kinds: Vec<AppendServerKind>,
+    kinds: Vec<RuntimeBenchServerKind>,
     /// Loads: 1k, 64k, paced.
     #[arg(long, value_delimiter = ',', default_values = ["1k", "64k", "paced"])]
     loads: Vec<String>,
@@ -34,7 +34,7 @@ pub struct RuntimeCompareOptions {
     quiet_percent: Option<f64>,
 }
 
-struct FrameWorkload {
+struct RuntimeBenchWorkload {
     name: &'static str,
     frame_bytes: usize,
     connections: usize,
@@ -45,8 +45,8 @@ struct FrameWorkload {
     figure: &'static str,
 }
 
-const LOADS: [FrameWorkload; 3] = [
-    FrameWorkload {
+const LOADS: [RuntimeBenchWorkload; 3] = [
+    RuntimeBenchWorkload {
         name: "1k",
         frame_bytes: 1 << 10,
         connections: 64,
@@ -55,7 +55,7 @@ const LOADS: [FrameWorkload; 3] = [
         frames: 25_000,
         figure: "server_us_per_frame",
     },
-    FrameWorkload {
+    RuntimeBenchWorkload {
         name: "64k",
         frame_bytes: 64 << 10,
         connections: 8,
@@ -64,7 +64,7 @@ const LOADS: [FrameWorkload; 3] = [
         frames: 8_000,
         figure: "server_s_per_gb",
     },
-    FrameWorkload {
+    RuntimeBenchWorkload {
         name: "paced",
         frame_bytes: 64 << 10,
         connections: 8,
@@ -137,9 +137,9 @@ fn row(all: &[f64], control: Option<&Vec<f64>>) -> String {
 }
 
 /// A server process that is killed when this is dropped.
-struct AppendServerProcess(Child);
+struct RuntimeBenchServerProcess(Child);
 
-impl Drop for AppendServerProcess {
+impl Drop for RuntimeBenchServerProcess {
     fn drop(&mut self) {
         // An error means that it has already ended.
         let _ = self.0.kill();
@@ -150,8 +150,8 @@ impl Drop for AppendServerProcess {
 /// Waits until the machine is idle, and repeats the run if it was disturbed.
 fn run_quietly(
     options: &RuntimeCompareOptions,
-    load: &FrameWorkload,
-    kind: AppendServerKind,
+    load: &RuntimeBenchWorkload,
+    kind: RuntimeBenchServerKind,
     percent: f64,
 ) -> Result<String, Box<dyn Error>> {
     loop {
@@ -169,15 +169,15 @@ fn run_quietly(
 
 fn run_once(
     options: &RuntimeCompareOptions,
-    load: &FrameWorkload,
-    kind: AppendServerKind,
+    load: &RuntimeBenchWorkload,
+    kind: RuntimeBenchServerKind,
 ) -> Result<String, Box<dyn Error>> {
     let program = std::env::current_exe()?;
     let file = options.directory.join("runtime-bench.appended");
     let frames = (load.frames / options.shorten).max(1);
     warm_up_memory(&file, frames * load.frame_bytes as u64)?;
     let kind = clap::ValueEnum::to_possible_value(&kind).expect("all kinds have names");
-    let mut server = AppendServerProcess(
+    let mut server = RuntimeBenchServerProcess(
         Command::new(&program)
             .args(["serve", "--kind", kind.get_name(), "--file"])
             .arg(&file)

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct FrameLoadOptions {
+pub struct RuntimeBenchLoadGeneratorOptions {
     /// Address of the server.
     #[arg(long)]
     pub to: SocketAddr,
@@ -43,7 +43,7 @@ pub struct FrameLoadOptions {
     pub frames: u64,
 }
 
-struct FrameLoadState {
+struct RuntimeBenchLoadGeneratorState {
     frame: Bytes,
     expected_response: [u8; RESPONSE_BYTES],
     left_to_send: Cell<u64>,
@@ -52,10 +52,10 @@ struct FrameLoadState {
     done: ring::event::LocalNotify,
 }
 
-pub fn run(options: &FrameLoadOptions) -> Result<(), Box<dyn Error>> {
+pub fn run(options: &RuntimeBenchLoadGeneratorOptions) -> Result<(), Box<dyn Error>> {
     ring::affinity::pin_to_core(options.core)?;
     let frame = build(options.frame_bytes);
-    let run = Rc::new(FrameLoadState {
+    let run = Rc::new(RuntimeBenchLoadGeneratorState {
         expected_response: *frame.last_chunk().expect("a frame ends with its CRC"),
         frame: Bytes::from(frame),
         left_to_send: Cell::new(options.frames),
@@ -66,7 +66,10 @@ pub fn run(options: &FrameLoadOptions) -> Result<(), Box<dyn Error>> {
     ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(drive(options, run))
 }
 
-async fn drive(options: &FrameLoadOptions, run: Rc<FrameLoadState>) -> Result<(), Box<dyn Error>> {
+async fn drive(
+    options: &RuntimeBenchLoadGeneratorOptions,
+    run: Rc<RuntimeBenchLoadGeneratorState>,
+) -> Result<(), Box<dyn Error>> {
     let mut streams = Vec::new();
     for _ in 0..options.connections {
         let stream = connect(options.to).await?;
@@ -126,7 +129,7 @@ struct CpuSecondsByProcess {
 }
 
 impl CpuSecondsByProcess {
-    fn now(options: &FrameLoadOptions) -> std::io::Result<Self> {
+    fn now(options: &RuntimeBenchLoadGeneratorOptions) -> std::io::Result<Self> {
         Ok(Self {
             server: cpu_time::of_process(options.server_pid)?.as_secs_f64(),
             load: cpu_time::of_process(std::process::id())?.as_secs_f64(),
@@ -147,7 +150,7 @@ impl std::ops::Sub for CpuSecondsByProcess {
     }
 }
 
-impl FrameLoadState {
+impl RuntimeBenchLoadGeneratorState {
     async fn stay_awake(self: Rc<Self>) {
         while self.responses_left.get() > 0 {
             ring::yield_to_end_of_turn().await;

@@ -1,7 +1,7 @@
 //! Measures messages between two cores, with few or many round trips in progress.
 
 use crate::cpu_time;
-use ring::mailbox::{Receiver, Sender, channel};
+use ring::mailbox::{MailboxReceiver, MailboxSender, channel};
 use std::error::Error;
 use std::thread;
 use std::time::Instant;
@@ -45,7 +45,7 @@ fn on_core<T>(core: usize, future: impl Future<Output = T>) -> Result<T, Box<dyn
     Ok(ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(future))
 }
 
-async fn echo(mut incoming_requests: Receiver<u64>, response: Sender<u64>) {
+async fn echo(mut incoming_requests: MailboxReceiver<u64>, response: MailboxSender<u64>) {
     let mut batch = Vec::new();
     while incoming_requests.recv_batch(&mut batch).await > 0 {
         for request in batch.drain(..) {
@@ -57,8 +57,8 @@ async fn echo(mut incoming_requests: Receiver<u64>, response: Sender<u64>) {
 }
 
 async fn send_requests(
-    requests: Sender<u64>,
-    mut responses: Receiver<u64>,
+    requests: MailboxSender<u64>,
+    mut responses: MailboxReceiver<u64>,
     round_trips: u64,
     outstanding: u64,
 ) -> u64 {

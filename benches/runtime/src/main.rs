@@ -5,7 +5,7 @@
 //! `serve` and `load`. `write` measures file writes, and `mailbox` measures messages between cores.
 
 use clap::{Parser, Subcommand};
-use serve_epoll::FileWriteBatching;
+use serve_epoll::EpollBenchServerWriteBatching;
 use std::error::Error;
 
 mod append_frame;
@@ -29,9 +29,9 @@ struct RuntimeBenchArgs {
 #[derive(Subcommand)]
 enum RuntimeBenchCommand {
     /// Run an append server until it is killed.
-    Serve(AppendServerOptions),
+    Serve(RuntimeBenchServerOptions),
     /// Send load to a server and print its CPU time and latencies.
-    Load(load::FrameLoadOptions),
+    Load(load::RuntimeBenchLoadGeneratorOptions),
     /// Run all servers with all loads, interleaved, and print medians.
     Compare(compare::RuntimeCompareOptions),
     /// Send messages between two cores and print their cost.
@@ -42,7 +42,7 @@ enum RuntimeBenchCommand {
 
 /// The server to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum AppendServerKind {
+enum RuntimeBenchServerKind {
     /// This repository's runtime.
     Ring,
     /// A hand-written loop of epoll, read, pwritev and write.
@@ -54,10 +54,10 @@ enum AppendServerKind {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-struct AppendServerOptions {
+struct RuntimeBenchServerOptions {
     /// The server to run.
     #[arg(long, value_enum)]
-    kind: AppendServerKind,
+    kind: RuntimeBenchServerKind,
     /// Core to run on.
     #[arg(long, default_value_t = 0)]
     core: usize,
@@ -77,17 +77,21 @@ fn main() -> Result<(), Box<dyn Error>> {
         RuntimeBenchCommand::Serve(options) => {
             ring::affinity::pin_to_core(options.core)?;
             match options.kind {
-                AppendServerKind::Ring => serve_ring::serve(&options, announce),
-                AppendServerKind::Epoll => {
-                    serve_epoll::serve(&options, FileWriteBatching::PerConnection, announce)
-                }
-                AppendServerKind::EpollGathering => {
-                    serve_epoll::serve(&options, FileWriteBatching::PerWakeUp, announce)
+                RuntimeBenchServerKind::Ring => serve_ring::serve(&options, announce),
+                RuntimeBenchServerKind::Epoll => serve_epoll::serve(
+                    &options,
+                    EpollBenchServerWriteBatching::PerConnection,
+                    announce,
+                ),
+                RuntimeBenchServerKind::EpollGathering => {
+                    serve_epoll::serve(&options, EpollBenchServerWriteBatching::PerWakeUp, announce)
                 }
                 #[cfg(feature = "tokio-uring")]
-                AppendServerKind::TokioUring => serve_tokio_uring::serve(&options, announce),
+                RuntimeBenchServerKind::TokioUring => serve_tokio_uring::serve(&options, announce),
                 #[cfg(not(feature = "tokio-uring"))]
-                AppendServerKind::TokioUring => Err("built without the feature tokio-uring".into()),
+                RuntimeBenchServerKind::TokioUring => {
+                    Err("built without the feature tokio-uring".into())
+                }
             }
         }
         RuntimeBenchCommand::Load(options) => load::run(&options),

@@ -4,7 +4,7 @@
 //! gathering server reads from all ready connections, writes all complete frames with one
 //! `pwritev`, and then responds. This is the minimum number of system calls.
 
-use crate::AppendServerOptions;
+use crate::RuntimeBenchServerOptions;
 use crate::append_frame::check_complete;
 use std::collections::HashMap;
 use std::error::Error;
@@ -18,7 +18,7 @@ const LISTENER: u64 = u64::MAX;
 /// `IOV_MAX`.
 const VECTORS_MAX: usize = 1024;
 
-struct EpollAppendConnection {
+struct EpollBenchServerConnection {
     stream: TcpStream,
     buffer: Vec<u8>,
     filled: usize,
@@ -29,7 +29,7 @@ struct EpollAppendConnection {
 
 /// Which frames are written together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileWriteBatching {
+pub enum EpollBenchServerWriteBatching {
     /// The frames of one connection.
     PerConnection,
     /// All frames received after a wake-up.
@@ -37,8 +37,8 @@ pub enum FileWriteBatching {
 }
 
 pub fn serve(
-    options: &AppendServerOptions,
-    gather: FileWriteBatching,
+    options: &RuntimeBenchServerOptions,
+    gather: EpollBenchServerWriteBatching,
     announce: fn(SocketAddr),
 ) -> Result<(), Box<dyn Error>> {
     let file = File::create(&options.file)?;
@@ -53,7 +53,7 @@ pub fn serve(
     // SAFETY: the descriptor was just created and has no other owner.
     let epoll = unsafe { OwnedFd::from_raw_fd(epoll_fd) };
     watch(&epoll, &listener, LISTENER)?;
-    let mut connections = HashMap::<u64, EpollAppendConnection>::new();
+    let mut connections = HashMap::<u64, EpollBenchServerConnection>::new();
     let mut events = [libc::epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
     let mut ready = Vec::new();
     let mut position = 0;
@@ -66,7 +66,7 @@ pub fn serve(
                 stream.set_nonblocking(true)?;
                 let key = stream.as_raw_fd() as u64;
                 watch(&epoll, &stream, key)?;
-                connections.insert(key, EpollAppendConnection::new(stream, receive_bytes));
+                connections.insert(key, EpollBenchServerConnection::new(stream, receive_bytes));
                 continue;
             }
             let connection = connections
@@ -77,7 +77,7 @@ pub fn serve(
                 Ok(false) => {}
                 Err(_) => drop(connections.remove(&key)),
             }
-            if gather == FileWriteBatching::PerConnection {
+            if gather == EpollBenchServerWriteBatching::PerConnection {
                 position += write_and_respond(&file, &mut connections, &mut ready, position)?;
             }
         }
@@ -87,7 +87,7 @@ pub fn serve(
 
 fn write_and_respond(
     file: &File,
-    connections: &mut HashMap<u64, EpollAppendConnection>,
+    connections: &mut HashMap<u64, EpollBenchServerConnection>,
     ready: &mut Vec<u64>,
     position: u64,
 ) -> io::Result<u64> {
@@ -101,7 +101,7 @@ fn write_and_respond(
     Ok(written)
 }
 
-impl EpollAppendConnection {
+impl EpollBenchServerConnection {
     fn new(stream: TcpStream, receive_bytes: usize) -> Self {
         let buffer = vec![0; receive_bytes];
         Self {
@@ -140,7 +140,7 @@ impl EpollAppendConnection {
 
 fn write_frames(
     file: &File,
-    connections: &HashMap<u64, EpollAppendConnection>,
+    connections: &HashMap<u64, EpollBenchServerConnection>,
     ready: &[u64],
     position: u64,
 ) -> io::Result<u64> {

@@ -1,12 +1,12 @@
 //! The append server on `ring`, structured like chiplog: one task per connection, and one writer
 //! that combines the frames of all connections.
 
-use crate::AppendServerOptions;
+use crate::RuntimeBenchServerOptions;
 use crate::append_frame::{RESPONSE_BYTES, check_complete};
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::LocalNotify;
-use ring::file::{File, FileWriteMode};
+use ring::file::{File, RingOrInlineWriteMode};
 use ring::net::{TcpListener, TcpStream};
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -15,7 +15,7 @@ use std::rc::Rc;
 
 /// The queue of the writer, and its progress.
 #[derive(Default)]
-struct RingAppendQueue {
+struct IoUringBenchServerWriteQueue {
     queue: RefCell<Vec<Bytes>>,
     queued: Cell<u64>,
     written: Cell<u64>,
@@ -24,21 +24,21 @@ struct RingAppendQueue {
 }
 
 pub fn serve(
-    options: &AppendServerOptions,
+    options: &RuntimeBenchServerOptions,
     announce: fn(SocketAddr),
 ) -> Result<(), Box<dyn Error>> {
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default())?;
     let mut file = File::from_std(std::fs::File::create(&options.file)?);
     match options.write_path.as_str() {
-        "ring" => file = file.with_write_path(FileWriteMode::Ring),
-        "inline" => file = file.with_write_path(FileWriteMode::Inline),
+        "ring" => file = file.with_write_path(RingOrInlineWriteMode::Ring),
+        "inline" => file = file.with_write_path(RingOrInlineWriteMode::Inline),
         _ => {}
     }
     let receive_bytes = (options.frame_bytes * 4).max(4096);
     runtime.block_on(async move {
         let listener = TcpListener::bind("127.0.0.1:0".parse()?, 1024)?;
         announce(listener.local_addr()?);
-        let appends = Rc::new(RingAppendQueue::default());
+        let appends = Rc::new(IoUringBenchServerWriteQueue::default());
         ring::spawn(write(file, appends.clone()));
         loop {
             let (stream, _) = listener.accept().await?;
@@ -48,7 +48,11 @@ pub fn serve(
     })
 }
 
-async fn connection(stream: TcpStream, appends: Rc<RingAppendQueue>, receive_bytes: usize) {
+async fn connection(
+    stream: TcpStream,
+    appends: Rc<IoUringBenchServerWriteQueue>,
+    receive_bytes: usize,
+) {
     let mut buffer = PooledBuffer::with_capacity(receive_bytes);
     loop {
         let received;
@@ -72,7 +76,7 @@ async fn connection(stream: TcpStream, appends: Rc<RingAppendQueue>, receive_byt
     }
 }
 
-impl RingAppendQueue {
+impl IoUringBenchServerWriteQueue {
     async fn append(&self, frames: Bytes) {
         self.queue.borrow_mut().push(frames);
         let ticket = self.queued.get() + 1;
@@ -86,7 +90,7 @@ impl RingAppendQueue {
     }
 }
 
-async fn write(file: File, appends: Rc<RingAppendQueue>) {
+async fn write(file: File, appends: Rc<IoUringBenchServerWriteQueue>) {
     let mut position = 0;
     loop {
         appends.wake_writer.wait().await;

@@ -1,7 +1,7 @@
 //! The append server on tokio-uring 0.5, with one task per connection and one writer. It writes
 //! with `pwritev` on its own thread, which is cheaper than tokio-uring's write operation.
 
-use crate::AppendServerOptions;
+use crate::RuntimeBenchServerOptions;
 use crate::append_frame::check_complete;
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -14,7 +14,7 @@ use tokio_uring::buf::BoundedBuf;
 use tokio_uring::net::{TcpListener, TcpStream};
 
 #[derive(Default)]
-struct TokioAppendQueue {
+struct TokioBenchServerWriteQueue {
     queue: RefCell<Vec<Vec<u8>>>,
     queued: Cell<u64>,
     written: Cell<u64>,
@@ -25,7 +25,7 @@ struct TokioAppendQueue {
 }
 
 pub fn serve(
-    options: &AppendServerOptions,
+    options: &RuntimeBenchServerOptions,
     announce: fn(SocketAddr),
 ) -> Result<(), Box<dyn Error>> {
     let file = File::create(&options.file)?;
@@ -33,7 +33,7 @@ pub fn serve(
     tokio_uring::start(async move {
         let listener = TcpListener::bind("127.0.0.1:0".parse()?)?;
         announce(listener.local_addr()?);
-        let appends = Rc::new(TokioAppendQueue::default());
+        let appends = Rc::new(TokioBenchServerWriteQueue::default());
         tokio_uring::spawn(write(file, appends.clone()));
         loop {
             let (stream, _) = listener.accept().await?;
@@ -43,7 +43,11 @@ pub fn serve(
     })
 }
 
-async fn connection(stream: TcpStream, appends: Rc<TokioAppendQueue>, receive_bytes: usize) {
+async fn connection(
+    stream: TcpStream,
+    appends: Rc<TokioBenchServerWriteQueue>,
+    receive_bytes: usize,
+) {
     let mut buffer = Vec::with_capacity(receive_bytes);
     let mut responses = Vec::new();
     loop {
@@ -75,7 +79,7 @@ async fn connection(stream: TcpStream, appends: Rc<TokioAppendQueue>, receive_by
     }
 }
 
-impl TokioAppendQueue {
+impl TokioBenchServerWriteQueue {
     async fn append(&self, frames: Vec<u8>) {
         self.queue.borrow_mut().push(frames);
         let ticket = self.queued.get() + 1;
@@ -89,7 +93,7 @@ impl TokioAppendQueue {
     }
 }
 
-async fn write(file: File, appends: Rc<TokioAppendQueue>) {
+async fn write(file: File, appends: Rc<TokioBenchServerWriteQueue>) {
     let mut position = 0;
     loop {
         appends.wake_writer.notified().await;

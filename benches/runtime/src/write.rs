@@ -5,7 +5,7 @@ use crate::cpu_time;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use ring::event::LocalNotify;
-use ring::file::{FallocateMode, File, FileWriteMode};
+use ring::file::{FallocateMode, File, RingOrInlineWriteMode};
 use ring::timer;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub struct WriteBenchOptions {
     directory: PathBuf,
     /// How to write.
     #[arg(long, value_enum, default_value = "ring")]
-    path: FileWriteMethod,
+    path: IoUringOrBlockingWrite,
     /// Size of a write in bytes.
     #[arg(long, default_value_t = 128 << 10)]
     piece_bytes: u64,
@@ -52,7 +52,7 @@ pub struct WriteBenchOptions {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum FileWriteMethod {
+enum IoUringOrBlockingWrite {
     Ring,
     Inline,
 }
@@ -93,8 +93,8 @@ async fn drive(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
         let path = options.directory.join(format!("runtime-bench.written.{i}"));
         let file =
             File::from_std(std::fs::File::create(&path)?).with_write_path(match options.path {
-                FileWriteMethod::Ring => FileWriteMode::Ring,
-                FileWriteMethod::Inline => FileWriteMode::Inline,
+                IoUringOrBlockingWrite::Ring => RingOrInlineWriteMode::Ring,
+                IoUringOrBlockingWrite::Inline => RingOrInlineWriteMode::Inline,
             });
         match options.allocate {
             PreallocationMode::No => {}

@@ -25,7 +25,7 @@ const OPERATION_ALL: i8 = 2;
 
 /// An ACL that allows or denies a user every operation on topics, from any host.
 #[derive(Clone, Debug)]
-pub struct TopicAcl {
+pub struct BenchTopicAcl {
     /// The name without `User:`.
     pub user: String,
     /// The name of a topic, or the beginning of names.
@@ -33,12 +33,12 @@ pub struct TopicAcl {
     /// Whether `topic` is the beginning of names.
     pub is_prefix: bool,
     /// What the ACL decides.
-    pub permission: TopicAclPermission,
+    pub permission: BenchAclPermissionType,
 }
 
 /// The decision of an ACL, with its code in requests.
 #[derive(Clone, Copy, Debug)]
-pub enum TopicAclPermission {
+pub enum BenchAclPermissionType {
     /// Takes precedence over every ACL that allows.
     Deny = 2,
     /// Applies unless another ACL denies.
@@ -75,11 +75,11 @@ impl BenchAdminClient {
     }
 
     /// Creates the ACLs, in several requests if there are many.
-    pub fn create_acls(&mut self, acls: &[TopicAcl]) -> Result<()> {
+    pub fn create_acls(&mut self, acls: &[BenchTopicAcl]) -> Result<()> {
         let api = self.negotiate(ApiKey::CreateAcls, 1..=3)?;
         for acls in acls.chunks(ACLS_PER_REQUEST) {
             let request = CreateAclsRequest {
-                creations: acls.iter().map(TopicAcl::creation).collect(),
+                creations: acls.iter().map(BenchTopicAcl::creation).collect(),
             };
             let frame = self.send(api, |out| request.encode(out, api.version))?;
             for result in &frame.decode(CreateAclsResponse::decode)?.results {
@@ -114,7 +114,7 @@ impl BenchAdminClient {
     }
 }
 
-impl TopicAcl {
+impl BenchTopicAcl {
     fn creation(&self) -> AclCreation<'_> {
         AclCreation {
             resource_type: RESOURCE_TOPIC,

@@ -19,8 +19,8 @@ const PAUSE_PER_PARTITION: Nanos = Nanos(5_000);
 const SAMPLE_MAX: usize = 20;
 
 /// A producer for all partitions of a cluster.
-pub struct AvailabilityProbe {
-    links: BTreeMap<i32, ProbeConnection>,
+pub struct PartitionWriteAvailabilityProbe {
+    links: BTreeMap<i32, AvailabilityProbeBrokerConnection>,
     /// The id of the broker whose metadata is used to find the leaders.
     informant: i32,
     leaders: BTreeMap<PartitionName, i32>,
@@ -28,18 +28,21 @@ pub struct AvailabilityProbe {
 }
 
 /// A connection that is opened again after an error.
-struct ProbeConnection {
+struct AvailabilityProbeBrokerConnection {
     address: SocketAddr,
     connection: Option<BenchAdminClient>,
 }
 
-impl AvailabilityProbe {
+impl PartitionWriteAvailabilityProbe {
     /// Writes to all partitions once. The broker `informant` must run whenever the probe is used.
     pub fn start(cluster: &ZkBenchCluster, informant: i32) -> Result<Self> {
-        let links = cluster.brokers.iter().map(|broker| ProbeConnection {
-            address: broker.address,
-            connection: None,
-        });
+        let links = cluster
+            .brokers
+            .iter()
+            .map(|broker| AvailabilityProbeBrokerConnection {
+                address: broker.address,
+                connection: None,
+            });
         let partitions = cluster.connect(informant)?.leaderships()?.into_iter();
         let mut probe = Self {
             links: BROKERS.into_iter().zip(links).collect(),
@@ -112,7 +115,7 @@ impl AvailabilityProbe {
     }
 }
 
-impl ProbeConnection {
+impl AvailabilityProbeBrokerConnection {
     /// The result of a request; empty if the broker does not respond.
     fn send_request<T>(
         &mut self,

@@ -6,21 +6,24 @@
 use std::fs::File;
 use std::path::Path;
 
-use benches::{IoContext, Result};
+use benches::{IoErrorContextExt, Result};
 use rustix::fs::{Advice, fadvise};
 
-use crate::broker::{BenchBroker, BrokerImplementation};
-use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 
 /// Evicts the binaries of the selected sides, and starts each once with its data in `dir`. Pages that a running
 /// process has mapped are not evicted.
-pub fn reload(options: &ComparisonOptions, dir: &Path) -> Result<()> {
+pub fn reload(options: &BrokerComparisonBenchOptions, dir: &Path) -> Result<()> {
     let mut makes = Vec::new();
-    for side in options.sides().filter(|it| *it != ComparisonSide::Kafka) {
+    for side in options
+        .sides()
+        .filter(|it| *it != BrokerComparisonBenchParticipant::Kafka)
+    {
         makes.extend(options.make(side)?);
     }
     for make in &makes {
-        if let BrokerImplementation::Chiplog { binary, .. } = make {
+        if let BenchBrokerBinaryAndSettings::Chiplog { binary, .. } = make {
             evict(binary).context(format!("evicting {}", binary.display()))?;
         }
     }

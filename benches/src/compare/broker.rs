@@ -10,7 +10,7 @@ use std::process::Command;
 
 use benches::admin_client::BenchAdminClient;
 use benches::clock::Nanos;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 
@@ -28,7 +28,7 @@ const CLUSTER_ID: &str = "Y2hpcGxvZy1iZW5jaGVzMQ";
 
 /// A type of broker with its settings.
 #[derive(Clone, Debug)]
-pub enum BrokerImplementation {
+pub enum BenchBrokerBinaryAndSettings {
     /// chiplog: the path of its binary, and additional settings.
     Chiplog {
         binary: PathBuf,
@@ -50,7 +50,7 @@ pub struct BenchZkBrokerConfig {
 
 /// What a broker has beyond a standalone one with a plain listener.
 #[derive(Default)]
-pub struct ExtraBrokerSetup {
+pub struct BenchBrokerExtraConfig {
     /// The cluster that it joins.
     pub cluster: Option<BenchZkBrokerConfig>,
     /// More listeners, which are named as their protocols.
@@ -74,24 +74,28 @@ pub struct BenchBroker {
 impl BenchBroker {
     /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
     /// response.
-    pub fn start(make: &BrokerImplementation, dir: &Path, placement: CpuAffinity) -> Result<Self> {
-        Self::start_with(make, &ExtraBrokerSetup::default(), dir, placement)
+    pub fn start(
+        make: &BenchBrokerBinaryAndSettings,
+        dir: &Path,
+        placement: CpuAffinity,
+    ) -> Result<Self> {
+        Self::start_with(make, &BenchBrokerExtraConfig::default(), dir, placement)
     }
 
     /// Like [`BenchBroker::start`], with `additions`.
     pub fn start_with(
-        make: &BrokerImplementation,
-        additions: &ExtraBrokerSetup,
+        make: &BenchBrokerBinaryAndSettings,
+        additions: &BenchBrokerExtraConfig,
         dir: &Path,
         placement: CpuAffinity,
     ) -> Result<Self> {
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let address = free_address()?;
         let mut command = match make {
-            BrokerImplementation::Chiplog { binary, settings } => {
+            BenchBrokerBinaryAndSettings::Chiplog { binary, settings } => {
                 chiplog(binary, settings, additions, dir, address)?
             }
-            BrokerImplementation::Kafka { libs, settings } => {
+            BenchBrokerBinaryAndSettings::Kafka { libs, settings } => {
                 kafka(libs, settings, additions, dir, address)?
             }
         };
@@ -158,7 +162,7 @@ impl BenchBroker {
     }
 }
 
-impl BrokerImplementation {
+impl BenchBrokerBinaryAndSettings {
     /// The name in tables.
     pub fn name(&self) -> &'static str {
         match self {
@@ -192,7 +196,7 @@ fn has_entry(dir: &Path, prefix: &str) -> Result<bool> {
 }
 
 /// The settings of both brokers.
-fn common_settings(dir: &Path, listeners: &str, additions: &ExtraBrokerSetup) -> String {
+fn common_settings(dir: &Path, listeners: &str, additions: &BenchBrokerExtraConfig) -> String {
     format!(
         "log.dirs={}\n\
          num.partitions=1\n\
@@ -206,7 +210,7 @@ fn common_settings(dir: &Path, listeners: &str, additions: &ExtraBrokerSetup) ->
 }
 
 /// The listeners for clients, of which the plain one is at `address`.
-fn listeners(address: SocketAddr, additions: &ExtraBrokerSetup) -> String {
+fn listeners(address: SocketAddr, additions: &BenchBrokerExtraConfig) -> String {
     let all = [&[("PLAINTEXT", address)], additions.listeners.as_slice()].concat();
     let all = all.iter().map(|(name, at)| format!("{name}://{at}"));
     all.collect::<Vec<_>>().join(",")
@@ -221,7 +225,7 @@ fn zk_settings(zk_placement: &BenchZkBrokerConfig) -> String {
 fn chiplog(
     binary: &Path,
     settings: &[String],
-    additions: &ExtraBrokerSetup,
+    additions: &BenchBrokerExtraConfig,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {
@@ -240,7 +244,7 @@ fn chiplog(
 fn kafka(
     libs: &Path,
     overrides: &[String],
-    additions: &ExtraBrokerSetup,
+    additions: &BenchBrokerExtraConfig,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {

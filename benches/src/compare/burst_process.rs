@@ -10,15 +10,15 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 
-use benches::{BenchError, IoContext, Result, login_burst};
+use benches::{BenchError, IoErrorContextExt, Result, login_burst};
 use clap::Args;
 
-use crate::compared_server::ListenerAccess;
+use crate::compared_server::BenchClientConnectionSettings;
 use crate::secured_server;
 
 /// The options of `bench-compare login-bursts`.
 #[derive(Args)]
-pub struct LoginBurstOptions {
+pub struct LoginBurstBenchOptions {
     /// Address of the listener.
     #[arg(long)]
     broker: SocketAddr,
@@ -33,7 +33,7 @@ pub struct LoginBurstOptions {
 /// Calls `measure` while bursts follow each other. Returns its result and the mean seconds of a burst. A login that
 /// fails is an error.
 pub fn during_bursts<T>(
-    access: &ListenerAccess,
+    access: &BenchClientConnectionSettings,
     clients: usize,
     measure: impl FnOnce() -> Result<T>,
 ) -> Result<(T, f64)> {
@@ -56,9 +56,9 @@ pub fn during_bursts<T>(
 }
 
 /// Repeats bursts until the standard input is closed, and prints their mean seconds.
-pub fn run(options: LoginBurstOptions) -> Result<()> {
+pub fn run(options: LoginBurstBenchOptions) -> Result<()> {
     ring::set_idle_policy().context("lowering the priority")?;
-    let broker = secured_server::endpoint(&ListenerAccess {
+    let broker = secured_server::endpoint(&BenchClientConnectionSettings {
         address: options.broker,
         properties: options.command_config,
     })?;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use benches::clock::Nanos;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 

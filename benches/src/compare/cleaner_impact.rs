@@ -9,10 +9,10 @@ use std::fs;
 use benches::clock::Nanos;
 use benches::latency::LatencyPercentiles;
 use benches::produce::ProduceBenchOptions;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 
-use crate::compared_server::ComparedServer;
-use crate::options::{BenchScenario, ComparisonOptions};
+use crate::compared_server::BenchServerUnderTest;
+use crate::options::{BenchScenario, BrokerComparisonBenchOptions};
 use crate::workloads::{self, NamedMetrics};
 
 /// The number of keys in the topic to compact: at most a tenth of a partition's records remain.
@@ -33,8 +33,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Measures one pair; returns `None` for the bare loops, which have no cleaner.
 pub fn measure(
-    options: &ComparisonOptions,
-    who: &ComparedServer,
+    options: &BrokerComparisonBenchOptions,
+    who: &BenchServerUnderTest,
     run: usize,
 ) -> Result<Option<NamedMetrics>> {
     let Some(pid) = who.pid() else {
@@ -82,7 +82,7 @@ fn figures(without: &CleanerImpactSample, with: &CleanerImpactSample) -> NamedMe
     ]
 }
 
-fn filling(options: &ComparisonOptions) -> ProduceBenchOptions {
+fn filling(options: &BrokerComparisonBenchOptions) -> ProduceBenchOptions {
     let settings = [
         "cleanup.policy=compact".to_owned(),
         format!("segment.bytes={SEGMENT_BYTES}"),
@@ -98,8 +98,8 @@ fn filling(options: &ComparisonOptions) -> ProduceBenchOptions {
 }
 
 fn beside_cleaner(
-    options: &ComparisonOptions,
-    who: &ComparedServer,
+    options: &BrokerComparisonBenchOptions,
+    who: &BenchServerUnderTest,
     pid: u32,
     garbage: &str,
     run: usize,
@@ -119,8 +119,8 @@ fn beside_cleaner(
 }
 
 fn load(
-    options: &ComparisonOptions,
-    who: &ComparedServer,
+    options: &BrokerComparisonBenchOptions,
+    who: &BenchServerUnderTest,
     pid: u32,
     topic: &str,
 ) -> Result<CleanerImpactSample> {

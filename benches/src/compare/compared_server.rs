@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 
 use benches::Result;
 use benches::admin_client::BenchAdminClient;
-use benches::consume::{self, ConsumeBenchOptions, ConsumeReport};
-use benches::produce::{self, ProduceBenchOptions, ProduceReport};
+use benches::consume::{self, ConsumeBenchOptions, ConsumeBenchReport};
+use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
 
-use crate::broker::{BenchBroker, ExtraBrokerSetup};
+use crate::broker::{BenchBroker, BenchBrokerExtraConfig};
 use crate::child_process::CpuAffinity;
-use crate::floor_process::{BareLoopKind, BareLoopProcess};
-use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::floor_process::{MinimalBenchServerKind, MinimalBenchServerProcess};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::workloads::{CONSUME_PASSES, PARTITIONS};
 
 /// A participant of the comparison.
-pub struct ComparedServer {
-    pub side: ComparisonSide,
+pub struct BenchServerUnderTest {
+    pub side: BrokerComparisonBenchParticipant,
     /// `None` for the bare loops.
     broker: Option<BenchBroker>,
     dir: PathBuf,
@@ -25,24 +25,28 @@ pub struct ComparedServer {
 }
 
 /// How a client reaches a listener.
-pub struct ListenerAccess {
+pub struct BenchClientConnectionSettings {
     pub address: SocketAddr,
     /// The file with the client's properties; `None` for a plain listener.
     pub properties: Option<PathBuf>,
 }
 
-impl ComparedServer {
+impl BenchServerUnderTest {
     /// Starts the broker of a side, if it has one, with its data in `dir`.
-    pub fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<Self> {
-        Self::start_with(side, options, dir, &ExtraBrokerSetup::default())
+    pub fn start(
+        side: BrokerComparisonBenchParticipant,
+        options: &BrokerComparisonBenchOptions,
+        dir: &Path,
+    ) -> Result<Self> {
+        Self::start_with(side, options, dir, &BenchBrokerExtraConfig::default())
     }
 
-    /// Like [`ComparedServer::start`], with `additions`.
+    /// Like [`BenchServerUnderTest::start`], with `additions`.
     pub fn start_with(
-        side: ComparisonSide,
-        options: &ComparisonOptions,
+        side: BrokerComparisonBenchParticipant,
+        options: &BrokerComparisonBenchOptions,
         dir: &Path,
-        additions: &ExtraBrokerSetup,
+        additions: &BenchBrokerExtraConfig,
     ) -> Result<Self> {
         let placement = options.server_placement();
         let own_dir = dir.join(side.name());
@@ -61,12 +65,16 @@ impl ComparedServer {
     }
 
     /// Produces to a new topic. The files of a bare loop are deleted afterwards.
-    pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceReport> {
+    pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceBenchReport> {
         if let Some(broker) = &self.broker {
             return self.produce_by(&broker.address.into(), topic, load);
         }
         let dir = self.dir.join("floor-receive");
-        let floor = BareLoopProcess::start(BareLoopKind::Receive, &dir, self.placement)?;
+        let floor = MinimalBenchServerProcess::start(
+            MinimalBenchServerKind::Receive,
+            &dir,
+            self.placement,
+        )?;
         let report = produce::run(ProduceBenchOptions {
             bootstrap_server: floor.address.to_string(),
             broker_pid: vec![floor.pid()],
@@ -80,17 +88,17 @@ impl ComparedServer {
     /// Produces to a new topic of the broker through one of its listeners.
     pub fn produce_by(
         &self,
-        access: &ListenerAccess,
+        access: &BenchClientConnectionSettings,
         topic: &str,
         load: ProduceBenchOptions,
-    ) -> Result<ProduceReport> {
+    ) -> Result<ProduceBenchReport> {
         produce::run(self.load_by(access, topic, load))
     }
 
     /// Directs a load to a new topic of the broker through one of its listeners.
     pub fn load_by(
         &self,
-        access: &ListenerAccess,
+        access: &BenchClientConnectionSettings,
         topic: &str,
         load: ProduceBenchOptions,
     ) -> ProduceBenchOptions {
@@ -107,24 +115,32 @@ impl ComparedServer {
     }
 
     /// Consumes a topic, or the prepared files of the bare loop.
-    pub fn consume(&self, topic: &str) -> Result<ConsumeReport> {
+    pub fn consume(&self, topic: &str) -> Result<ConsumeBenchReport> {
         if let Some(broker) = &self.broker {
             return self.consume_by(&broker.address.into(), topic);
         }
         let dir = self.dir.join("floor-sendfile");
-        let floor = BareLoopProcess::start(BareLoopKind::Sendfile, &dir, self.placement)?;
+        let floor = MinimalBenchServerProcess::start(
+            MinimalBenchServerKind::Sendfile,
+            &dir,
+            self.placement,
+        )?;
         let report = consume(&floor.address.into(), Some(floor.pid()), topic)?;
         floor.remove()?;
         Ok(report)
     }
 
     /// Consumes a topic of the broker through one of its listeners.
-    pub fn consume_by(&self, access: &ListenerAccess, topic: &str) -> Result<ConsumeReport> {
+    pub fn consume_by(
+        &self,
+        access: &BenchClientConnectionSettings,
+        topic: &str,
+    ) -> Result<ConsumeBenchReport> {
         consume(access, self.pid(), topic)
     }
 
     /// The plain listener. Panics for the bare loops.
-    pub fn plain(&self) -> ListenerAccess {
+    pub fn plain(&self) -> BenchClientConnectionSettings {
         let broker = self.broker.as_ref().expect("the server is a broker");
         broker.address.into()
     }
@@ -157,7 +173,7 @@ impl ComparedServer {
     }
 }
 
-impl From<SocketAddr> for ListenerAccess {
+impl From<SocketAddr> for BenchClientConnectionSettings {
     fn from(address: SocketAddr) -> Self {
         Self {
             address,
@@ -166,7 +182,11 @@ impl From<SocketAddr> for ListenerAccess {
     }
 }
 
-fn consume(access: &ListenerAccess, pid: Option<u32>, topic: &str) -> Result<ConsumeReport> {
+fn consume(
+    access: &BenchClientConnectionSettings,
+    pid: Option<u32>,
+    topic: &str,
+) -> Result<ConsumeBenchReport> {
     consume::run(ConsumeBenchOptions {
         bootstrap_server: access.address.to_string(),
         command_config: access.properties.clone(),

@@ -9,11 +9,11 @@ use benches::clock::Nanos;
 use benches::{BenchError, Result};
 use rustix::process::Signal;
 
-use crate::availability_probe::AvailabilityProbe;
+use crate::availability_probe::PartitionWriteAvailabilityProbe;
 use crate::broker::BenchBroker;
-use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::workloads::NamedMetrics;
-use crate::zk_cluster::{BROKERS, LeaderPlacement, ZkBenchCluster, reach};
+use crate::zk_cluster::{BROKERS, BenchPartitionLeaderPlacement, ZkBenchCluster, reach};
 
 /// The roles in the fail-over scenario.
 const CONTROLLER: i32 = BROKERS[0];
@@ -26,9 +26,9 @@ const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
 
 /// Kills and stops the leader of more and more partitions. Each side keeps its cluster for all runs.
 pub fn of_leaders(
-    options: &ComparisonOptions,
+    options: &BrokerComparisonBenchOptions,
     dir: &Path,
-    mut keep: impl FnMut(ComparisonSide, usize, NamedMetrics),
+    mut keep: impl FnMut(BrokerComparisonBenchParticipant, usize, NamedMetrics),
 ) -> Result<()> {
     let clusters = options
         .broker_sides()
@@ -39,7 +39,12 @@ pub fn of_leaders(
     let mut existing = 0;
     for count in counts {
         for (_, cluster) in &clusters {
-            grow(cluster, existing, count, LeaderPlacement::Only(LEADER))?;
+            grow(
+                cluster,
+                existing,
+                count,
+                BenchPartitionLeaderPlacement::Only(LEADER),
+            )?;
         }
         existing = count;
         let names = [
@@ -65,8 +70,8 @@ pub fn of_leaders(
 /// Restarts a new cluster with many partitions, and kills its controller. Such a cluster is busy even without
 /// clients, so only one runs at a time.
 pub fn of_large_cluster(
-    side: ComparisonSide,
-    options: &ComparisonOptions,
+    side: BrokerComparisonBenchParticipant,
+    options: &BrokerComparisonBenchOptions,
     dir: &Path,
 ) -> Result<NamedMetrics> {
     let mut cluster = start(side, options, dir)?;
@@ -75,9 +80,9 @@ pub fn of_large_cluster(
         &cluster,
         0,
         options.cluster_partitions,
-        LeaderPlacement::InTurn,
+        BenchPartitionLeaderPlacement::InTurn,
     )?;
-    let probe = AvailabilityProbe::start(&cluster, BYSTANDER)?;
+    let probe = PartitionWriteAvailabilityProbe::start(&cluster, BYSTANDER)?;
     let mut figures = vec![("creation to writes in all, s", seconds_since(begun))];
     figures.extend(restart_all(&mut cluster, probe)?);
     cluster.restore_leaders()?;
@@ -86,7 +91,11 @@ pub fn of_large_cluster(
     Ok(figures)
 }
 
-fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<ZkBenchCluster> {
+fn start(
+    side: BrokerComparisonBenchParticipant,
+    options: &BrokerComparisonBenchOptions,
+    dir: &Path,
+) -> Result<ZkBenchCluster> {
     let settings = format!(
         "zookeeper.session.timeout.ms={}\n\
          zookeeper.connection.timeout.ms=18000\n\
@@ -102,7 +111,7 @@ fn grow(
     cluster: &ZkBenchCluster,
     existing: u32,
     wanted: u32,
-    leaders: LeaderPlacement,
+    leaders: BenchPartitionLeaderPlacement,
 ) -> Result<()> {
     for first in (existing..wanted).step_by(TOPIC_PARTITIONS_MAX as usize) {
         let partitions = TOPIC_PARTITIONS_MAX.min(wanted - first);
@@ -113,7 +122,7 @@ fn grow(
 
 /// The times until all partitions have acknowledged a write: from the signal, and from the session's end.
 fn kill_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
-    let mut probe = AvailabilityProbe::start(cluster, BYSTANDER)?;
+    let mut probe = PartitionWriteAvailabilityProbe::start(cluster, BYSTANDER)?;
     let (killed, expired) = kill(cluster, LEADER)?;
     let written = probe.write_to_all()?;
     restore_leader(cluster)?;
@@ -122,7 +131,7 @@ fn kill_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
 
 /// The longest time without an acknowledgement, and the time until the process has ended.
 fn stop_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
-    let mut probe = AvailabilityProbe::start(cluster, BYSTANDER)?;
+    let mut probe = PartitionWriteAvailabilityProbe::start(cluster, BYSTANDER)?;
     let process = &mut cluster.broker_mut(LEADER).process;
     let (begun, mut took) = (Nanos::now(), None);
     process.signal(Signal::TERM);
@@ -148,7 +157,10 @@ fn restore_leader(cluster: &mut ZkBenchCluster) -> Result<()> {
 }
 
 /// Stops all brokers at once with SIGTERM, and starts them at once.
-fn restart_all(cluster: &mut ZkBenchCluster, mut probe: AvailabilityProbe) -> Result<NamedMetrics> {
+fn restart_all(
+    cluster: &mut ZkBenchCluster,
+    mut probe: PartitionWriteAvailabilityProbe,
+) -> Result<NamedMetrics> {
     let begun = Nanos::now();
     for broker in &mut cluster.brokers {
         broker.process.signal(Signal::TERM);
@@ -178,7 +190,7 @@ fn restart_all(cluster: &mut ZkBenchCluster, mut probe: AvailabilityProbe) -> Re
 fn kill_controller(cluster: &mut ZkBenchCluster) -> Result<NamedMetrics> {
     let controller = cluster.controller()?;
     let other = controller % BROKERS.len() as i32 + 1;
-    let mut probe = AvailabilityProbe::start(cluster, other)?;
+    let mut probe = PartitionWriteAvailabilityProbe::start(cluster, other)?;
     let (killed, expired) = kill(cluster, controller)?;
     let announced = reach("another controller is known", LOOK_AGAIN_AFTER, || {
         let known = cluster.connect(other).ok()?.membership().ok()?.controller;

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use benches::admin_client::BenchAdminClient;
 use benches::clock::Nanos;
-use benches::{IoContext, Result};
+use benches::{IoErrorContextExt, Result};
 
 use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};
@@ -17,29 +17,33 @@ const POLL_INTERVAL: Nanos = Nanos(1_000_000);
 
 /// The bare loop to run.
 #[derive(Clone, Copy, Debug)]
-pub enum BareLoopKind {
+pub enum MinimalBenchServerKind {
     /// Receive, CRC-32C, write; to a directory that is created and deleted.
     Receive,
     /// sendfile from a directory that `prepare` has filled.
     Sendfile,
 }
 
-pub struct BareLoopProcess {
+pub struct MinimalBenchServerProcess {
     process: BenchChildProcess,
     pub address: SocketAddr,
     removes: Option<PathBuf>,
 }
 
-impl BareLoopProcess {
+impl MinimalBenchServerProcess {
     /// Starts a bare loop and waits for its first response.
-    pub fn start(which: BareLoopKind, dir: &Path, placement: CpuAffinity) -> Result<Self> {
+    pub fn start(
+        which: MinimalBenchServerKind,
+        dir: &Path,
+        placement: CpuAffinity,
+    ) -> Result<Self> {
         let address = free_address()?;
         let own = std::env::current_exe().context("looking for the own program")?;
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let mut command = Command::new(own);
         let (name, removes) = match which {
-            BareLoopKind::Receive => ("floor-receive", Some(dir.to_owned())),
-            BareLoopKind::Sendfile => ("floor-sendfile", None),
+            MinimalBenchServerKind::Receive => ("floor-receive", Some(dir.to_owned())),
+            MinimalBenchServerKind::Sendfile => ("floor-sendfile", None),
         };
         command.args([name, "--listen", &address.to_string(), "--dir"]);
         command.arg(dir);

@@ -9,13 +9,13 @@ use std::thread;
 
 use benches::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
 use benches::clock::Nanos;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 use clap::{Args, value_parser};
 
-use crate::broker::{BenchBroker, BrokerImplementation};
+use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
 use crate::loop_disk::LoopDeviceMount;
-use crate::options::{ComparisonOptions, ComparisonSide};
-use crate::summary::MetricSpread;
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::summary::BenchMetricMedianAndRange;
 
 const TOPIC: &str = "frozen-disk";
 /// The pause of each client between two requests.
@@ -34,7 +34,7 @@ const CLIENTS: [&str; 4] = [
 
 /// The options of `bench-compare frozen-disk`.
 #[derive(Args, Clone, Debug)]
-pub struct FrozenDiskOptions {
+pub struct FrozenDiskBenchOptions {
     /// Types of file systems to try.
     #[arg(long, value_delimiter = ',', default_value = "ext4,xfs")]
     file_systems: Vec<String>,
@@ -46,11 +46,11 @@ pub struct FrozenDiskOptions {
     freeze_ms: u32,
     /// Of these, --side, --runs, --data-dir and those of the brokers apply.
     #[command(flatten)]
-    common: ComparisonOptions,
+    common: BrokerComparisonBenchOptions,
 }
 
 /// Runs all tries and prints a table.
-pub fn run(options: &FrozenDiskOptions) -> Result<()> {
+pub fn run(options: &FrozenDiskBenchOptions) -> Result<()> {
     let name = format!("bench-compare-{}", std::process::id());
     let dir = std::path::absolute(options.common.data_dir.join(name));
     let dir = dir.context("looking for the data directory")?;
@@ -65,7 +65,7 @@ pub fn run(options: &FrozenDiskOptions) -> Result<()> {
     outcome.and(removed)
 }
 
-fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result<()> {
+fn measure(options: &FrozenDiskBenchOptions, file_system: &str, dir: &Path) -> Result<()> {
     let mut frozen = LoopDeviceMount::mount(file_system, &dir.join("frozen"))?;
     let healthy = LoopDeviceMount::mount(file_system, &dir.join("healthy"))?;
     for side in options.common.broker_sides() {
@@ -77,8 +77,9 @@ fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result
         }
         let is_good = |waits: &&Vec<f64>| waits.iter().rev().skip(1).all(|ms| *ms < WAIT_MAX_MS);
         let good = tries.iter().filter(is_good).count();
-        let spread =
-            |client: usize| MetricSpread::of(tries.iter().map(|waits| waits[client]).collect());
+        let spread = |client: usize| {
+            BenchMetricMedianAndRange::of(tries.iter().map(|waits| waits[client]).collect())
+        };
         let cells = (0..CLIENTS.len()).filter_map(spread);
         let cells: Vec<_> = cells
             .map(|it| format!("{:.1}, {:.1}", it.median, it.max))
@@ -91,16 +92,16 @@ fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result
 
 /// Returns the longest wait of each of [`CLIENTS`] in milliseconds.
 fn try_once(
-    options: &FrozenDiskOptions,
-    side: ComparisonSide,
+    options: &FrozenDiskBenchOptions,
+    side: BrokerComparisonBenchParticipant,
     dir: &Path,
     frozen: &mut LoopDeviceMount,
     healthy: &LoopDeviceMount,
 ) -> Result<Vec<f64>> {
     let log_dirs = [frozen.path.join("data"), healthy.path.join("data")];
     let mut make = options.common.make(side)?.expect("the side has a broker");
-    let (BrokerImplementation::Chiplog { settings, .. }
-    | BrokerImplementation::Kafka { settings, .. }) = &mut make;
+    let (BenchBrokerBinaryAndSettings::Chiplog { settings, .. }
+    | BenchBrokerBinaryAndSettings::Kafka { settings, .. }) = &mut make;
     let [first, second] = log_dirs.each_ref().map(|dir| dir.display());
     settings.push(format!("log.dirs={first},{second}"));
     // Checkpoints are due during each freeze.

@@ -5,7 +5,7 @@
 use benches::clock::Nanos;
 use benches::process_cost::ProcessResourceUsage;
 use benches::thread_cpu::ThreadCpuMeter;
-use benches::{IoContext, Result};
+use benches::{IoErrorContextExt, Result};
 
 use crate::workloads::{self, NamedMetrics};
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use benches::clock::Nanos;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
 const SYSTEM_CALL: &str = "raw_syscalls:sys_enter";

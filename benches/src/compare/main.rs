@@ -34,28 +34,28 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use benches::floor::{receive, sendfile};
-use benches::{IoContext, Result};
+use benches::{IoErrorContextExt, Result};
 use clap::{Parser, Subcommand};
 
-use burst_process::LoginBurstOptions;
-use frozen_disk::FrozenDiskOptions;
-use options::ComparisonOptions;
+use burst_process::LoginBurstBenchOptions;
+use frozen_disk::FrozenDiskBenchOptions;
+use options::BrokerComparisonBenchOptions;
 
 #[derive(Parser)]
 #[command(about = "Measures chiplog, Apache Kafka and the bare loops side by side")]
-struct CompareArgs {
+struct BrokerComparisonBenchArgs {
     #[command(subcommand)]
-    command: CompareCommand,
+    command: BrokerComparisonBenchCommand,
 }
 
 #[derive(Subcommand)]
-enum CompareCommand {
+enum BrokerComparisonBenchCommand {
     /// Run the comparison.
-    Run(Box<ComparisonOptions>),
+    Run(Box<BrokerComparisonBenchOptions>),
     /// Measure how long clients wait while one of a broker's two disks is frozen; needs root.
-    FrozenDisk(Box<FrozenDiskOptions>),
+    FrozenDisk(Box<FrozenDiskBenchOptions>),
     /// Repeat bursts of logins until the standard input is closed.
-    LoginBursts(LoginBurstOptions),
+    LoginBursts(LoginBurstBenchOptions),
     /// Run the bare loop for produce requests: receive, CRC-32C, write.
     FloorReceive {
         /// Address to listen on.
@@ -80,7 +80,7 @@ enum CompareCommand {
 }
 
 fn main() -> ExitCode {
-    match run(CompareArgs::parse().command) {
+    match run(BrokerComparisonBenchArgs::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("bench-compare: {error}");
@@ -89,18 +89,18 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(command: CompareCommand) -> Result<()> {
+fn run(command: BrokerComparisonBenchCommand) -> Result<()> {
     let listen_at = |address| TcpListener::bind(address).context(format!("listening at {address}"));
     match command {
-        CompareCommand::Run(options) => scenario_runner::run(&options),
-        CompareCommand::FrozenDisk(options) => frozen_disk::run(&options),
-        CompareCommand::LoginBursts(options) => burst_process::run(options),
-        CompareCommand::FloorReceive {
+        BrokerComparisonBenchCommand::Run(options) => scenario_runner::run(&options),
+        BrokerComparisonBenchCommand::FrozenDisk(options) => frozen_disk::run(&options),
+        BrokerComparisonBenchCommand::LoginBursts(options) => burst_process::run(options),
+        BrokerComparisonBenchCommand::FloorReceive {
             listen,
             dir,
             partitions,
         } => match receive::serve(listen_at(listen)?, &dir, partitions)? {},
-        CompareCommand::FloorSendfile { listen, dir } => {
+        BrokerComparisonBenchCommand::FloorSendfile { listen, dir } => {
             match sendfile::serve(listen_at(listen)?, &dir)? {}
         }
     }

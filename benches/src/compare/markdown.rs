@@ -4,17 +4,17 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use benches::{IoContext, Result};
+use benches::{IoErrorContextExt, Result};
 
 use crate::machine::MachineDescription;
-use crate::summary::{MetricSpread, SummaryRow, short};
+use crate::summary::{BenchMetricMedianAndRange, BenchSummaryTableRow, short};
 
 /// The lines between which a file's tables are replaced.
 const BEGIN: &str = "<!-- bench-compare: begin -->";
 const END: &str = "<!-- bench-compare: end -->";
 
 /// A table with one line per metric.
-pub fn text(lines: &[SummaryRow]) -> String {
+pub fn text(lines: &[BenchSummaryTableRow]) -> String {
     let rows: Vec<[String; HEADS.len()]> = lines.iter().map(cells).collect();
     let heads = HEADS.map(str::to_owned);
     let width = |column: usize| {
@@ -35,7 +35,7 @@ pub fn text(lines: &[SummaryRow]) -> String {
 
 /// A Markdown table, preceded by a description of the machine and the command.
 pub fn markdown(
-    lines: &[SummaryRow],
+    lines: &[BenchSummaryTableRow],
     machine: &MachineDescription,
     command: &str,
     runs: usize,
@@ -94,16 +94,17 @@ const HEADS: [&str; 11] = [
 ];
 
 /// The number of columns: the last two are left out without a baseline.
-fn columns(lines: &[SummaryRow]) -> usize {
+fn columns(lines: &[BenchSummaryTableRow]) -> usize {
     match lines.iter().any(|line| line.baseline.is_some()) {
         true => HEADS.len(),
         false => HEADS.len() - 2,
     }
 }
 
-fn cells(line: &SummaryRow) -> [String; HEADS.len()] {
-    let spread =
-        |spread: Option<MetricSpread>| spread.map_or_else(String::new, |it| it.to_string());
+fn cells(line: &BenchSummaryTableRow) -> [String; HEADS.len()] {
+    let spread = |spread: Option<BenchMetricMedianAndRange>| {
+        spread.map_or_else(String::new, |it| it.to_string())
+    };
     let ratio = |ratio: Option<f64>| ratio.map_or_else(String::new, short);
     [
         line.scenario.to_owned(),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use benches::{BenchError, Result};
 use clap::{Args, ValueEnum, value_parser};
 
-use crate::broker::BrokerImplementation;
+use crate::broker::BenchBrokerBinaryAndSettings;
 use crate::child_process::CpuAffinity;
 
 /// The directory to which `cargo xtask peers` downloads Kafka's jars.
@@ -15,13 +15,13 @@ const KAFKA_LIBS_VARIABLE: &str = "CHIPLOG_KAFKA_LIBS";
 
 /// The options of a comparison.
 #[derive(Args, Clone, Debug)]
-pub struct ComparisonOptions {
+pub struct BrokerComparisonBenchOptions {
     /// Scenario to measure; startup to open-loop by default.
     #[arg(long = "scenario", value_enum)]
     pub scenarios: Vec<BenchScenario>,
     /// Participant to measure; all but chiplog-epoll and baseline by default.
     #[arg(long = "side", value_enum)]
-    pub sides: Vec<ComparisonSide>,
+    pub sides: Vec<BrokerComparisonBenchParticipant>,
     /// Number of runs of each scenario for each participant.
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
@@ -148,7 +148,7 @@ pub enum BenchScenario {
 
 /// The participants, in the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ComparisonSide {
+pub enum BrokerComparisonBenchParticipant {
     /// chiplog.
     Chiplog,
     /// chiplog without io_uring; not measured by default.
@@ -203,7 +203,7 @@ impl BenchScenario {
     }
 }
 
-impl ComparisonSide {
+impl BrokerComparisonBenchParticipant {
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
@@ -216,7 +216,7 @@ impl ComparisonSide {
     }
 }
 
-impl ComparisonOptions {
+impl BrokerComparisonBenchOptions {
     /// Whether a scenario is selected.
     pub fn wants(&self, scenario: BenchScenario) -> bool {
         match self.scenarios.is_empty() {
@@ -227,7 +227,8 @@ impl ComparisonOptions {
 
     /// Whether the bare loops are selected.
     pub fn wants_floor(&self) -> bool {
-        self.sides().any(|side| side == ComparisonSide::Floor)
+        self.sides()
+            .any(|side| side == BrokerComparisonBenchParticipant::Floor)
     }
 
     /// Whether a scenario with this property is selected.
@@ -237,32 +238,42 @@ impl ComparisonOptions {
     }
 
     /// The selected participants.
-    pub fn sides(&self) -> impl Iterator<Item = ComparisonSide> {
-        let is_selected = |side: &ComparisonSide| match self.sides.is_empty() {
+    pub fn sides(&self) -> impl Iterator<Item = BrokerComparisonBenchParticipant> {
+        let is_selected = |side: &BrokerComparisonBenchParticipant| match self.sides.is_empty() {
             true => !matches!(
                 side,
-                ComparisonSide::ChiplogEpoll | ComparisonSide::Baseline
+                BrokerComparisonBenchParticipant::ChiplogEpoll
+                    | BrokerComparisonBenchParticipant::Baseline
             ),
             false => self.sides.contains(side),
         };
-        let all = ComparisonSide::value_variants().iter().copied();
+        let all = BrokerComparisonBenchParticipant::value_variants()
+            .iter()
+            .copied();
         all.filter(is_selected)
     }
 
     /// The selected participants without the bare loops.
-    pub fn broker_sides(&self) -> impl Iterator<Item = ComparisonSide> {
-        self.sides().filter(|side| *side != ComparisonSide::Floor)
+    pub fn broker_sides(&self) -> impl Iterator<Item = BrokerComparisonBenchParticipant> {
+        self.sides()
+            .filter(|side| *side != BrokerComparisonBenchParticipant::Floor)
     }
 
     /// The broker of a participant; `None` for the bare loops.
-    pub fn make(&self, side: ComparisonSide) -> Result<Option<BrokerImplementation>> {
+    pub fn make(
+        &self,
+        side: BrokerComparisonBenchParticipant,
+    ) -> Result<Option<BenchBrokerBinaryAndSettings>> {
         match side {
-            ComparisonSide::Floor => Ok(None),
-            ComparisonSide::Baseline => Ok(Some(BrokerImplementation::Chiplog {
-                binary: self.baseline.clone().expect("required with this side"),
-                settings: Vec::new(),
-            })),
-            ComparisonSide::Chiplog | ComparisonSide::ChiplogEpoll => {
+            BrokerComparisonBenchParticipant::Floor => Ok(None),
+            BrokerComparisonBenchParticipant::Baseline => {
+                Ok(Some(BenchBrokerBinaryAndSettings::Chiplog {
+                    binary: self.baseline.clone().expect("required with this side"),
+                    settings: Vec::new(),
+                }))
+            }
+            BrokerComparisonBenchParticipant::Chiplog
+            | BrokerComparisonBenchParticipant::ChiplogEpoll => {
                 let binary = match &self.chiplog {
                     Some(binary) => binary.clone(),
                     None => std::env::current_exe()
@@ -275,12 +286,15 @@ impl ComparisonOptions {
                     return Err(BenchError::Unusable(said));
                 }
                 let mut settings = self.chiplog_overrides.clone();
-                if side == ComparisonSide::ChiplogEpoll {
+                if side == BrokerComparisonBenchParticipant::ChiplogEpoll {
                     settings.push("chiplog.io=epoll".to_owned());
                 }
-                Ok(Some(BrokerImplementation::Chiplog { binary, settings }))
+                Ok(Some(BenchBrokerBinaryAndSettings::Chiplog {
+                    binary,
+                    settings,
+                }))
             }
-            ComparisonSide::Kafka => {
+            BrokerComparisonBenchParticipant::Kafka => {
                 let from_variable = std::env::var_os(KAFKA_LIBS_VARIABLE).map(PathBuf::from);
                 let libs = self.kafka_libs.clone().or(from_variable);
                 let libs = libs.unwrap_or_else(|| PathBuf::from(KAFKA_LIBS_DEFAULT));
@@ -290,7 +304,7 @@ impl ComparisonOptions {
                     return Err(BenchError::Unusable(said));
                 }
                 let settings = self.kafka_overrides.clone();
-                Ok(Some(BrokerImplementation::Kafka { libs, settings }))
+                Ok(Some(BenchBrokerBinaryAndSettings::Kafka { libs, settings }))
             }
         }
     }

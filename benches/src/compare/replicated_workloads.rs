@@ -2,12 +2,12 @@
 
 use benches::clock::Nanos;
 use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{self, ProduceBenchOptions, ProduceReport};
-use benches::{IoContext, Result};
+use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
+use benches::{IoErrorContextExt, Result};
 
 use crate::broker::BenchBroker;
 use crate::workloads::{NamedMetrics, PARTITIONS};
-use crate::zk_cluster::{BROKERS, LeaderPlacement, ZkBenchCluster};
+use crate::zk_cluster::{BROKERS, BenchPartitionLeaderPlacement, ZkBenchCluster};
 
 /// The partitions of the topic that the many-partitions scenario writes to.
 const FEW_PARTITIONS: u32 = 10;
@@ -20,8 +20,8 @@ const CALM_RATE: u64 = 200;
 
 impl ZkBenchCluster {
     /// Produces to a new topic, and deletes it.
-    pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceReport> {
-        self.create(topic, PARTITIONS, LeaderPlacement::InTurn)?;
+    pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceBenchReport> {
+        self.create(topic, PARTITIONS, BenchPartitionLeaderPlacement::InTurn)?;
         let report = self.produce_to(topic, load)?;
         self.delete(topic)?;
         Ok(report)
@@ -35,7 +35,7 @@ impl ZkBenchCluster {
         runs: usize,
         load: &ProduceBenchOptions,
     ) -> Result<Vec<NamedMetrics>> {
-        let leaders = LeaderPlacement::Only(BROKERS[0]);
+        let leaders = BenchPartitionLeaderPlacement::Only(BROKERS[0]);
         let calm = ProduceBenchOptions {
             one_record_in_flight: true,
             rate: Some(CALM_RATE),
@@ -99,7 +99,7 @@ impl ZkBenchCluster {
         Ok(names.into_iter().zip(figures).collect())
     }
 
-    fn produce_to(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceReport> {
+    fn produce_to(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceBenchReport> {
         produce::run(ProduceBenchOptions {
             bootstrap_server: self.brokers[0].address.to_string(),
             broker_pid: self.brokers.iter().map(BenchBroker::pid).collect(),

@@ -7,12 +7,12 @@ use std::fs;
 use std::path::PathBuf;
 
 use benches::clock::Nanos;
-use benches::process_cost::{ProcessResourceUsage, WorkCost};
-use benches::{BenchError, IoContext, Result};
+use benches::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
+use benches::{BenchError, IoErrorContextExt, Result};
 use serde::Serialize;
 
-use crate::broker::{BenchBroker, BrokerImplementation};
-use crate::compared_server::ComparedServer;
+use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
+use crate::compared_server::BenchServerUnderTest;
 use crate::jvm_warm_up::JvmWarmUp;
 use crate::kernel_events::KernelEventCounter;
 use crate::machine::MachineDescription;
@@ -20,9 +20,11 @@ use crate::options::BenchScenario::{
     Cleaning, Consume, FailOver, GroupCommit, LargeCluster, ManyPartitions, OpenLoop, ProduceMax,
     ReplicatedMax, ReplicatedPaced, Small, SmallPaced, Startup, SystemCalls,
 };
-use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
-use crate::summary::{RunSamples, SummaryRow};
-use crate::workloads::{self, FlushComparisonLoad, NamedMetrics};
+use crate::options::{
+    BenchScenario, BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant,
+};
+use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
+use crate::workloads::{self, GroupCommitBenchWorkload, NamedMetrics};
 use crate::zk_cluster::ZkBenchCluster;
 use crate::{binary_cache, child_process, cleaner_impact, fail_over, markdown, memory_warm_up};
 
@@ -35,7 +37,7 @@ const WARM_MAX_SECONDS: f64 = 15.0;
 const FLUSH_LOAD_BYTES_PER_S: f64 = 1.5e9;
 
 /// Runs the comparison and prints its tables.
-pub fn run(options: &ComparisonOptions) -> Result<()> {
+pub fn run(options: &BrokerComparisonBenchOptions) -> Result<()> {
     let dir = options
         .data_dir
         .join(format!("bench-compare-{}", std::process::id()));
@@ -48,10 +50,10 @@ pub fn run(options: &ComparisonOptions) -> Result<()> {
     }
     child_process::set_affinity(options.load_placement())?;
     let machine = MachineDescription::describe(&dir);
-    let mut contest = ScenarioRunner {
+    let mut contest = BenchScenarioRunner {
         options,
         dir: dir.clone(),
-        samples: RunSamples::default(),
+        samples: AllBenchRunMetrics::default(),
     };
     let outcome = contest.run();
     let removed = fs::remove_dir_all(&dir).context("removing the data");
@@ -62,17 +64,17 @@ pub fn run(options: &ComparisonOptions) -> Result<()> {
 
 /// The results in JSON.
 #[derive(Serialize)]
-struct ComparisonReport<'a> {
+struct BrokerComparisonBenchReport<'a> {
     command: &'a str,
     machine: &'a MachineDescription,
-    lines: &'a [SummaryRow],
-    samples: &'a RunSamples,
+    lines: &'a [BenchSummaryTableRow],
+    samples: &'a AllBenchRunMetrics,
 }
 
 fn print(
-    options: &ComparisonOptions,
+    options: &BrokerComparisonBenchOptions,
     machine: &MachineDescription,
-    samples: &RunSamples,
+    samples: &AllBenchRunMetrics,
 ) -> Result<()> {
     let lines = samples.lines();
     let arguments = std::env::args().skip(1).collect::<Vec<_>>().join(" ");
@@ -84,7 +86,7 @@ fn print(
         markdown::write(path, &tables)?;
     }
     if let Some(path) = &options.json {
-        let outcome = ComparisonReport {
+        let outcome = BrokerComparisonBenchReport {
             command: &command,
             machine,
             lines: &lines,
@@ -97,13 +99,13 @@ fn print(
     Ok(())
 }
 
-struct ScenarioRunner<'a> {
-    options: &'a ComparisonOptions,
+struct BenchScenarioRunner<'a> {
+    options: &'a BrokerComparisonBenchOptions,
     dir: PathBuf,
-    samples: RunSamples,
+    samples: AllBenchRunMetrics,
 }
 
-impl ScenarioRunner<'_> {
+impl BenchScenarioRunner<'_> {
     fn run(&mut self) -> Result<()> {
         binary_cache::reload(self.options, &self.dir)?;
         if self.options.wants(Startup) {
@@ -119,7 +121,7 @@ impl ScenarioRunner<'_> {
         if !self.options.wants_any(starts_brokers) {
             return Ok(());
         }
-        let start = |side| ComparedServer::start(side, self.options, &self.dir);
+        let start = |side| BenchServerUnderTest::start(side, self.options, &self.dir);
         let contestants = self
             .options
             .sides()
@@ -152,7 +154,9 @@ impl ScenarioRunner<'_> {
                 Ok(())
             })?;
         }
-        contestants.into_iter().try_for_each(ComparedServer::remove)
+        contestants
+            .into_iter()
+            .try_for_each(BenchServerUnderTest::remove)
     }
 
     /// Compares clusters of three brokers.
@@ -183,7 +187,7 @@ impl ScenarioRunner<'_> {
                 while begin.elapsed().seconds() < options.warmup {
                     cluster.produce("warm", load(scenario, options.warmup))?;
                 }
-                if *side == ComparisonSide::Kafka && options.warmup > 0.0 {
+                if *side == BrokerComparisonBenchParticipant::Kafka && options.warmup > 0.0 {
                     let pids: Vec<u32> = cluster.brokers.iter().map(BenchBroker::pid).collect();
                     self.until_steady(scenario, &pids).run(|_| {
                         let report = cluster.produce("warm", load(scenario, options.seconds))?;
@@ -233,13 +237,23 @@ impl ScenarioRunner<'_> {
             self.prepare_sendfile()?;
         }
         self.settle((self.options.produce_gb * 1.5e9) as u64);
-        let floor = ComparedServer::start(ComparisonSide::Floor, self.options, &self.dir)?;
+        let floor = BenchServerUnderTest::start(
+            BrokerComparisonBenchParticipant::Floor,
+            self.options,
+            &self.dir,
+        )?;
         let load = workloads::load(ReplicatedMax, self.options, 0.0);
-        let per_gb = |cost: Option<WorkCost>| cost.map_or(0.0, |cost| cost.cpu_seconds_per_gb);
+        let per_gb =
+            |cost: Option<BenchCpuAndMemoryCost>| cost.map_or(0.0, |cost| cost.cpu_seconds_per_gb);
         let received = per_gb(floor.produce("load", load)?.broker);
         let sent = per_gb(floor.consume("load")?.broker);
         let figures = vec![("broker CPU-s/GB", 3.0 * received + 2.0 * sent)];
-        self.keep(ReplicatedMax, ComparisonSide::Floor, run, figures);
+        self.keep(
+            ReplicatedMax,
+            BrokerComparisonBenchParticipant::Floor,
+            run,
+            figures,
+        );
         Ok(())
     }
 
@@ -256,7 +270,11 @@ impl ScenarioRunner<'_> {
         Ok(())
     }
 
-    fn start_and_idle(&self, make: &BrokerImplementation, run: usize) -> Result<NamedMetrics> {
+    fn start_and_idle(
+        &self,
+        make: &BenchBrokerBinaryAndSettings,
+        run: usize,
+    ) -> Result<NamedMetrics> {
         let dir = self.dir.join(format!("startup-{}-{run}", make.name()));
         let broker = BenchBroker::start(make, &dir, self.options.server_placement())?;
         let cost = || ProcessResourceUsage::of(broker.pid()).context("reading a broker's cost");
@@ -277,7 +295,7 @@ impl ScenarioRunner<'_> {
 
     /// Runs each load for some seconds without measuring it, because a JVM compiles code that runs
     /// often.
-    fn warm_up(&mut self, contestants: &[ComparedServer]) -> Result<()> {
+    fn warm_up(&mut self, contestants: &[BenchServerUnderTest]) -> Result<()> {
         let seconds = self.options.warmup;
         if seconds <= 0.0 {
             return Ok(());
@@ -294,7 +312,7 @@ impl ScenarioRunner<'_> {
                 contestant.consume(&topic)?;
                 contestant.delete(&topic)?;
             }
-            if contestant.side == ComparisonSide::Kafka {
+            if contestant.side == BrokerComparisonBenchParticipant::Kafka {
                 self.warm_up_kafka(contestant)?;
             }
         }
@@ -302,7 +320,7 @@ impl ScenarioRunner<'_> {
     }
 
     /// Repeats the selected ones of these loads until their costs are steady.
-    fn warm_up_kafka(&self, kafka: &ComparedServer) -> Result<()> {
+    fn warm_up_kafka(&self, kafka: &BenchServerUnderTest) -> Result<()> {
         let options = self.options;
         for scenario in [ProduceMax, Consume, Small, SmallPaced, OpenLoop] {
             if !options.wants(scenario) {
@@ -328,11 +346,11 @@ impl ScenarioRunner<'_> {
     fn warm_up_by(
         &self,
         scenario: BenchScenario,
-        server: &ComparedServer,
+        server: &BenchServerUnderTest,
         round: impl Fn(&str) -> Result<NamedMetrics>,
     ) -> Result<()> {
         let (seconds_min, pid, begun) = (self.options.warmup, server.pid(), Nanos::now());
-        if server.side == ComparisonSide::Kafka && seconds_min > 0.0 {
+        if server.side == BrokerComparisonBenchParticipant::Kafka && seconds_min > 0.0 {
             let steady = self.until_steady(scenario, pid.as_slice());
             return JvmWarmUp {
                 seconds_min,
@@ -368,8 +386,8 @@ impl ScenarioRunner<'_> {
 
     fn take_turns(
         &mut self,
-        contestants: &[ComparedServer],
-        mut turn: impl FnMut(&mut Self, &ComparedServer, usize) -> Result<()>,
+        contestants: &[BenchServerUnderTest],
+        mut turn: impl FnMut(&mut Self, &BenchServerUnderTest, usize) -> Result<()>,
     ) -> Result<()> {
         for run in 0..self.options.runs {
             for contestant in contestants {
@@ -389,7 +407,7 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn produce_and_consume(&mut self, who: &ComparedServer, run: usize) -> Result<()> {
+    fn produce_and_consume(&mut self, who: &BenchServerUnderTest, run: usize) -> Result<()> {
         let topic = format!("max-{run}");
         let load = workloads::load(ProduceMax, self.options, 0.0);
         let produced = who.produce(&topic, load)?;
@@ -403,7 +421,12 @@ impl ScenarioRunner<'_> {
         who.delete(&topic)
     }
 
-    fn produce(&mut self, scenario: BenchScenario, who: &ComparedServer, run: usize) -> Result<()> {
+    fn produce(
+        &mut self,
+        scenario: BenchScenario,
+        who: &BenchServerUnderTest,
+        run: usize,
+    ) -> Result<()> {
         let topic = format!("{}-{run}", scenario.name());
         let load = workloads::load(scenario, self.options, self.options.seconds);
         let produced = who.produce(&topic, load)?;
@@ -414,12 +437,15 @@ impl ScenarioRunner<'_> {
     }
 
     /// Measures the cost of flushing each append. The bare loops do not flush and are skipped.
-    fn group_commit(&mut self, who: &ComparedServer, run: usize) -> Result<()> {
+    fn group_commit(&mut self, who: &BenchServerUnderTest, run: usize) -> Result<()> {
         if who.pid().is_none() {
             return Ok(());
         }
         let mut figures = Vec::new();
-        for (number, kind) in FlushComparisonLoad::all(self.options).iter().enumerate() {
+        for (number, kind) in GroupCommitBenchWorkload::all(self.options)
+            .iter()
+            .enumerate()
+        {
             let mut pair = [(kind.flushed, true), (kind.unflushed, false)];
             // The order alternates.
             if run % 2 == 1 {
@@ -438,7 +464,7 @@ impl ScenarioRunner<'_> {
     }
 
     /// Runs the loads again and counts system calls. Their times are not recorded.
-    fn count_system_calls(&mut self, who: &ComparedServer, run: usize) -> Result<()> {
+    fn count_system_calls(&mut self, who: &BenchServerUnderTest, run: usize) -> Result<()> {
         let Some(pid) = who.pid() else {
             return Ok(());
         };
@@ -467,7 +493,7 @@ impl ScenarioRunner<'_> {
     fn keep(
         &mut self,
         scenario: BenchScenario,
-        side: ComparisonSide,
+        side: BrokerComparisonBenchParticipant,
         run: usize,
         figures: NamedMetrics,
     ) {

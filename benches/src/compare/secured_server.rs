@@ -8,12 +8,12 @@ use std::process::Command;
 use benches::admin_client::BenchAdminClient;
 use benches::clock::Nanos;
 use benches::endpoint::BrokerConnector;
-use benches::{BenchError, IoContext, Result, client_properties};
+use benches::{BenchError, IoErrorContextExt, Result, client_properties};
 use protocol::scram_formatter::ScramMechanism;
 
-use crate::broker::{ExtraBrokerSetup, free_address};
-use crate::compared_server::{ComparedServer, ListenerAccess};
-use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::broker::{BenchBrokerExtraConfig, free_address};
+use crate::compared_server::{BenchClientConnectionSettings, BenchServerUnderTest};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 
 /// The user who gets a quota.
 pub const LIMITED_USER: &str = "limited";
@@ -28,21 +28,21 @@ const KNOWN_WITHIN: Nanos = Nanos(30_000_000_000);
 const POLL_INTERVAL: Nanos = Nanos(100_000_000);
 
 /// A running broker, and the ways to reach it.
-pub struct SecuredServer {
-    pub server: ComparedServer,
+pub struct BenchBrokerWithTlsAndSasl {
+    pub server: BenchServerUnderTest,
     /// SSL, without a client's certificate.
-    pub tls: ListenerAccess,
+    pub tls: BenchClientConnectionSettings,
     /// SASL_SSL as a user without a quota.
-    pub tls_and_scram: ListenerAccess,
+    pub tls_and_scram: BenchClientConnectionSettings,
     /// SASL_PLAINTEXT as [`LIMITED_USER`], who has this listener alone.
-    pub limited_user: ListenerAccess,
+    pub limited_user: BenchClientConnectionSettings,
 }
 
-impl SecuredServer {
+impl BenchBrokerWithTlsAndSasl {
     /// Starts the broker of a side, with its data and files in a new folder of `dir`, and more lines of `settings`.
     pub fn start(
-        side: ComparisonSide,
-        options: &ComparisonOptions,
+        side: BrokerComparisonBenchParticipant,
+        options: &BrokerComparisonBenchOptions,
         dir: &Path,
         settings: &str,
     ) -> Result<Self> {
@@ -50,21 +50,21 @@ impl SecuredServer {
         fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
         let (key_store, certificate) = create_certificate(&dir)?;
         let (ssl, sasl_ssl, sasl) = (free_address()?, free_address()?, free_address()?);
-        let additions = ExtraBrokerSetup {
+        let additions = BenchBrokerExtraConfig {
             listeners: vec![
                 ("SSL", ssl),
                 ("SASL_SSL", sasl_ssl),
                 ("SASL_PLAINTEXT", sasl),
             ],
             settings: broker_settings(&key_store) + settings,
-            ..ExtraBrokerSetup::default()
+            ..BenchBrokerExtraConfig::default()
         };
         let access = |address: SocketAddr, protocol: &str, user: &str| {
             let path = dir.join(format!("{protocol}-{user}.properties"));
             let text = client_settings(protocol, user, &certificate);
             fs::write(&path, text).context(format!("writing {}", path.display()))?;
             let properties = Some(path);
-            Ok::<_, BenchError>(ListenerAccess {
+            Ok::<_, BenchError>(BenchClientConnectionSettings {
                 address,
                 properties,
             })
@@ -73,7 +73,7 @@ impl SecuredServer {
             tls: access(ssl, "SSL", OTHER_USER)?,
             tls_and_scram: access(sasl_ssl, "SASL_SSL", OTHER_USER)?,
             limited_user: access(sasl, "SASL_PLAINTEXT", LIMITED_USER)?,
-            server: ComparedServer::start_with(side, options, &dir, &additions)?,
+            server: BenchServerUnderTest::start_with(side, options, &dir, &additions)?,
         };
         let mut admin = secured.server.admin()?;
         for (user, access) in [
@@ -88,7 +88,7 @@ impl SecuredServer {
 }
 
 /// Loads the client's properties for a listener.
-pub fn endpoint(access: &ListenerAccess) -> Result<BrokerConnector> {
+pub fn endpoint(access: &BenchClientConnectionSettings) -> Result<BrokerConnector> {
     let connector = client_properties::connector(access.properties.as_deref())?;
     BrokerConnector::resolve(&access.address.to_string(), &connector)
 }

@@ -5,11 +5,11 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::options::{BenchScenario, ComparisonSide};
+use crate::options::{BenchScenario, BrokerComparisonBenchParticipant};
 
 /// The results of one run.
 #[derive(Clone, Debug, Serialize)]
-pub struct RunSample {
+pub struct BenchRunMetrics {
     pub scenario: &'static str,
     pub side: &'static str,
     /// The index of the run, from 0.
@@ -19,11 +19,11 @@ pub struct RunSample {
 
 /// The results of all runs, for every scenario and participant.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct RunSamples(Vec<RunSample>);
+pub struct AllBenchRunMetrics(Vec<BenchRunMetrics>);
 
 /// The median and range of a metric for one participant.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct MetricSpread {
+pub struct BenchMetricMedianAndRange {
     pub median: f64,
     pub min: f64,
     pub max: f64,
@@ -31,37 +31,37 @@ pub struct MetricSpread {
 
 /// A line of the tables.
 #[derive(Clone, Debug, Serialize)]
-pub struct SummaryRow {
+pub struct BenchSummaryTableRow {
     pub scenario: &'static str,
     /// The name of the metric, including its unit.
     pub metric: &'static str,
-    pub chiplog: Option<MetricSpread>,
-    pub kafka: Option<MetricSpread>,
-    pub floor: Option<MetricSpread>,
+    pub chiplog: Option<BenchMetricMedianAndRange>,
+    pub kafka: Option<BenchMetricMedianAndRange>,
+    pub floor: Option<BenchMetricMedianAndRange>,
     /// Kafka's median divided by chiplog's.
     pub kafka_over_chiplog: Option<f64>,
     /// chiplog's median divided by the bare loop's.
     pub chiplog_over_floor: Option<f64>,
     /// The result of chiplog without io_uring.
-    pub epoll: Option<MetricSpread>,
+    pub epoll: Option<BenchMetricMedianAndRange>,
     /// The median without io_uring divided by chiplog's.
     pub epoll_over_chiplog: Option<f64>,
     /// The result of another build of chiplog.
-    pub baseline: Option<MetricSpread>,
+    pub baseline: Option<BenchMetricMedianAndRange>,
     /// chiplog's median divided by that build's.
     pub chiplog_over_baseline: Option<f64>,
 }
 
-impl RunSamples {
+impl AllBenchRunMetrics {
     pub fn add(
         &mut self,
         scenario: BenchScenario,
-        side: ComparisonSide,
+        side: BrokerComparisonBenchParticipant,
         run: usize,
         figures: Vec<(&'static str, f64)>,
     ) {
         let (scenario, side) = (scenario.name(), side.name());
-        self.0.push(RunSample {
+        self.0.push(BenchRunMetrics {
             scenario,
             side,
             run,
@@ -70,7 +70,7 @@ impl RunSamples {
     }
 
     /// One line for each scenario and metric, in the order of their first results.
-    pub fn lines(&self) -> Vec<SummaryRow> {
+    pub fn lines(&self) -> Vec<BenchSummaryTableRow> {
         let mut names: Vec<(&'static str, &'static str)> = Vec::new();
         for sample in &self.0 {
             for (metric, _) in &sample.figures {
@@ -87,8 +87,8 @@ impl RunSamples {
             .collect()
     }
 
-    fn line(&self, scenario: &'static str, metric: &'static str) -> SummaryRow {
-        let spread = |side: ComparisonSide| {
+    fn line(&self, scenario: &'static str, metric: &'static str) -> BenchSummaryTableRow {
+        let spread = |side: BrokerComparisonBenchParticipant| {
             let samples = self.0.iter();
             let samples =
                 samples.filter(|sample| sample.scenario == scenario && sample.side == side.name());
@@ -96,16 +96,17 @@ impl RunSamples {
             let values = figures
                 .filter(|(name, _)| *name == metric)
                 .map(|(_, value)| *value);
-            MetricSpread::of(values.collect())
+            BenchMetricMedianAndRange::of(values.collect())
         };
-        let chiplog = spread(ComparisonSide::Chiplog);
-        let kafka = spread(ComparisonSide::Kafka);
-        let floor = spread(ComparisonSide::Floor);
-        let epoll = spread(ComparisonSide::ChiplogEpoll);
-        let ratio = |above: Option<MetricSpread>, below: Option<MetricSpread>| {
+        let chiplog = spread(BrokerComparisonBenchParticipant::Chiplog);
+        let kafka = spread(BrokerComparisonBenchParticipant::Kafka);
+        let floor = spread(BrokerComparisonBenchParticipant::Floor);
+        let epoll = spread(BrokerComparisonBenchParticipant::ChiplogEpoll);
+        let ratio = |above: Option<BenchMetricMedianAndRange>,
+                     below: Option<BenchMetricMedianAndRange>| {
             Some(above?.median / below?.median).filter(|ratio| ratio.is_finite())
         };
-        SummaryRow {
+        BenchSummaryTableRow {
             scenario,
             metric,
             chiplog,
@@ -115,13 +116,16 @@ impl RunSamples {
             chiplog_over_floor: ratio(chiplog, floor),
             epoll,
             epoll_over_chiplog: ratio(epoll, chiplog),
-            baseline: spread(ComparisonSide::Baseline),
-            chiplog_over_baseline: ratio(chiplog, spread(ComparisonSide::Baseline)),
+            baseline: spread(BrokerComparisonBenchParticipant::Baseline),
+            chiplog_over_baseline: ratio(
+                chiplog,
+                spread(BrokerComparisonBenchParticipant::Baseline),
+            ),
         }
     }
 }
 
-impl MetricSpread {
+impl BenchMetricMedianAndRange {
     /// The median and range of the values; `None` if there are none.
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
@@ -135,7 +139,7 @@ impl MetricSpread {
     }
 }
 
-impl fmt::Display for MetricSpread {
+impl fmt::Display for BenchMetricMedianAndRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [median, min, max] = [self.median, self.min, self.max].map(short);
         write!(f, "{median} ({min} to {max})")
@@ -172,17 +176,17 @@ mod tests {
 
     #[test]
     fn medians_and_ratios() {
-        let mut samples = RunSamples::default();
+        let mut samples = AllBenchRunMetrics::default();
         for (run, value) in [4.0, 1.0, 2.0].into_iter().enumerate() {
             samples.add(
                 BenchScenario::Small,
-                ComparisonSide::Chiplog,
+                BrokerComparisonBenchParticipant::Chiplog,
                 run,
                 vec![("x", value)],
             );
             samples.add(
                 BenchScenario::Small,
-                ComparisonSide::Kafka,
+                BrokerComparisonBenchParticipant::Kafka,
                 run,
                 vec![("x", value * 10.0)],
             );
@@ -190,7 +194,7 @@ mod tests {
         let lines = samples.lines();
         assert_eq!(
             lines[0].chiplog,
-            Some(MetricSpread {
+            Some(BenchMetricMedianAndRange {
                 median: 2.0,
                 min: 1.0,
                 max: 4.0
@@ -201,7 +205,7 @@ mod tests {
             (Some(10.0), None)
         );
         assert_eq!(
-            MetricSpread::of(vec![1.0, 2.0]).map(|spread| spread.median),
+            BenchMetricMedianAndRange::of(vec![1.0, 2.0]).map(|spread| spread.median),
             Some(1.5)
         );
     }

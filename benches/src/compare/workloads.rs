@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use benches::Result;
-use benches::batch_template::{BatchTemplate, BatchTemplateSpec};
-use benches::consume::ConsumeReport;
+use benches::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
+use benches::consume::ConsumeBenchReport;
 use benches::floor::sendfile;
 use benches::latency::LatencyPercentiles;
-use benches::process_cost::WorkCost;
-use benches::produce::{ProduceBenchOptions, ProduceReport};
+use benches::process_cost::BenchCpuAndMemoryCost;
+use benches::produce::{ProduceBenchOptions, ProduceBenchReport};
 use protocol::batch::Compression;
 
 use crate::kernel_events::KernelEventCounts;
-use crate::options::{BenchScenario, ComparisonOptions};
+use crate::options::{BenchScenario, BrokerComparisonBenchOptions};
 
 /// The number of partitions of every topic.
 pub const PARTITIONS: u32 = 6;
@@ -40,7 +40,7 @@ pub type NamedMetrics = Vec<(&'static str, f64)>;
 /// The load of a scenario for a number of seconds, or for a number of bytes at the maximum rate.
 pub fn load(
     scenario: BenchScenario,
-    options: &ComparisonOptions,
+    options: &BrokerComparisonBenchOptions,
     seconds: f64,
 ) -> ProduceBenchOptions {
     let timed = ProduceBenchOptions {
@@ -88,7 +88,7 @@ pub fn load(
 }
 
 /// The loads of the group-commit scenario. Each is a line of the table, with and without flushes.
-pub struct FlushComparisonLoad {
+pub struct GroupCommitBenchWorkload {
     /// The name of the line with a flush before each acknowledgement.
     pub flushed: &'static str,
     /// The name of the line without flushes.
@@ -96,9 +96,9 @@ pub struct FlushComparisonLoad {
     load: ProduceBenchOptions,
 }
 
-impl FlushComparisonLoad {
+impl GroupCommitBenchWorkload {
     /// All loads: few records per flush, many records per flush, and the maximum number of bytes.
-    pub fn all(options: &ComparisonOptions) -> [Self; 3] {
+    pub fn all(options: &BrokerComparisonBenchOptions) -> [Self; 3] {
         let timed = ProduceBenchOptions {
             record_size: RECORD_BYTES,
             connections: options.waiting_producers,
@@ -145,8 +145,8 @@ impl FlushComparisonLoad {
 }
 
 /// Writes the files for the sendfile loop, with as many batches as a produce-max run sends.
-pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<()> {
-    let template = BatchTemplate::new(BatchTemplateSpec {
+pub fn prepare_sendfile(dir: &Path, options: &BrokerComparisonBenchOptions) -> Result<()> {
+    let template = BenchRecordBatchTemplate::new(BenchBatchTemplateOptions {
         record_bytes: RECORD_BYTES,
         random_ratio: 1.0,
         seed: 1,
@@ -162,7 +162,7 @@ pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<()> {
 }
 
 /// The values of a produce run.
-pub fn produce_figures(scenario: BenchScenario, report: &ProduceReport) -> NamedMetrics {
+pub fn produce_figures(scenario: BenchScenario, report: &ProduceBenchReport) -> NamedMetrics {
     let cost = cost(&report.broker);
     let per_gb = ("broker CPU-s/GB", cost.cpu_seconds_per_gb);
     let per_record = ("broker CPU-us/record", cost.cpu_us_per_record);
@@ -192,7 +192,7 @@ pub fn produce_figures(scenario: BenchScenario, report: &ProduceReport) -> Named
 }
 
 /// The values of a consume run.
-pub fn consume_figures(report: &ConsumeReport) -> NamedMetrics {
+pub fn consume_figures(report: &ConsumeBenchReport) -> NamedMetrics {
     let per_gb = cost(&report.broker).cpu_seconds_per_gb;
     vec![("broker CPU-s/GB", per_gb), ("MB/s", report.mb_per_second)]
 }
@@ -200,7 +200,7 @@ pub fn consume_figures(report: &ConsumeReport) -> NamedMetrics {
 /// The values of a run with counted system calls, per produced batch.
 pub fn kernel_figures(
     scenario: BenchScenario,
-    report: &ProduceReport,
+    report: &ProduceBenchReport,
     counts: KernelEventCounts,
 ) -> Option<NamedMetrics> {
     let names = match scenario {
@@ -218,7 +218,10 @@ pub fn kernel_figures(
 }
 
 /// The values of a consume run with counted system calls, per fetched MiB.
-pub fn kernel_consume_figures(report: &ConsumeReport, counts: KernelEventCounts) -> NamedMetrics {
+pub fn kernel_consume_figures(
+    report: &ConsumeBenchReport,
+    counts: KernelEventCounts,
+) -> NamedMetrics {
     let by_mib = |count: u64| count as f64 / (report.bytes as f64 / 1024.0 / 1024.0);
     vec![
         ("consume: calls/MiB", by_mib(counts.system_calls)),
@@ -247,6 +250,6 @@ pub fn text(figures: &NamedMetrics) -> String {
 }
 
 /// The broker's cost in a report.
-pub fn cost(cost: &Option<WorkCost>) -> &WorkCost {
+pub fn cost(cost: &Option<BenchCpuAndMemoryCost>) -> &BenchCpuAndMemoryCost {
     cost.as_ref().expect("the process id was given")
 }

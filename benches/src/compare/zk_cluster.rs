@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use benches::admin_client::{BenchAdminClient, BenchTopicSpec, PartitionLeaderStatus};
 use benches::clock::Nanos;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
 
-use crate::broker::{BenchBroker, BenchZkBrokerConfig, ExtraBrokerSetup};
-use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::broker::{BenchBroker, BenchBrokerExtraConfig, BenchZkBrokerConfig};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::zookeeper::BenchZooKeeper;
 
 /// The ids of the brokers. The first one starts first, and so is the first controller.
@@ -19,7 +19,7 @@ const POLL_INTERVAL: Nanos = Nanos(200_000_000);
 
 /// Which broker leads the partitions of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaderPlacement {
+pub enum BenchPartitionLeaderPlacement {
     InTurn,
     Only(i32),
 }
@@ -35,14 +35,14 @@ pub struct ZkBenchCluster {
 impl ZkBenchCluster {
     /// Starts the cluster of a side, with its data in `dir` and more lines of `settings`.
     pub fn start(
-        side: ComparisonSide,
-        options: &ComparisonOptions,
+        side: BrokerComparisonBenchParticipant,
+        options: &BrokerComparisonBenchOptions,
         dir: &Path,
         settings: &str,
     ) -> Result<Self> {
         let dir = dir.join(format!("{}-cluster", side.name()));
         let kafka = options
-            .make(ComparisonSide::Kafka)?
+            .make(BrokerComparisonBenchParticipant::Kafka)?
             .expect("Kafka has a broker");
         let make = options.make(side)?.expect("a side with brokers");
         let mut cluster = Self {
@@ -52,7 +52,7 @@ impl ZkBenchCluster {
         };
         for id in BROKERS {
             let zookeeper = cluster.zookeeper.address;
-            let additions = ExtraBrokerSetup {
+            let additions = BenchBrokerExtraConfig {
                 cluster: Some(BenchZkBrokerConfig { id, zookeeper }),
                 listeners: Vec::new(),
                 settings: settings.to_owned(),
@@ -87,12 +87,17 @@ impl ZkBenchCluster {
     }
 
     /// Creates a topic with a replica on each broker, and waits until all know its leaders.
-    pub fn create(&self, name: &str, partitions: u32, leaders: LeaderPlacement) -> Result<()> {
+    pub fn create(
+        &self,
+        name: &str,
+        partitions: u32,
+        leaders: BenchPartitionLeaderPlacement,
+    ) -> Result<()> {
         let replicas = |partition: u32| {
             let mut brokers = BROKERS.to_vec();
             brokers.rotate_left(match leaders {
-                LeaderPlacement::InTurn => partition as usize % BROKERS.len(),
-                LeaderPlacement::Only(id) => id as usize - 1,
+                BenchPartitionLeaderPlacement::InTurn => partition as usize % BROKERS.len(),
+                BenchPartitionLeaderPlacement::Only(id) => id as usize - 1,
             });
             // Both followers take over partitions of a leader that fails.
             brokers[1..].rotate_left(partition as usize % 2);

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use benches::clock::Nanos;
-use benches::{IoContext, Result};
+use benches::{IoErrorContextExt, Result};
 
-use crate::broker::{BrokerImplementation, free_address, java, write_logging};
+use crate::broker::{BenchBrokerBinaryAndSettings, free_address, java, write_logging};
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 
 /// Sessions expire at multiples of this time.
@@ -25,12 +25,12 @@ pub struct BenchZooKeeper {
 }
 
 /// A session that watches the registration of a broker.
-pub struct RegistrationWatch(TcpStream);
+pub struct ZkBrokerRegistrationWatch(TcpStream);
 
 impl BenchZooKeeper {
     /// Starts a server with its data in `dir`, and waits until it accepts connections.
-    pub fn start(kafka: &BrokerImplementation, dir: &Path) -> Result<Self> {
-        let BrokerImplementation::Kafka { libs, .. } = kafka else {
+    pub fn start(kafka: &BenchBrokerBinaryAndSettings, dir: &Path) -> Result<Self> {
+        let BenchBrokerBinaryAndSettings::Kafka { libs, .. } = kafka else {
             unreachable!("ZooKeeper is started from Kafka's jars");
         };
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
@@ -63,13 +63,13 @@ impl BenchZooKeeper {
     }
 
     /// Watches the znode of a registered broker, as the controller does.
-    pub fn watch(&self, broker: i32) -> Result<RegistrationWatch> {
+    pub fn watch(&self, broker: i32) -> Result<ZkBrokerRegistrationWatch> {
         let path = format!("/brokers/ids/{broker}");
-        RegistrationWatch::set(self.address, &path).context(format!("watching {path}"))
+        ZkBrokerRegistrationWatch::set(self.address, &path).context(format!("watching {path}"))
     }
 }
 
-impl RegistrationWatch {
+impl ZkBrokerRegistrationWatch {
     /// The positions of fields in ZooKeeper's frames, after a request's id and a transaction's id.
     const ERROR_AT: usize = 12;
     const EVENT_AT: usize = 16;

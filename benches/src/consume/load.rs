@@ -9,21 +9,22 @@ use protocol::batch::BatchView;
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
 use crate::consume::request::{
-    self, BenchFetchSettings, ConsumerFetchSession, ConsumerPosition, FetchedRecordTotals,
+    self, BenchFetchSettings, ConsumeBenchFetchSession, ConsumeBenchPartitionPosition,
+    FetchedRecordTotals,
 };
 use crate::endpoint::BrokerConnector;
 use crate::latency::LatencyHistogram;
-use crate::measurement_window::MeasurementWindow;
+use crate::measurement_window::BenchMeasurementWindow;
 use crate::poller::{EpollPoller, PollInterest};
-use crate::{BenchError, IoContext, Result};
+use crate::{BenchError, IoErrorContextExt, Result};
 
 /// The maximum time between checks for the end of the run and for timeouts.
 const WAKE_AT_LEAST: Nanos = Nanos(100_000_000);
 
 /// The parameters and counters that all threads share.
-pub struct ConsumeRunContext<'a> {
+pub struct ConsumeBenchSharedState<'a> {
     pub wire: BenchFetchSettings,
-    pub window: &'a MeasurementWindow,
+    pub window: &'a BenchMeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,
     /// The number of records at which all threads stop. They also stop at the end of the topic.
@@ -34,7 +35,7 @@ pub struct ConsumeRunContext<'a> {
 
 /// The results of a thread in the measured time.
 #[derive(Clone, Default)]
-pub struct ConsumeThreadStats {
+pub struct ConsumeBenchThreadStats {
     pub fetched: FetchedRecordTotals,
     /// The number of responses.
     pub fetches: u64,
@@ -44,7 +45,7 @@ pub struct ConsumeThreadStats {
     pub last_at: Nanos,
 }
 
-impl ConsumeThreadStats {
+impl ConsumeBenchThreadStats {
     /// Adds the results of another thread.
     pub fn merge(&mut self, other: &Self) {
         self.add(&other.fetched);
@@ -62,29 +63,29 @@ impl ConsumeThreadStats {
 }
 
 /// The consumers of a thread.
-pub struct ConsumerThread<'a> {
-    plan: &'a ConsumeRunContext<'a>,
-    links: Vec<ConsumerConnection>,
+pub struct ConsumeBenchThread<'a> {
+    plan: &'a ConsumeBenchSharedState<'a>,
+    links: Vec<ConsumeBenchConnection>,
     poller: EpollPoller,
-    tally: ConsumeThreadStats,
+    tally: ConsumeBenchThreadStats,
 }
 
-struct ConsumerConnection {
+struct ConsumeBenchConnection {
     connection: BenchConnection,
     address: SocketAddr,
-    cursors: Vec<ConsumerPosition>,
-    session: Option<ConsumerFetchSession>,
+    cursors: Vec<ConsumeBenchPartitionPosition>,
+    session: Option<ConsumeBenchFetchSession>,
     correlation: i32,
     sent_at: Option<Nanos>,
 }
 
-impl<'a> ConsumerThread<'a> {
-    pub fn new(plan: &'a ConsumeRunContext<'a>) -> Result<Self> {
+impl<'a> ConsumeBenchThread<'a> {
+    pub fn new(plan: &'a ConsumeBenchSharedState<'a>) -> Result<Self> {
         Ok(Self {
             plan,
             links: Vec::new(),
             poller: EpollPoller::new().context("creating an epoll instance")?,
-            tally: ConsumeThreadStats::default(),
+            tally: ConsumeBenchThreadStats::default(),
         })
     }
 
@@ -92,8 +93,8 @@ impl<'a> ConsumerThread<'a> {
     pub fn add(
         &mut self,
         leader: &BrokerConnector,
-        cursors: Vec<ConsumerPosition>,
-        session: Option<ConsumerFetchSession>,
+        cursors: Vec<ConsumeBenchPartitionPosition>,
+        session: Option<ConsumeBenchFetchSession>,
     ) -> Result<()> {
         let connecting = || format!("connecting to {leader}");
         let connection = BenchConnection::open(leader).context(connecting())?;
@@ -101,7 +102,7 @@ impl<'a> ConsumerThread<'a> {
         self.poller
             .add(&connection, token, PollInterest::Read)
             .context(connecting())?;
-        self.links.push(ConsumerConnection {
+        self.links.push(ConsumeBenchConnection {
             connection,
             address: leader.address,
             cursors,
@@ -117,7 +118,7 @@ impl<'a> ConsumerThread<'a> {
     pub fn run(
         mut self,
         mut seen: impl FnMut(&BatchView<'_>, Nanos) -> Result<()>,
-    ) -> Result<ConsumeThreadStats> {
+    ) -> Result<ConsumeBenchThreadStats> {
         let mut ready = Vec::new();
         for link in 0..self.links.len() {
             self.fetch(link)?;

@@ -64,14 +64,14 @@ pub struct ConsumeBenchOptions {
 
 /// The options as a separate command, to get their defaults.
 #[derive(Parser)]
-struct ConsumeDefaultsParser {
+struct ConsumeBenchDefaultOptionsParser {
     #[command(flatten)]
     options: ConsumeBenchOptions,
 }
 
 impl Default for ConsumeBenchOptions {
     fn default() -> Self {
-        ConsumeDefaultsParser::parse_from(["consume"]).options
+        ConsumeBenchDefaultOptionsParser::parse_from(["consume"]).options
     }
 }
 

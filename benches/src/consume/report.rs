@@ -4,16 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::admin_client::BenchTopic;
+use crate::admin_client::BenchTopicWithLeaders;
 use crate::consume::ConsumeBenchOptions;
-use crate::consume::load::ConsumeThreadStats;
+use crate::consume::load::ConsumeBenchThreadStats;
 use crate::latency::LatencyPercentiles;
-use crate::measurement_window::WindowCosts;
-use crate::process_cost::WorkCost;
+use crate::measurement_window::BenchBrokerAndClientUsage;
+use crate::process_cost::BenchCpuAndMemoryCost;
 
 /// The result of a run.
 #[derive(Clone, Debug, Serialize)]
-pub struct ConsumeReport {
+pub struct ConsumeBenchReport {
     /// The name of the topic that was read.
     pub topic: String,
     /// The number of partitions.
@@ -37,21 +37,21 @@ pub struct ConsumeReport {
     /// Latencies between request and response.
     pub latency_from_sent: LatencyPercentiles,
     /// The resource usage of the broker processes, if it was measured.
-    pub broker: Option<WorkCost>,
+    pub broker: Option<BenchCpuAndMemoryCost>,
     /// The load generator's cost.
-    pub generator: WorkCost,
+    pub generator: BenchCpuAndMemoryCost,
     /// A sum over the CRCs and positions of all batches.
     pub checksum: String,
     #[serde(skip)]
     json: bool,
 }
 
-impl ConsumeReport {
+impl ConsumeBenchReport {
     pub(super) fn new(
         options: &ConsumeBenchOptions,
-        topic: &BenchTopic,
-        tally: &ConsumeThreadStats,
-        costs: WindowCosts,
+        topic: &BenchTopicWithLeaders,
+        tally: &ConsumeBenchThreadStats,
+        costs: BenchBrokerAndClientUsage,
     ) -> Self {
         let fetched = &tally.fetched;
         Self {
@@ -74,7 +74,7 @@ impl ConsumeReport {
     }
 }
 
-impl fmt::Display for ConsumeReport {
+impl fmt::Display for ConsumeBenchReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.json {
             let json = serde_json::to_string_pretty(self).map_err(|_| fmt::Error)?;

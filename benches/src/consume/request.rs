@@ -6,14 +6,14 @@ use protocol::messages::fetch::{
 };
 use protocol::wire::{EncodedFrame, Records};
 
-use crate::admin_client::BenchTopic;
+use crate::admin_client::BenchTopicWithLeaders;
 use crate::frames::VersionedApi;
 use crate::{BenchError, Result};
 
 /// The properties of requests, and how responses are checked.
 #[derive(Clone)]
 pub struct BenchFetchSettings {
-    pub topic: BenchTopic,
+    pub topic: BenchTopicWithLeaders,
     pub api: VersionedApi,
     /// The maximum size of a response.
     pub max_bytes: i32,
@@ -30,7 +30,7 @@ pub struct BenchFetchSettings {
 ///
 /// Invariant: every record below `next` was received once.
 #[derive(Clone, Copy, Debug)]
-pub struct ConsumerPosition {
+pub struct ConsumeBenchPartitionPosition {
     pub partition: usize,
     /// The next offset to fetch.
     pub next: i64,
@@ -40,7 +40,7 @@ pub struct ConsumerPosition {
 
 /// A fetch session (KIP-227), with which requests contain only changes.
 #[derive(Default)]
-pub struct ConsumerFetchSession {
+pub struct ConsumeBenchFetchSession {
     /// 0 before the first response.
     id: i32,
     /// The epoch of the next request.
@@ -64,15 +64,15 @@ pub struct FetchedRecordTotals {
 /// Encodes the request for all cursors that are not at their ends.
 pub fn write(
     wire: &BenchFetchSettings,
-    cursors: &[ConsumerPosition],
-    session: &mut Option<ConsumerFetchSession>,
+    cursors: &[ConsumeBenchPartitionPosition],
+    session: &mut Option<ConsumeBenchFetchSession>,
     correlation: i32,
 ) -> Result<EncodedFrame> {
     let wanted = cursors.iter().filter(|cursor| cursor.next < cursor.end);
     let (session_id, session_epoch, named, forgotten) = match session {
         None => (0, -1, wanted.copied().collect(), Vec::new()),
-        Some(ConsumerFetchSession { id, epoch, known }) => {
-            let wanted: Vec<ConsumerPosition> = wanted.copied().collect();
+        Some(ConsumeBenchFetchSession { id, epoch, known }) => {
+            let wanted: Vec<ConsumeBenchPartitionPosition> = wanted.copied().collect();
             let (named, forgotten) = difference(known, &wanted);
             *known = wanted.iter().map(|it| (it.partition, it.next)).collect();
             (*id, *epoch, named, forgotten)
@@ -119,8 +119,8 @@ pub fn read_response(
     frame: &[u8],
     wire: &BenchFetchSettings,
     correlation: i32,
-    cursors: &mut [ConsumerPosition],
-    session: &mut Option<ConsumerFetchSession>,
+    cursors: &mut [ConsumeBenchPartitionPosition],
+    session: &mut Option<ConsumeBenchFetchSession>,
     mut seen: impl FnMut(&BatchView<'_>) -> Result<()>,
 ) -> Result<FetchedRecordTotals> {
     let response = wire
@@ -130,7 +130,7 @@ pub fn read_response(
         || format!("fetching from {}", wire.topic.name),
         response.error_code,
     )?;
-    if let Some(ConsumerFetchSession { id, epoch, known }) = session {
+    if let Some(ConsumeBenchFetchSession { id, epoch, known }) = session {
         *id = response.session_id;
         *epoch = (*epoch + 1) & i32::MAX;
         if *id == 0 {
@@ -157,7 +157,7 @@ pub fn read_response(
 fn walk(
     data: &PartitionData<'_>,
     wire: &BenchFetchSettings,
-    cursor: &mut ConsumerPosition,
+    cursor: &mut ConsumeBenchPartitionPosition,
     brought: &mut FetchedRecordTotals,
     seen: &mut impl FnMut(&BatchView<'_>) -> Result<()>,
 ) -> Result<()> {
@@ -202,9 +202,10 @@ fn walk(
 /// The partitions to add or update in a session, and those to remove.
 fn difference(
     known: &[(usize, i64)],
-    wanted: &[ConsumerPosition],
-) -> (Vec<ConsumerPosition>, Vec<i32>) {
-    let is_known = |cursor: &&ConsumerPosition| known.contains(&(cursor.partition, cursor.next));
+    wanted: &[ConsumeBenchPartitionPosition],
+) -> (Vec<ConsumeBenchPartitionPosition>, Vec<i32>) {
+    let is_known =
+        |cursor: &&ConsumeBenchPartitionPosition| known.contains(&(cursor.partition, cursor.next));
     let named = wanted.iter().filter(|it| !is_known(it)).copied().collect();
     let is_wanted = |partition| wanted.iter().any(|cursor| cursor.partition == partition);
     let forgotten = known.iter().map(|(partition, _)| *partition);
@@ -218,7 +219,7 @@ mod tests {
 
     #[test]
     fn session_requests_contain_only_changes() {
-        let cursor = |partition, next| ConsumerPosition {
+        let cursor = |partition, next| ConsumeBenchPartitionPosition {
             partition,
             next,
             end: 100,

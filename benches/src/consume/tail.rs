@@ -6,18 +6,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use protocol::api::ApiKey;
 use protocol::batch::BatchView;
 
-use crate::admin_client::{BenchAdminClient, BenchTopic};
+use crate::admin_client::{BenchAdminClient, BenchTopicWithLeaders};
 use crate::clock::Nanos;
-use crate::consume::load::{ConsumeRunContext, ConsumerThread};
-use crate::consume::request::{BenchFetchSettings, ConsumerFetchSession, ConsumerPosition};
+use crate::consume::load::{ConsumeBenchSharedState, ConsumeBenchThread};
+use crate::consume::request::{
+    BenchFetchSettings, ConsumeBenchFetchSession, ConsumeBenchPartitionPosition,
+};
 use crate::latency::LatencyHistogram;
-use crate::measurement_window::MeasurementWindow;
+use crate::measurement_window::BenchMeasurementWindow;
 use crate::{BenchError, Result};
 
 /// Consumes from `first_offsets` on until `expected` records were received. Measures those with an
 /// intended send time of `opens_at` or later.
 pub fn follow(
-    topic: &BenchTopic,
+    topic: &BenchTopicWithLeaders,
     first_offsets: &[i64],
     opens_at: Nanos,
     expected: &AtomicU64,
@@ -36,24 +38,24 @@ pub fn follow(
         min_bytes: 1,
         check_crc: false,
     };
-    let window = MeasurementWindow::new(opens_at, Vec::new());
+    let window = BenchMeasurementWindow::new(opens_at, Vec::new());
     let so_far = AtomicU64::new(0);
-    let plan = ConsumeRunContext {
+    let plan = ConsumeBenchSharedState {
         wire,
         window: &window,
         timeout,
         enough: expected,
         so_far: &so_far,
     };
-    let mut load = ConsumerThread::new(&plan)?;
+    let mut load = ConsumeBenchThread::new(&plan)?;
     for (leader, partitions) in partitions_by_leader {
-        let cursor = |partition| ConsumerPosition {
+        let cursor = |partition| ConsumeBenchPartitionPosition {
             partition,
             next: first_offsets[partition],
             end: i64::MAX,
         };
         let cursors = partitions.into_iter().map(cursor).collect();
-        load.add(leader, cursors, Some(ConsumerFetchSession::default()))?;
+        load.add(leader, cursors, Some(ConsumeBenchFetchSession::default()))?;
     }
     let mut latencies = LatencyHistogram::default();
     load.run(|batch, now| count(batch, now, opens_at, &mut latencies))?;

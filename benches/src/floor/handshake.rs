@@ -14,7 +14,7 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use protocol::wire::{Decoder, EncodeError, EncodedFrame, Encoder};
+use protocol::wire::{EncodeError, EncodedFrame, WireDecoder, WireEncoder};
 
 use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, Result};
@@ -30,7 +30,7 @@ const SUPPORTED: [(ApiKey, i16); 5] = [
 
 /// The beginning of a request header.
 #[derive(Clone, Copy, Debug)]
-pub struct Head {
+pub struct RequestHeaderPrefix {
     /// The API key.
     pub key: i16,
     /// The API version.
@@ -41,14 +41,14 @@ pub struct Head {
 
 /// The cluster that clients see.
 #[derive(Clone, Debug)]
-pub struct AdvertisedCluster {
+pub struct MinimalBenchServerClusterMetadata {
     /// The address of the only broker.
     pub address: SocketAddr,
     /// The number of records in each partition of any topic.
     pub records: Vec<i64>,
 }
 
-impl Head {
+impl RequestHeaderPrefix {
     /// Reads the API key, version and correlation id of a request.
     pub fn of(frame: &[u8]) -> Result<Self> {
         let [k0, k1, v0, v1, c0, c1, c2, c3, ..] = *frame else {
@@ -70,8 +70,8 @@ impl Head {
 }
 
 /// Returns the response to ApiVersions, Metadata or ListOffsets as a frame.
-pub fn respond(frame: &[u8], cluster: &AdvertisedCluster) -> Result<Vec<u8>> {
-    let head = Head::of(frame)?;
+pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Result<Vec<u8>> {
+    let head = RequestHeaderPrefix::of(frame)?;
     let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
     let encoded = match known {
         Some((key @ ApiKey::ApiVersions, version)) => {
@@ -100,7 +100,7 @@ pub fn respond(frame: &[u8], cluster: &AdvertisedCluster) -> Result<Vec<u8>> {
 /// Decodes the body of a request.
 pub fn body<'a, T>(frame: &'a [u8], key: ApiKey, version: i16, read: DecodeFn<'a, T>) -> Result<T> {
     let wrap = |source| VersionedApi::new(key, version).decode_error(source);
-    let mut decoder = Decoder::new(frame);
+    let mut decoder = WireDecoder::new(frame);
     RequestHeader::decode(&mut decoder, key.spec().request_header_version(version))
         .map_err(wrap)?;
     read(&mut decoder, version).map_err(wrap)
@@ -109,8 +109,8 @@ pub fn body<'a, T>(frame: &'a [u8], key: ApiKey, version: i16, read: DecodeFn<'a
 /// Encodes a response as a frame.
 pub fn write(
     key: ApiKey,
-    head: Head,
-    body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
+    head: RequestHeaderPrefix,
+    body: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>,
 ) -> Result<EncodedFrame> {
     let header = ResponseHeader {
         correlation_id: head.correlation,
@@ -139,7 +139,7 @@ fn api_versions() -> ApiVersionsResponse<'static> {
 
 fn metadata<'a>(
     request: &MetadataRequest<'a>,
-    cluster: &AdvertisedCluster,
+    cluster: &MinimalBenchServerClusterMetadata,
 ) -> MetadataResponse<'a> {
     let partition = |index| MetadataResponsePartition {
         partition_index: index,
@@ -169,7 +169,7 @@ fn metadata<'a>(
 
 fn list_offsets<'a>(
     request: &ListOffsetsRequest<'a>,
-    cluster: &AdvertisedCluster,
+    cluster: &MinimalBenchServerClusterMetadata,
 ) -> ListOffsetsResponse<'a> {
     let partition = |requested: &ListOffsetsPartition| {
         let end = cluster.records.get(requested.partition_index as usize);

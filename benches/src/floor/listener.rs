@@ -6,18 +6,18 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::AsFd;
 
 use crate::poller::{EpollPoller, PollInterest, ReadySocket};
-use crate::{IoContext, Result};
+use crate::{IoErrorContextExt, Result};
 
 /// The token of the listener; connections have tokens from 0.
 const LISTENER: u64 = u64::MAX;
 
-pub struct BareLoopListener {
+pub struct MinimalBenchServerListener {
     listener: TcpListener,
     pub address: SocketAddr,
     pub poller: EpollPoller,
 }
 
-impl BareLoopListener {
+impl MinimalBenchServerListener {
     pub fn new(listener: TcpListener) -> io::Result<Self> {
         let address = listener.local_addr()?;
         listener.set_nonblocking(true)?;

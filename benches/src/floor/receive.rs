@@ -11,20 +11,20 @@ use protocol::api::ApiKey;
 use protocol::checksum::crc32c;
 
 use crate::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus};
-use crate::floor::handshake::{self, AdvertisedCluster, Head};
-use crate::floor::listener::BareLoopListener;
-use crate::{IoContext, Result};
+use crate::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
+use crate::floor::listener::MinimalBenchServerListener;
+use crate::{IoErrorContextExt, Result};
 
 /// Serves Produce requests, and appends them to `partitions` files in `dir` in turn.
 pub fn serve(listener: TcpListener, dir: &Path, partitions: usize) -> Result<Infallible> {
-    let listener = BareLoopListener::new(listener).context("listening")?;
+    let listener = MinimalBenchServerListener::new(listener).context("listening")?;
     let mut files = Vec::new();
     for partition in 0..partitions {
         let path = dir.join(format!("{partition}.frames"));
         let file = File::create(&path).context(format!("creating {path:?}"))?;
         files.push((file, 0));
     }
-    let cluster = AdvertisedCluster {
+    let cluster = MinimalBenchServerClusterMetadata {
         address: listener.address,
         records: vec![0; partitions],
     };
@@ -35,7 +35,7 @@ pub fn serve(listener: TcpListener, dir: &Path, partitions: usize) -> Result<Inf
         }
         let mut responses = Vec::new();
         while let Some(frame) = client.next_frame().context("receiving")? {
-            let head = Head::of(frame)?;
+            let head = RequestHeaderPrefix::of(frame)?;
             if !head.is(ApiKey::Produce) {
                 responses.extend(handshake::respond(frame, &cluster)?);
                 continue;

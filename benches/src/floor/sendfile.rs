@@ -23,12 +23,12 @@ use rustix::io::Errno;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{SendFlags, send};
 
-use crate::batch_template::{BatchTemplate, ProducerSequencer};
+use crate::batch_template::{BenchProducerSequenceState, BenchRecordBatchTemplate};
 use crate::connection::BenchConnection;
-use crate::floor::handshake::{self, AdvertisedCluster, Head};
-use crate::floor::listener::BareLoopListener;
+use crate::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
+use crate::floor::listener::MinimalBenchServerListener;
 use crate::poller::PollInterest;
-use crate::{IoContext, Result};
+use crate::{IoErrorContextExt, Result};
 
 /// SO_SNDBUF of the sockets, as in chiplog's default configuration. Without a limit the kernel
 /// buffers several MiB in the socket, which are no longer in the CPU cache when they are read: 0.35
@@ -41,7 +41,7 @@ pub fn prepare(
     dir: &Path,
     partitions: usize,
     batches: u64,
-    template: &BatchTemplate,
+    template: &BenchRecordBatchTemplate,
 ) -> Result<()> {
     for partition in 0..partitions {
         let path = dir.join(format!("{partition}.batches"));
@@ -49,7 +49,11 @@ pub fn prepare(
         let mut out = BufWriter::new(File::create(&path).context(doing())?);
         for at in 0..batches {
             let records = template.records_max();
-            let mut batch = template.batch(records, &mut ProducerSequencer::default(), partition);
+            let mut batch = template.batch(
+                records,
+                &mut BenchProducerSequenceState::default(),
+                partition,
+            );
             let base_offset = (at * u64::from(records)) as i64;
             batch.header[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
             out.write_all(&batch.header).context(doing())?;
@@ -62,21 +66,21 @@ pub fn prepare(
 }
 
 /// A file with batches of the same size.
-struct BatchFile {
+struct SendfileBenchRecordBatchFile {
     file: File,
     bytes: u64,
     batch_bytes: u64,
     batch_records: u64,
 }
 
-struct SendfileConnection {
+struct SendfileBenchServerConnection {
     connection: BenchConnection,
-    unsent: VecDeque<UnsentResponseChunk>,
+    unsent: VecDeque<SendfileBenchUnsentResponseChunk>,
     watches_for: PollInterest,
 }
 
 /// A part of a response that was not sent yet.
-enum UnsentResponseChunk {
+enum SendfileBenchUnsentResponseChunk {
     Bytes(Vec<u8>, usize),
     Slice {
         file: usize,
@@ -87,16 +91,19 @@ enum UnsentResponseChunk {
 
 /// Serves Fetch requests from the files that `prepare` has written to `dir`.
 pub fn serve(listener: TcpListener, dir: &Path) -> Result<Infallible> {
-    let listener = BareLoopListener::new(listener).context("listening")?;
+    let listener = MinimalBenchServerListener::new(listener).context("listening")?;
     let mut files = Vec::new();
     while let Ok(file) = File::open(dir.join(format!("{}.batches", files.len()))) {
-        files.push(BatchFile::new(file).context("reading a file of batches")?);
+        files.push(SendfileBenchRecordBatchFile::new(file).context("reading a file of batches")?);
     }
-    let cluster = AdvertisedCluster {
+    let cluster = MinimalBenchServerClusterMetadata {
         address: listener.address,
-        records: files.iter().map(BatchFile::records).collect(),
+        records: files
+            .iter()
+            .map(SendfileBenchRecordBatchFile::records)
+            .collect(),
     };
-    listener.serve(SendfileConnection::new, |client, event| {
+    listener.serve(SendfileBenchServerConnection::new, |client, event| {
         let connection = &mut client.connection;
         let is_open = !event.readable || connection.receive_unless_closed();
         while let Some(frame) = connection.next_frame().context("receiving")? {
@@ -114,13 +121,13 @@ pub fn serve(listener: TcpListener, dir: &Path) -> Result<Infallible> {
     })
 }
 
-impl AsFd for SendfileConnection {
+impl AsFd for SendfileBenchServerConnection {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.connection.as_fd()
     }
 }
 
-impl SendfileConnection {
+impl SendfileBenchServerConnection {
     fn new(stream: TcpStream) -> io::Result<Self> {
         set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES)?;
         Ok(Self {
@@ -131,7 +138,7 @@ impl SendfileConnection {
     }
 
     /// Sends until the send buffer is full, and returns the events to wait for.
-    fn send(&mut self, files: &[BatchFile]) -> Result<PollInterest, Errno> {
+    fn send(&mut self, files: &[SendfileBenchRecordBatchFile]) -> Result<PollInterest, Errno> {
         let socket = self.connection.as_fd();
         loop {
             // Sends all but the last part of a response with MSG_MORE, to fill TCP segments.
@@ -142,10 +149,10 @@ impl SendfileConnection {
             };
             let chunk = &mut self.unsent[0];
             let sent = match chunk {
-                UnsentResponseChunk::Bytes(bytes, at) => {
+                SendfileBenchUnsentResponseChunk::Bytes(bytes, at) => {
                     send(socket, &bytes[*at..], flags).inspect(|count| *at += count)
                 }
-                UnsentResponseChunk::Slice {
+                SendfileBenchUnsentResponseChunk::Slice {
                     file,
                     position,
                     left,
@@ -160,8 +167,8 @@ impl SendfileConnection {
                 Err(error) => return Err(error),
             }
             let done = match chunk {
-                UnsentResponseChunk::Bytes(bytes, at) => *at == bytes.len(),
-                UnsentResponseChunk::Slice { left, .. } => *left == 0,
+                SendfileBenchUnsentResponseChunk::Bytes(bytes, at) => *at == bytes.len(),
+                SendfileBenchUnsentResponseChunk::Slice { left, .. } => *left == 0,
             };
             if done {
                 self.unsent.pop_front();
@@ -170,7 +177,7 @@ impl SendfileConnection {
     }
 }
 
-impl BatchFile {
+impl SendfileBenchRecordBatchFile {
     fn new(file: File) -> io::Result<Self> {
         let mut header = [0; BATCH_OVERHEAD];
         file.read_exact_at(&mut header, 0)?;
@@ -201,12 +208,12 @@ impl BatchFile {
 
 fn respond(
     frame: &[u8],
-    cluster: &AdvertisedCluster,
-    files: &[BatchFile],
-    unsent: &mut VecDeque<UnsentResponseChunk>,
+    cluster: &MinimalBenchServerClusterMetadata,
+    files: &[SendfileBenchRecordBatchFile],
+    unsent: &mut VecDeque<SendfileBenchUnsentResponseChunk>,
 ) -> Result<()> {
-    let in_memory = |bytes| UnsentResponseChunk::Bytes(bytes, 0);
-    let head = Head::of(frame)?;
+    let in_memory = |bytes| SendfileBenchUnsentResponseChunk::Bytes(bytes, 0);
+    let head = RequestHeaderPrefix::of(frame)?;
     if !head.is(ApiKey::Fetch) {
         unsent.push_back(in_memory(handshake::respond(frame, cluster)?));
         return Ok(());
@@ -223,7 +230,7 @@ fn respond(
             let (position, left) = files[file].slice(requested.fetch_offset, max_bytes);
             room = room.saturating_sub(left);
             let (token, len) = (slices.len() as u64, left as u32);
-            slices.push(UnsentResponseChunk::Slice {
+            slices.push(SendfileBenchUnsentResponseChunk::Slice {
                 file,
                 position,
                 left,

@@ -9,7 +9,7 @@ use crate::clock::Nanos;
 use crate::schedule::OpenLoopSchedule;
 
 #[derive(Clone, Copy, Debug)]
-pub struct ProduceRequestLimits {
+pub struct ProduceBenchRequestLimits {
     /// The maximum number of records in a batch.
     pub batch_records_max: u32,
     /// The maximum number of partitions in a request.
@@ -45,7 +45,7 @@ impl LeaderPartitionCursor {
 
 /// The batch of one partition in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PartitionBatchSpec {
+pub struct ProduceBenchPlannedBatch {
     pub partition: usize,
     pub records: u32,
     /// The local index of the first record in the schedule.
@@ -56,7 +56,7 @@ pub struct PartitionBatchSpec {
 
 /// The distribution of records over partitions in a paced feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum FeedPartitioner {
+pub enum ProduceBenchPartitioner {
     /// Each record goes to the next partition, as with keys.
     RoundRobin,
     /// All records of a batch go to one partition, and the next batch to the next partition.
@@ -64,21 +64,21 @@ pub enum FeedPartitioner {
 }
 
 /// The records of a producer.
-pub enum RecordFeed {
+pub enum ProduceBenchRecordSource {
     /// As many as the broker accepts.
-    Flood(UnthrottledFeed),
+    Flood(UnthrottledBenchRecordSource),
     /// Those of the schedule.
-    Paced(PacedFeed),
+    Paced(FixedRateBenchRecordSource),
 }
 
-impl RecordFeed {
+impl ProduceBenchRecordSource {
     /// Writes the batches of the next request to this leader to `out`; none if nothing is due.
     pub fn take(
         &mut self,
         leader: &mut LeaderPartitionCursor,
         now: Nanos,
-        limits: &ProduceRequestLimits,
-        out: &mut Vec<PartitionBatchSpec>,
+        limits: &ProduceBenchRequestLimits,
+        out: &mut Vec<ProduceBenchPlannedBatch>,
     ) {
         match self {
             Self::Flood(flood) => flood.take(leader, limits, out),
@@ -99,7 +99,7 @@ impl RecordFeed {
     pub fn ready_at(
         &self,
         leader: &LeaderPartitionCursor,
-        limits: &ProduceRequestLimits,
+        limits: &ProduceBenchRequestLimits,
     ) -> Option<Nanos> {
         match self {
             Self::Flood(flood) => (flood.left > 0).then_some(Nanos(0)),
@@ -130,11 +130,11 @@ impl RecordFeed {
 }
 
 /// Full batches, up to a number of records.
-pub struct UnthrottledFeed {
+pub struct UnthrottledBenchRecordSource {
     left: u64,
 }
 
-impl UnthrottledFeed {
+impl UnthrottledBenchRecordSource {
     pub fn new(records: u64) -> Self {
         Self { left: records }
     }
@@ -142,10 +142,10 @@ impl UnthrottledFeed {
     fn take(
         &mut self,
         leader: &mut LeaderPartitionCursor,
-        limits: &ProduceRequestLimits,
-        out: &mut Vec<PartitionBatchSpec>,
+        limits: &ProduceBenchRequestLimits,
+        out: &mut Vec<ProduceBenchPlannedBatch>,
     ) {
-        let mut budget = ProduceRequestBudget::new(limits);
+        let mut budget = ProduceBenchRequestSpaceLeft::new(limits);
         for _ in 0..leader.partitions.len() {
             let records = u64::from(limits.batch_records_max).min(self.left) as u32;
             if records == 0 || !budget.allows(records) {
@@ -153,7 +153,7 @@ impl UnthrottledFeed {
             }
             self.left -= u64::from(records);
             let partition = leader.advance();
-            out.push(PartitionBatchSpec {
+            out.push(ProduceBenchPlannedBatch {
                 partition,
                 records,
                 first_local: 0,
@@ -167,9 +167,9 @@ impl UnthrottledFeed {
 ///
 /// Invariant: the earliest records were taken first, `sent[p]` of partition `p` (round robin) or
 /// `sent_in_turn` of all partitions (sticky).
-pub struct PacedFeed {
+pub struct FixedRateBenchRecordSource {
     schedule: OpenLoopSchedule,
-    partitioner: FeedPartitioner,
+    partitioner: ProduceBenchPartitioner,
     linger: Nanos,
     first_partition: usize,
     sent: Vec<u64>,
@@ -178,11 +178,11 @@ pub struct PacedFeed {
     taken: u64,
 }
 
-impl PacedFeed {
+impl FixedRateBenchRecordSource {
     /// Creates a feed for `partitions` partitions; the first record goes to `first_partition`.
     pub fn new(
         schedule: OpenLoopSchedule,
-        partitioner: FeedPartitioner,
+        partitioner: ProduceBenchPartitioner,
         linger: Nanos,
         partitions: usize,
         first_partition: usize,
@@ -204,15 +204,15 @@ impl PacedFeed {
         &mut self,
         leader: &mut LeaderPartitionCursor,
         now: Nanos,
-        limits: &ProduceRequestLimits,
-        out: &mut Vec<PartitionBatchSpec>,
+        limits: &ProduceBenchRequestLimits,
+        out: &mut Vec<ProduceBenchPlannedBatch>,
     ) {
         if self.ready_at(leader, limits).is_none_or(|at| at > now) {
             return;
         }
         match self.partitioner {
-            FeedPartitioner::RoundRobin => self.take_round_robin(leader, now, limits, out),
-            FeedPartitioner::Sticky => self.take_sticky(leader, now, limits, out),
+            ProduceBenchPartitioner::RoundRobin => self.take_round_robin(leader, now, limits, out),
+            ProduceBenchPartitioner::Sticky => self.take_sticky(leader, now, limits, out),
         }
     }
 
@@ -220,10 +220,10 @@ impl PacedFeed {
         &mut self,
         leader: &mut LeaderPartitionCursor,
         now: Nanos,
-        limits: &ProduceRequestLimits,
-        out: &mut Vec<PartitionBatchSpec>,
+        limits: &ProduceBenchRequestLimits,
+        out: &mut Vec<ProduceBenchPlannedBatch>,
     ) {
-        let mut budget = ProduceRequestBudget::new(limits);
+        let mut budget = ProduceBenchRequestSpaceLeft::new(limits);
         let due = self.schedule.due(now);
         for _ in 0..leader.partitions.len() {
             let partition = leader.partitions[leader.cursor];
@@ -238,7 +238,7 @@ impl PacedFeed {
                 self.sent[partition] += u64::from(records);
                 self.taken += u64::from(records);
                 let stride = self.sent.len() as u64;
-                out.push(PartitionBatchSpec {
+                out.push(ProduceBenchPlannedBatch {
                     partition,
                     records,
                     first_local,
@@ -252,10 +252,10 @@ impl PacedFeed {
         &mut self,
         leader: &mut LeaderPartitionCursor,
         now: Nanos,
-        limits: &ProduceRequestLimits,
-        out: &mut Vec<PartitionBatchSpec>,
+        limits: &ProduceBenchRequestLimits,
+        out: &mut Vec<ProduceBenchPlannedBatch>,
     ) {
-        let mut budget = ProduceRequestBudget::new(limits);
+        let mut budget = ProduceBenchRequestSpaceLeft::new(limits);
         let due = self.schedule.due(now);
         while due > self.sent_in_turn
             && leader.partitions.contains(&self.sticky_partition)
@@ -267,7 +267,7 @@ impl PacedFeed {
                 return;
             }
             let (partition, first_local) = (self.sticky_partition, self.sent_in_turn);
-            out.push(PartitionBatchSpec {
+            out.push(ProduceBenchPlannedBatch {
                 partition,
                 records,
                 first_local,
@@ -283,11 +283,11 @@ impl PacedFeed {
     fn ready_at(
         &self,
         leader: &LeaderPartitionCursor,
-        limits: &ProduceRequestLimits,
+        limits: &ProduceBenchRequestLimits,
     ) -> Option<Nanos> {
         let batch_records_max = u64::from(limits.batch_records_max);
         match self.partitioner {
-            FeedPartitioner::RoundRobin => leader
+            ProduceBenchPartitioner::RoundRobin => leader
                 .partitions
                 .iter()
                 .filter_map(|&partition| {
@@ -296,7 +296,7 @@ impl PacedFeed {
                     self.batch_ready_at(local(sent), local(sent + batch_records_max - 1))
                 })
                 .min(),
-            FeedPartitioner::Sticky => {
+            ProduceBenchPartitioner::Sticky => {
                 if !leader.partitions.contains(&self.sticky_partition) {
                     return None;
                 }
@@ -332,15 +332,15 @@ impl PacedFeed {
 }
 
 /// The remaining limits of a request.
-struct ProduceRequestBudget<'a> {
-    limits: &'a ProduceRequestLimits,
+struct ProduceBenchRequestSpaceLeft<'a> {
+    limits: &'a ProduceBenchRequestLimits,
     batches: usize,
     bytes: usize,
 }
 
-impl ProduceRequestBudget<'_> {
-    fn new(limits: &ProduceRequestLimits) -> ProduceRequestBudget<'_> {
-        ProduceRequestBudget {
+impl ProduceBenchRequestSpaceLeft<'_> {
+    fn new(limits: &ProduceBenchRequestLimits) -> ProduceBenchRequestSpaceLeft<'_> {
+        ProduceBenchRequestSpaceLeft {
             limits,
             batches: 0,
             bytes: 0,
@@ -365,7 +365,7 @@ impl ProduceRequestBudget<'_> {
 mod tests {
     use super::*;
 
-    const LIMITS: ProduceRequestLimits = ProduceRequestLimits {
+    const LIMITS: ProduceBenchRequestLimits = ProduceBenchRequestLimits {
         batch_records_max: 10,
         batches_max: usize::MAX,
         request_bytes_max: 2_200,
@@ -374,10 +374,10 @@ mod tests {
     };
 
     fn take(
-        feed: &mut RecordFeed,
+        feed: &mut ProduceBenchRecordSource,
         leader: &mut LeaderPartitionCursor,
         now: u64,
-    ) -> Vec<PartitionBatchSpec> {
+    ) -> Vec<ProduceBenchPlannedBatch> {
         let mut out = Vec::new();
         feed.take(leader, Nanos(now), &LIMITS, &mut out);
         out
@@ -386,8 +386,8 @@ mod tests {
     #[test]
     fn floods_alternate_partitions_within_the_request_limit() {
         let mut leader = LeaderPartitionCursor::new(vec![0, 1, 2, 3], 0);
-        let mut feed = RecordFeed::Flood(UnthrottledFeed::new(45));
-        let taken = |batches: Vec<PartitionBatchSpec>| -> Vec<(usize, u32)> {
+        let mut feed = ProduceBenchRecordSource::Flood(UnthrottledBenchRecordSource::new(45));
+        let taken = |batches: Vec<ProduceBenchPlannedBatch>| -> Vec<(usize, u32)> {
             batches
                 .iter()
                 .map(|batch_spec| (batch_spec.partition, batch_spec.records))
@@ -403,10 +403,19 @@ mod tests {
     /// is taken once, in order and not before it is due.
     #[test]
     fn paced_feeds_take_each_record_once_when_due() {
-        for partitioner in [FeedPartitioner::RoundRobin, FeedPartitioner::Sticky] {
+        for partitioner in [
+            ProduceBenchPartitioner::RoundRobin,
+            ProduceBenchPartitioner::Sticky,
+        ] {
             let schedule = OpenLoopSchedule::new(Nanos(0), 1_000, 1_000, 0, 1);
             let linger = Nanos::from_millis(5.0);
-            let mut feed = RecordFeed::Paced(PacedFeed::new(schedule, partitioner, linger, 2, 1));
+            let mut feed = ProduceBenchRecordSource::Paced(FixedRateBenchRecordSource::new(
+                schedule,
+                partitioner,
+                linger,
+                2,
+                1,
+            ));
             let mut leader = LeaderPartitionCursor::new(vec![0, 1], 1);
             let mut seen = vec![false; 1_000];
             let mut now = 0;
@@ -431,13 +440,19 @@ mod tests {
     fn batches_are_sent_when_full_or_lingered() {
         let schedule = OpenLoopSchedule::new(Nanos(0), 1_000, 1_000, 0, 1);
         let linger = Nanos::from_millis(5.0);
-        let paced = PacedFeed::new(schedule, FeedPartitioner::Sticky, linger, 1, 0);
-        let mut feed = RecordFeed::Paced(paced);
+        let paced = FixedRateBenchRecordSource::new(
+            schedule,
+            ProduceBenchPartitioner::Sticky,
+            linger,
+            1,
+            0,
+        );
+        let mut feed = ProduceBenchRecordSource::Paced(paced);
         let mut leader = LeaderPartitionCursor::new(vec![0], 0);
         assert_eq!(take(&mut feed, &mut leader, 4_999_999), []);
         assert_eq!(take(&mut feed, &mut leader, 5_000_000)[0].records, 6);
         assert_eq!(feed.ready_at(&leader, &LIMITS), Some(Nanos(11_000_000)));
-        let full = ProduceRequestLimits {
+        let full = ProduceBenchRequestLimits {
             batch_records_max: 3,
             ..LIMITS
         };

@@ -9,26 +9,27 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 
 use crate::acknowledged_offsets::AcknowledgedOffsets;
-use crate::batch_template::{BatchTemplate, ProducerSequencer};
+use crate::batch_template::{BenchProducerSequenceState, BenchRecordBatchTemplate};
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, SocketFlushStatus, SocketReadStatus};
 use crate::latency::LatencyHistogram;
-use crate::measurement_window::MeasurementWindow;
+use crate::measurement_window::BenchMeasurementWindow;
 use crate::poller::{EpollPoller, PollInterest};
 use crate::produce::feed::{
-    LeaderPartitionCursor, PartitionBatchSpec, ProduceRequestLimits, RecordFeed,
+    LeaderPartitionCursor, ProduceBenchPlannedBatch, ProduceBenchRecordSource,
+    ProduceBenchRequestLimits,
 };
-use crate::produce::request::{self, BenchProduceSettings, PartitionAck};
-use crate::{BenchError, IoContext, Result};
+use crate::produce::request::{self, BenchProduceSettings, ProduceBenchPartitionResponse};
+use crate::{BenchError, IoErrorContextExt, Result};
 
 /// The maximum time between checks for timeouts.
 const WAKE_AT_LEAST: Nanos = Nanos(500_000_000);
 
 /// The parameters and counters that all threads share.
-pub struct ProduceRunContext {
+pub struct ProduceBenchSharedState {
     pub wire: BenchProduceSettings,
-    pub template: BatchTemplate,
-    pub limits: ProduceRequestLimits,
+    pub template: BenchRecordBatchTemplate,
+    pub limits: ProduceBenchRequestLimits,
     /// The maximum number of requests in flight on each connection.
     pub in_flight_max: usize,
     /// The acknowledged offsets of each partition.
@@ -37,21 +38,21 @@ pub struct ProduceRunContext {
     pub begin: Nanos,
     /// The time at which an unthrottled feed ends.
     pub stop_at: Nanos,
-    pub window: MeasurementWindow,
+    pub window: BenchMeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,
 }
 
 /// One simulated producer of the benchmark.
 pub struct BenchProducer {
-    pub feed: RecordFeed,
+    pub feed: ProduceBenchRecordSource,
     /// The producer id, the epoch, and the next sequence number of each partition.
-    pub sender: ProducerSequencer,
+    pub sender: BenchProducerSequenceState,
 }
 
 /// The results of a thread in the measured time.
 #[derive(Clone, Default)]
-pub struct ProduceThreadStats {
+pub struct ProduceBenchThreadStats {
     /// The number of acknowledged records.
     pub records: u64,
     /// The number of acknowledged batches.
@@ -72,7 +73,7 @@ pub struct ProduceThreadStats {
     pub checksum: u64,
 }
 
-impl ProduceThreadStats {
+impl ProduceBenchThreadStats {
     /// Adds the results of another thread.
     pub fn merge(&mut self, other: &Self) {
         self.records += other.records;
@@ -88,43 +89,43 @@ impl ProduceThreadStats {
 }
 
 /// The producers of a thread.
-pub struct ProducerThread<'a> {
-    plan: &'a ProduceRunContext,
+pub struct ProduceBenchThread<'a> {
+    plan: &'a ProduceBenchSharedState,
     producers: Vec<BenchProducer>,
-    links: Vec<ProducerConnection>,
+    links: Vec<ProduceBenchConnection>,
     poller: EpollPoller,
-    tally: ProduceThreadStats,
-    responses: Vec<PartitionAck>,
+    tally: ProduceBenchThreadStats,
+    responses: Vec<ProduceBenchPartitionResponse>,
 }
 
 /// A connection of a producer to a leader.
 ///
 /// Invariant: `in_flight` contains all unanswered requests, oldest first.
-struct ProducerConnection {
+struct ProduceBenchConnection {
     connection: BenchConnection,
     address: SocketAddr,
     producer: usize,
     leader: LeaderPartitionCursor,
-    in_flight: VecDeque<InFlightProduceRequest>,
+    in_flight: VecDeque<ProduceBenchInFlightRequest>,
     correlation_next: i32,
     flushed: SocketFlushStatus,
 }
 
-struct InFlightProduceRequest {
+struct ProduceBenchInFlightRequest {
     correlation: i32,
     sent_at: Nanos,
     wire_bytes: u64,
-    batches: Vec<PartitionBatchSpec>,
+    batches: Vec<ProduceBenchPlannedBatch>,
 }
 
-impl<'a> ProducerThread<'a> {
-    pub fn new(plan: &'a ProduceRunContext) -> Result<Self> {
+impl<'a> ProduceBenchThread<'a> {
+    pub fn new(plan: &'a ProduceBenchSharedState) -> Result<Self> {
         Ok(Self {
             plan,
             producers: Vec::new(),
             links: Vec::new(),
             poller: EpollPoller::new().context("creating an epoll instance")?,
-            tally: ProduceThreadStats::default(),
+            tally: ProduceBenchThreadStats::default(),
             responses: Vec::new(),
         })
     }
@@ -143,7 +144,7 @@ impl<'a> ProducerThread<'a> {
             self.poller
                 .add(&connection, token, PollInterest::Read)
                 .context(connecting())?;
-            self.links.push(ProducerConnection {
+            self.links.push(ProduceBenchConnection {
                 connection,
                 address,
                 producer: self.producers.len(),
@@ -158,7 +159,7 @@ impl<'a> ProducerThread<'a> {
     }
 
     /// Sends all records, and waits for the responses.
-    pub fn run(mut self) -> Result<ProduceThreadStats> {
+    pub fn run(mut self) -> Result<ProduceBenchThreadStats> {
         self.plan.begin.since(Nanos::now()).pause();
         self.run_until(self.plan.stop_at)?;
         Ok(self.tally)
@@ -172,7 +173,7 @@ impl<'a> ProducerThread<'a> {
         Ok(self.tally.records_ever - before)
     }
 
-    pub fn stats(&self) -> &ProduceThreadStats {
+    pub fn stats(&self) -> &ProduceBenchThreadStats {
         &self.tally
     }
 
@@ -239,7 +240,7 @@ impl<'a> ProducerThread<'a> {
             let connection = &mut link.connection;
             let wire_bytes =
                 request::queue(connection, plan, producer, &batches, correlation)? as u64;
-            link.in_flight.push_back(InFlightProduceRequest {
+            link.in_flight.push_back(ProduceBenchInFlightRequest {
                 correlation,
                 sent_at: now,
                 wire_bytes,
@@ -299,7 +300,7 @@ impl<'a> ProducerThread<'a> {
     }
 
     /// Checks that all batches were acknowledged, with offsets that no other batch has.
-    fn check(&self, sent: &InFlightProduceRequest) -> Result<()> {
+    fn check(&self, sent: &ProduceBenchInFlightRequest) -> Result<()> {
         if self.plan.wire.is_bare_loop {
             return Ok(());
         }
@@ -327,7 +328,7 @@ impl<'a> ProducerThread<'a> {
         Ok(())
     }
 
-    fn count(&mut self, sent: &InFlightProduceRequest, at: usize, now: Nanos) {
+    fn count(&mut self, sent: &ProduceBenchInFlightRequest, at: usize, now: Nanos) {
         let tally = &mut self.tally;
         tally.last_ack = now;
         let opens_at = self.plan.window.opens_at();
@@ -388,7 +389,7 @@ impl<'a> ProducerThread<'a> {
 }
 
 /// The contribution of a batch to the checksum, which does not depend on the order of batches.
-fn checksum_of(template: &BatchTemplate, batch: &PartitionBatchSpec) -> u64 {
+fn checksum_of(template: &BenchRecordBatchTemplate, batch: &ProduceBenchPlannedBatch) -> u64 {
     let payload = u64::from(template.payload_crc(batch.records));
     let place = (batch.partition as u64) << 32 | u64::from(batch.records);
     (payload << 32 | payload).wrapping_mul(place | 1)

@@ -6,7 +6,7 @@ use clap::{Args, Parser};
 use protocol::batch::Compression;
 
 use crate::clock::Nanos;
-use crate::produce::feed::FeedPartitioner;
+use crate::produce::feed::ProduceBenchPartitioner;
 use crate::{BenchError, Result};
 
 /// The default duration of a run in seconds.
@@ -87,7 +87,7 @@ pub struct ProduceBenchOptions {
     pub warmup: f64,
     /// Distribution of records over partitions; only with --rate.
     #[arg(long, value_enum, default_value = "round-robin")]
-    pub partitioner: FeedPartitioner,
+    pub partitioner: ProduceBenchPartitioner,
     /// Use idempotent producers.
     #[arg(long)]
     pub idempotent: bool,
@@ -119,14 +119,14 @@ pub struct ProduceBenchOptions {
 
 /// The options as a separate command, to get their defaults.
 #[derive(Parser)]
-struct ProduceDefaultsParser {
+struct ProduceBenchDefaultOptionsParser {
     #[command(flatten)]
     options: ProduceBenchOptions,
 }
 
 impl Default for ProduceBenchOptions {
     fn default() -> Self {
-        ProduceDefaultsParser::parse_from(["produce"]).options
+        ProduceBenchDefaultOptionsParser::parse_from(["produce"]).options
     }
 }
 

@@ -4,16 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::admin_client::BenchTopic;
+use crate::admin_client::BenchTopicWithLeaders;
 use crate::latency::{LatencyHistogram, LatencyPercentiles};
-use crate::measurement_window::WindowCosts;
-use crate::process_cost::WorkCost;
+use crate::measurement_window::BenchBrokerAndClientUsage;
+use crate::process_cost::BenchCpuAndMemoryCost;
 use crate::produce::ProduceBenchOptions;
-use crate::produce::load::ProduceThreadStats;
+use crate::produce::load::ProduceBenchThreadStats;
 
 /// The results of a run, without the warm-up.
 #[derive(Clone, Debug, Serialize)]
-pub struct ProduceReport {
+pub struct ProduceBenchReport {
     /// The name of the topic that was written.
     pub topic: String,
     /// The number of partitions.
@@ -45,21 +45,21 @@ pub struct ProduceReport {
     /// Latencies from the intended send time to receipt by a consumer.
     pub latency_end_to_end: Option<LatencyPercentiles>,
     /// The resource usage of the broker processes, if it was measured.
-    pub broker: Option<WorkCost>,
+    pub broker: Option<BenchCpuAndMemoryCost>,
     /// The load generator's cost.
-    pub generator: WorkCost,
+    pub generator: BenchCpuAndMemoryCost,
     /// A sum over all acknowledged batches, including the warm-up.
     pub checksum: String,
     #[serde(skip)]
     json: bool,
 }
 
-impl ProduceReport {
+impl ProduceBenchReport {
     pub(super) fn new(
         options: &ProduceBenchOptions,
-        topic: &BenchTopic,
-        tally: &ProduceThreadStats,
-        costs: WindowCosts,
+        topic: &BenchTopicWithLeaders,
+        tally: &ProduceBenchThreadStats,
+        costs: BenchBrokerAndClientUsage,
         end_to_end: Option<&LatencyHistogram>,
     ) -> Self {
         let payload_bytes = tally.records * options.record_size as u64;
@@ -87,7 +87,7 @@ impl ProduceReport {
     }
 }
 
-impl fmt::Display for ProduceReport {
+impl fmt::Display for ProduceBenchReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.json {
             let json = serde_json::to_string_pretty(self).map_err(|_| fmt::Error)?;

@@ -6,11 +6,11 @@ use protocol::messages::produce::{
 use protocol::wire::Records;
 
 use crate::Result;
-use crate::batch_template::OutgoingBatch;
+use crate::batch_template::BenchOutgoingRecordBatch;
 use crate::connection::{BenchConnection, BenchSendChunk};
 use crate::frames::VersionedApi;
-use crate::produce::feed::PartitionBatchSpec;
-use crate::produce::load::{BenchProducer, ProduceRunContext};
+use crate::produce::feed::ProduceBenchPlannedBatch;
+use crate::produce::load::{BenchProducer, ProduceBenchSharedState};
 
 /// Records of smaller batches are copied to the frame, because this is cheaper than an additional
 /// piece.
@@ -31,7 +31,7 @@ pub struct BenchProduceSettings {
 
 /// The response for one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct PartitionAck {
+pub struct ProduceBenchPartitionResponse {
     pub partition: usize,
     /// The error code; 0 if there is none.
     pub error_code: i16,
@@ -42,14 +42,14 @@ pub struct PartitionAck {
 /// Queues a request on a connection, and returns its size on the wire.
 pub fn queue(
     connection: &mut BenchConnection,
-    plan: &ProduceRunContext,
+    plan: &ProduceBenchSharedState,
     producer: &mut BenchProducer,
-    specs: &[PartitionBatchSpec],
+    specs: &[ProduceBenchPlannedBatch],
     correlation: i32,
 ) -> Result<usize> {
-    let ProduceRunContext { wire, template, .. } = plan;
+    let ProduceBenchSharedState { wire, template, .. } = plan;
     let BenchProducer { feed, sender } = producer;
-    let mut batches: Vec<OutgoingBatch> = Vec::with_capacity(specs.len());
+    let mut batches: Vec<BenchOutgoingRecordBatch> = Vec::with_capacity(specs.len());
     for spec in specs {
         let (records, partition) = (spec.records, spec.partition);
         batches.push(match wire.stamps_send_time {
@@ -104,7 +104,7 @@ pub fn read_response(
     frame: &[u8],
     wire: &BenchProduceSettings,
     correlation: i32,
-    responses: &mut Vec<PartitionAck>,
+    responses: &mut Vec<ProduceBenchPartitionResponse>,
 ) -> Result<()> {
     responses.clear();
     let api = wire.api;
@@ -115,7 +115,7 @@ pub fn read_response(
         let response = ProduceResponse::decode(decoder, version)?;
         let topics = response.responses.iter();
         for partition in topics.flat_map(|topic| &topic.partition_responses) {
-            responses.push(PartitionAck {
+            responses.push(ProduceBenchPartitionResponse {
                 partition: partition.index as usize,
                 error_code: partition.error_code,
                 base_offset: partition.base_offset,

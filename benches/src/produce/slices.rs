@@ -1,23 +1,23 @@
 //! A load that runs in slices of time and keeps its connections in between, so that it can alternate with another.
 
-use super::load::ProducerThread;
-use super::{ProduceBenchOptions, ProduceSetup, check_offsets, loads, set_up};
+use super::load::ProduceBenchThread;
+use super::{PreparedProduceBenchRun, ProduceBenchOptions, check_offsets, loads, set_up};
 use crate::Result;
 use crate::clock::Nanos;
 
 /// Connected producers without a rate, which the calling thread serves.
-pub struct SlicedProducer<'a> {
+pub struct PausableProduceBenchRun<'a> {
     options: &'a ProduceBenchOptions,
-    setup: &'a ProduceSetup,
-    thread: ProducerThread<'a>,
+    setup: &'a PreparedProduceBenchRun,
+    thread: ProduceBenchThread<'a>,
 }
 
-impl SlicedProducer<'_> {
+impl PausableProduceBenchRun<'_> {
     /// Creates the topic if that option is set, connects, and calls `body`. The options' rate, threads and limits on
     /// time and records do not apply.
     pub fn with<T>(
         options: ProduceBenchOptions,
-        body: impl FnOnce(&mut SlicedProducer<'_>) -> Result<T>,
+        body: impl FnOnce(&mut PausableProduceBenchRun<'_>) -> Result<T>,
     ) -> Result<T> {
         let options = &ProduceBenchOptions {
             rate: None,
@@ -26,7 +26,7 @@ impl SlicedProducer<'_> {
         };
         let (setup, producers) = set_up(options)?;
         let thread = loads(options, &setup.plan, &setup.topic, producers)?.remove(0);
-        body(&mut SlicedProducer {
+        body(&mut PausableProduceBenchRun {
             options,
             setup: &setup,
             thread,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use benches::floor::handshake::{self, AdvertisedCluster, Head};
+use benches::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
 use protocol::api::ApiKey;
 use protocol::batch::{BASE_OFFSET_AT, BatchIter};
 use protocol::messages::fetch::{
@@ -80,7 +80,7 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
     while stream.read_exact(&mut length).is_ok() {
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut frame).expect("the rest of a frame");
-        let head = Head::of(&frame).expect("a header");
+        let head = RequestHeaderPrefix::of(&frame).expect("a header");
         let response = if head.is(ApiKey::Produce) {
             if partitions.fault == Fault::HangUp {
                 return;
@@ -91,7 +91,11 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
         } else {
             let logs = partitions.logs.lock().expect("logs");
             let records = logs.iter().map(|log| log.end).collect();
-            handshake::respond(&frame, &AdvertisedCluster { address, records }).expect("handshake")
+            handshake::respond(
+                &frame,
+                &MinimalBenchServerClusterMetadata { address, records },
+            )
+            .expect("handshake")
         };
         if stream.write_all(&response).is_err() {
             return;
@@ -99,7 +103,7 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
     }
 }
 
-fn produce(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
+fn produce(frame: &[u8], head: RequestHeaderPrefix, partitions: &Partitions) -> Vec<u8> {
     let request = handshake::body(frame, ApiKey::Produce, head.version, ProduceRequest::decode);
     let mut logs = partitions.logs.lock().expect("logs");
     let mut responses = Vec::new();
@@ -173,7 +177,7 @@ impl Log {
 }
 
 /// Waits until a partition has new batches, and returns those of all partitions.
-fn fetch(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
+fn fetch(frame: &[u8], head: RequestHeaderPrefix, partitions: &Partitions) -> Vec<u8> {
     let request = handshake::body(frame, ApiKey::Fetch, head.version, FetchRequest::decode);
     let request = request.expect("a Fetch request");
     let requested = || request.topics.iter().flat_map(|topic| &topic.partitions);

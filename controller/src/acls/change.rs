@@ -11,9 +11,9 @@ use protocol::messages::create_acls::AclCreation;
 use super::filter::{ANY, MATCH};
 use super::{
     AccessControlEntry, AclBinding, AclFilter, AclIndex, AclOperation, AclPermissionType,
-    AuthorizerKind, CLUSTER_NAME, PatternType, ResourcePattern, ResourceType,
+    CLUSTER_NAME, KraftOrZkAuthorizerKind, PatternType, ResourcePattern, ResourceType,
 };
-use crate::decision::{ApiError, MetadataDecision, RandomSource, draw_uuid};
+use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource, draw_uuid};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, RemoveAccessControlEntryRecord};
 use crate::topics::{RECORDS_PER_REQUEST_MAX, too_large};
@@ -27,16 +27,16 @@ const REPEATED_BYTES_MAX: usize = 1 << 20;
 /// ACLs to create or to delete. Creating one that exists changes nothing, nor does deleting one that
 /// is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AclChange {
+pub struct AclCreateOrDeleteBatch {
     /// What happens to the ACLs.
-    pub action: AclAction,
+    pub action: AclCreateOrDelete,
     /// Those of one pattern are adjacent in this order.
     pub bindings: BTreeSet<Arc<AclBinding>>,
 }
 
-/// What an [`AclChange`] does.
+/// What an [`AclCreateOrDeleteBatch`] does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AclAction {
+pub enum AclCreateOrDelete {
     /// Afterwards the ACLs exist.
     Create,
     /// Afterwards they do not exist.
@@ -46,7 +46,10 @@ pub enum AclAction {
 impl AclBinding {
     /// The ACL that a request creates, or the reason why it is not valid. As in Kafka, the operation
     /// need not be one of the resource's type.
-    pub fn from_creation(given: &AclCreation<'_>, kind: AuthorizerKind) -> Result<Self, ApiError> {
+    pub fn from_creation(
+        given: &AclCreation<'_>,
+        kind: KraftOrZkAuthorizerKind,
+    ) -> Result<Self, ApiError> {
         let invalid = |message: String| Err(ApiError::new(ErrorCode::InvalidRequest, message));
         let (name, principal) = (&*given.resource_name, &*given.principal);
         if given.resource_type == ResourceType::Cluster as i8 && name != CLUSTER_NAME {
@@ -71,7 +74,7 @@ impl AclBinding {
                  principal type from the principal name)"
             ));
         }
-        if kind == AuthorizerKind::ZooKeeper && !is_acl_znode_name(name) {
+        if kind == KraftOrZkAuthorizerKind::ZooKeeper && !is_acl_znode_name(name) {
             return invalid(
                 "Failed to create ACL: no znode can have the resource's name".to_owned(),
             );
@@ -106,13 +109,13 @@ fn specific<T>(code: i8, of: fn(i8) -> Option<T>, element: &str) -> Result<T, Ap
     })
 }
 
-impl AclChange {
+impl AclCreateOrDeleteBatch {
     /// The deletion of what filters select, and the ACLs to report for each filter. An ACL that
     /// several select is reported for the first, and by StandardAuthorizer also for the others.
     pub fn deletion(
         acls: &AclIndex,
         filters: &[AclFilter],
-        kind: AuthorizerKind,
+        kind: KraftOrZkAuthorizerKind,
     ) -> (Self, Vec<Vec<Arc<AclBinding>>>) {
         let mut bindings = BTreeSet::new();
         let mut repeated_bytes = 0_usize;
@@ -122,13 +125,14 @@ impl AclChange {
             selected.retain(|binding| {
                 bindings.insert(binding.clone()) || {
                     repeated_bytes = repeated_bytes.saturating_add(binding.encoded_bytes_max());
-                    kind == AuthorizerKind::Standard && repeated_bytes <= REPEATED_BYTES_MAX
+                    kind == KraftOrZkAuthorizerKind::Standard
+                        && repeated_bytes <= REPEATED_BYTES_MAX
                 }
             });
             selected.shrink_to_fit();
             reported.push(selected);
         }
-        let action = AclAction::Delete;
+        let action = AclCreateOrDelete::Delete;
         (Self { action, bindings }, reported)
     }
 
@@ -137,26 +141,26 @@ impl AclChange {
         &self,
         image: &MetadataImage,
         random: &mut dyn RandomSource,
-    ) -> Result<MetadataDecision<()>, ApiError> {
+    ) -> Result<MetadataRecordsAndResponse<()>, ApiError> {
         if self.bindings.len() > RECORDS_PER_REQUEST_MAX {
             return Err(too_large());
         }
         let (acls, bindings) = (image.acls(), self.bindings.iter());
         let records = match self.action {
-            AclAction::Create => {
+            AclCreateOrDelete::Create => {
                 let new: Vec<_> = bindings.filter(|it| !acls.contains(it)).collect();
                 if new.iter().map(|it| it.encoded_bytes_max()).sum::<usize>() > CREATED_BYTES_MAX {
                     return Err(too_large());
                 }
                 new.iter().map(|it| creation_record(it, random)).collect()
             }
-            AclAction::Delete => {
+            AclCreateOrDelete::Delete => {
                 let ids = bindings.flat_map(|binding| acls.ids_of(binding));
                 ids.map(removal_record).collect()
             }
         };
         let outcome = ();
-        Ok(MetadataDecision { records, outcome })
+        Ok(MetadataRecordsAndResponse { records, outcome })
     }
 }
 

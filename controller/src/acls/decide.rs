@@ -7,7 +7,7 @@
 use core::net::IpAddr;
 use std::fmt;
 
-use super::index::PatternAcls;
+use super::index::ResourcePatternAclsByPrincipal;
 use super::{
     AclBinding, AclIndex, AclOperation, AclPermissionType, PatternType, ResourcePattern,
     ResourceType, WILDCARD,
@@ -18,7 +18,7 @@ pub const ANY_TOPIC_PROBE: &str = "hardcode";
 
 /// The authorizer of Kafka whose behaviour applies where the two differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AuthorizerKind {
+pub enum KraftOrZkAuthorizerKind {
     /// `StandardAuthorizer`, whose ACLs are metadata records.
     Standard,
     /// `AclAuthorizer`, whose ACLs are znodes.
@@ -99,7 +99,7 @@ impl AclIndex {
         let by_name = self.patterns_by_name(resource_type, name);
         // The most specific Deny is reported, and the least specific Allow.
         wildcard.into_iter().chain(by_name).for_each(|acls| {
-            let matched = MatchingAcls::find(acls, subject, operation);
+            let matched = MatchedAllowAndDenyAcl::find(acls, subject, operation);
             denied = matched.deny.or(denied);
             allowed = allowed.or(matched.allow);
             has_acls = true;
@@ -116,11 +116,11 @@ impl AclIndex {
     pub fn allows_write_to_any_topic(
         &self,
         subject: AclSubject<'_>,
-        kind: AuthorizerKind,
+        kind: KraftOrZkAuthorizerKind,
         default: ResultWithoutAcls,
     ) -> bool {
-        let denies = |acls: &PatternAcls| {
-            let matched = MatchingAcls::find(acls, subject, AclOperation::Write);
+        let denies = |acls: &ResourcePatternAclsByPrincipal| {
+            let matched = MatchedAllowAndDenyAcl::find(acls, subject, AclOperation::Write);
             matched.deny.is_some()
         };
         let wildcard = self.pattern(ResourceType::Topic, WILDCARD, PatternType::Literal);
@@ -128,12 +128,12 @@ impl AclIndex {
             return false;
         }
         let is_allowed_without_grant = match kind {
-            AuthorizerKind::Standard => {
+            KraftOrZkAuthorizerKind::Standard => {
                 let write = AclOperation::Write;
                 let probe = self.decide(subject, write, ResourceType::Topic, ANY_TOPIC_PROBE);
                 probe.is_allowed(default)
             }
-            AuthorizerKind::ZooKeeper => default == ResultWithoutAcls::Allow,
+            KraftOrZkAuthorizerKind::ZooKeeper => default == ResultWithoutAcls::Allow,
         };
         let is_revoked = |granted: &ResourcePattern| match granted.pattern_type {
             PatternType::Literal if granted.name == WILDCARD => false,
@@ -153,13 +153,17 @@ impl AclIndex {
 
 /// Of the ACLs of a pattern that match a client and an operation, the first Deny and the last Allow.
 #[derive(Default)]
-struct MatchingAcls<'a> {
+struct MatchedAllowAndDenyAcl<'a> {
     deny: Option<&'a AclBinding>,
     allow: Option<&'a AclBinding>,
 }
 
-impl<'a> MatchingAcls<'a> {
-    fn find(acls: &'a PatternAcls, subject: AclSubject<'_>, operation: AclOperation) -> Self {
+impl<'a> MatchedAllowAndDenyAcl<'a> {
+    fn find(
+        acls: &'a ResourcePatternAclsByPrincipal,
+        subject: AclSubject<'_>,
+        operation: AclOperation,
+    ) -> Self {
         let mut found = Self::default();
         acls.for_subject(subject, |acl| {
             if !acl.entry.covers(operation) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 use protocol::messages::delete_acls::DeleteAclsFilter;
 
-use super::index::PatternAcls;
+use super::index::ResourcePatternAclsByPrincipal;
 use super::{
     AclBinding, AclIndex, AclOperation, AclPermissionType, PatternType, ResourcePattern,
     ResourceType, WILDCARD,
@@ -194,7 +194,7 @@ impl AclIndex {
             for &resource_type in ResourceType::VALUES {
                 let wildcard = self.pattern(resource_type, WILDCARD, PatternType::Literal);
                 let patterns = self.patterns_by_name(resource_type, name).chain(wildcard);
-                let acls = patterns.flat_map(PatternAcls::iter);
+                let acls = patterns.flat_map(ResourcePatternAclsByPrincipal::iter);
                 acls.for_each(|acl| consider(&acl.binding));
             }
         } else {

@@ -14,45 +14,45 @@ use super::{
     AclBinding, AclOperation, AclPermissionType, AclSubject, PatternType, ResourcePattern,
     ResourceType, WILDCARD, WILDCARD_PRINCIPAL,
 };
-use crate::image::{SharedMap, SharedMapDifference};
+use crate::image::{CopyOnWriteSortedMap, MapEntryBeforeAndAfter};
 use crate::record::{AccessControlEntryRecord, MetadataRecord};
 
 /// The ACLs of a cluster.
 #[derive(Clone, Default)]
-pub struct AclIndex(Arc<AclTables>);
+pub struct AclIndex(Arc<AclIndexLookupTables>);
 
 #[derive(Clone, Default)]
-struct AclTables {
-    by_id: SharedMap<Uuid, Arc<AclBinding>>,
+struct AclIndexLookupTables {
+    by_id: CopyOnWriteSortedMap<Uuid, Arc<AclBinding>>,
     /// For each resource type, by the name of the pattern.
-    by_resource: [RadixTree<AclsOfName>; ResourceType::VALUES.len()],
+    by_resource: [RadixTree<LiteralAndPrefixedAcls>; ResourceType::VALUES.len()],
     /// By principal, the ACLs that allow writing to topics.
-    topic_writers: RadixTree<SharedMap<Uuid, IndexedAcl>>,
+    topic_writers: RadixTree<CopyOnWriteSortedMap<Uuid, IndexedAcl>>,
     /// Records with codes that only a later Kafka defines. They have no effect, and stay in snapshots.
-    unknown: SharedMap<Uuid, AccessControlEntryRecord<'static>>,
+    unknown: CopyOnWriteSortedMap<Uuid, AccessControlEntryRecord<'static>>,
 }
 
 /// The ACLs of the two patterns that have one name.
 #[derive(Clone, Default)]
-struct AclsOfName {
-    literal: PatternAcls,
-    prefixed: PatternAcls,
+struct LiteralAndPrefixedAcls {
+    literal: ResourcePatternAclsByPrincipal,
+    prefixed: ResourcePatternAclsByPrincipal,
 }
 
 /// The ACLs of one pattern, by principal. Those of a principal are sorted by host.
 #[derive(Clone, Default)]
-pub(super) struct PatternAcls(RadixTree<Vec<IndexedAcl>>);
+pub(super) struct ResourcePatternAclsByPrincipal(RadixTree<Vec<IndexedAcl>>);
 
 #[derive(Clone)]
 pub(super) struct IndexedAcl {
     pub(super) id: Uuid,
     pub(super) binding: Arc<AclBinding>,
-    hosts: MatchedHosts,
+    hosts: AclHostMatcher,
 }
 
 /// The clients to which the host of an ACL applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum MatchedHosts {
+enum AclHostMatcher {
     All,
     One(IpAddr),
     None,
@@ -129,7 +129,9 @@ impl AclIndex {
         pattern: &ResourcePattern,
     ) -> impl Iterator<Item = (Uuid, &Arc<AclBinding>)> + use<'_> {
         let acls = self.pattern(pattern.resource_type, &pattern.name, pattern.pattern_type);
-        let acls = acls.into_iter().flat_map(PatternAcls::iter);
+        let acls = acls
+            .into_iter()
+            .flat_map(ResourcePatternAclsByPrincipal::iter);
         acls.map(|acl| (acl.id, &acl.binding))
     }
 
@@ -142,7 +144,7 @@ impl AclIndex {
     pub fn differences<'a>(
         &'a self,
         before: &'a Self,
-    ) -> Vec<SharedMapDifference<'a, Uuid, Arc<AclBinding>>> {
+    ) -> Vec<MapEntryBeforeAndAfter<'a, Uuid, Arc<AclBinding>>> {
         self.0.by_id.differences(&before.0.by_id)
     }
 
@@ -151,7 +153,7 @@ impl AclIndex {
         let AclBinding { pattern, entry } = binding;
         let acls = self.pattern(pattern.resource_type, &pattern.name, pattern.pattern_type);
         let acls = acls.map_or(&[][..], |acls| acls.of_principal(&entry.principal));
-        let of_host = with_hosts(acls, MatchedHosts::of(binding));
+        let of_host = with_hosts(acls, AclHostMatcher::of(binding));
         let equal = of_host.filter(move |acl| acl.binding.entry == *entry);
         equal.map(|acl| acl.id)
     }
@@ -169,7 +171,7 @@ impl AclIndex {
         resource_type: ResourceType,
         name: &str,
         pattern_type: PatternType,
-    ) -> Option<&PatternAcls> {
+    ) -> Option<&ResourcePatternAclsByPrincipal> {
         let of_name = self.0.by_resource[slot(resource_type)].get(name)?;
         Some(of_name.of_type(pattern_type)).filter(|acls| !acls.is_empty())
     }
@@ -179,7 +181,7 @@ impl AclIndex {
         &'a self,
         resource_type: ResourceType,
         name: &str,
-    ) -> impl Iterator<Item = &'a PatternAcls> {
+    ) -> impl Iterator<Item = &'a ResourcePatternAclsByPrincipal> {
         let prefixes = self.0.by_resource[slot(resource_type)].prefixes_of(name);
         let patterns = prefixes.flat_map(move |(length, acls)| {
             let literal = (length == name.len()).then_some(&acls.literal);
@@ -193,7 +195,7 @@ impl AclIndex {
         &'a self,
         resource_type: ResourceType,
         name: &str,
-    ) -> impl Iterator<Item = &'a PatternAcls> {
+    ) -> impl Iterator<Item = &'a ResourcePatternAclsByPrincipal> {
         let prefixes = self.0.by_resource[slot(resource_type)].prefixes_of(name);
         prefixes.map(|(_, acls)| &acls.prefixed)
     }
@@ -203,7 +205,7 @@ impl AclIndex {
         &'a self,
         subject: AclSubject<'_>,
     ) -> impl Iterator<Item = &'a AclBinding> {
-        let hosts = MatchedHosts::matching(subject.address);
+        let hosts = AclHostMatcher::matching(subject.address);
         let principals = [subject.principal, WILDCARD_PRINCIPAL].into_iter();
         let writers = principals.filter_map(move |principal| self.0.topic_writers.get(principal));
         let acls = writers.flat_map(|acls| acls.values());
@@ -224,15 +226,15 @@ impl fmt::Debug for AclIndex {
     }
 }
 
-impl AclsOfName {
-    fn of_type_mut(&mut self, pattern_type: PatternType) -> &mut PatternAcls {
+impl LiteralAndPrefixedAcls {
+    fn of_type_mut(&mut self, pattern_type: PatternType) -> &mut ResourcePatternAclsByPrincipal {
         match pattern_type {
             PatternType::Literal => &mut self.literal,
             PatternType::Prefixed => &mut self.prefixed,
         }
     }
 
-    fn of_type(&self, pattern_type: PatternType) -> &PatternAcls {
+    fn of_type(&self, pattern_type: PatternType) -> &ResourcePatternAclsByPrincipal {
         match pattern_type {
             PatternType::Literal => &self.literal,
             PatternType::Prefixed => &self.prefixed,
@@ -240,7 +242,7 @@ impl AclsOfName {
     }
 }
 
-impl PatternAcls {
+impl ResourcePatternAclsByPrincipal {
     pub(super) fn iter(&self) -> impl Iterator<Item = &IndexedAcl> {
         self.0.values().flatten()
     }
@@ -253,7 +255,7 @@ impl PatternAcls {
     ) {
         for principal in [subject.principal, WILDCARD_PRINCIPAL] {
             let acls = self.of_principal(principal);
-            for hosts in MatchedHosts::matching(subject.address) {
+            for hosts in AclHostMatcher::matching(subject.address) {
                 with_hosts(acls, hosts).for_each(|acl| visit(&acl.binding));
             }
         }
@@ -272,13 +274,13 @@ impl IndexedAcl {
     fn new(id: Uuid, binding: AclBinding) -> Self {
         Self {
             id,
-            hosts: MatchedHosts::of(&binding),
+            hosts: AclHostMatcher::of(&binding),
             binding: Arc::new(binding),
         }
     }
 }
 
-impl MatchedHosts {
+impl AclHostMatcher {
     fn of(binding: &AclBinding) -> Self {
         match binding.entry.host.as_str() {
             WILDCARD => Self::All,
@@ -291,7 +293,7 @@ impl MatchedHosts {
     }
 }
 
-fn with_hosts(sorted: &[IndexedAcl], hosts: MatchedHosts) -> impl Iterator<Item = &IndexedAcl> {
+fn with_hosts(sorted: &[IndexedAcl], hosts: AclHostMatcher) -> impl Iterator<Item = &IndexedAcl> {
     let first = sorted.partition_point(|acl| acl.hosts < hosts);
     let from_first = sorted[first..].iter();
     from_first.take_while(move |acl| acl.hosts == hosts)

@@ -53,9 +53,12 @@ fn subject<'a>(principal: &'a str, address: &str) -> AclSubject<'a> {
     AclSubject { principal, address }
 }
 
-fn change(action: AclAction, acls: impl IntoIterator<Item = AclBinding>) -> AclChange {
+fn change(
+    action: AclCreateOrDelete,
+    acls: impl IntoIterator<Item = AclBinding>,
+) -> AclCreateOrDeleteBatch {
     let bindings = acls.into_iter().map(Arc::new).collect();
-    AclChange { action, bindings }
+    AclCreateOrDeleteBatch { action, bindings }
 }
 
 fn any_name() -> impl Strategy<Value = String> {
@@ -190,7 +193,7 @@ proptest! {
             naive_decision(&acls, client, Write, topic).is_allowed(ResultWithoutAcls::Deny)
         };
         let expected = names.into_iter().any(is_writable);
-        for kind in [AuthorizerKind::Standard, AuthorizerKind::ZooKeeper] {
+        for kind in [KraftOrZkAuthorizerKind::Standard, KraftOrZkAuthorizerKind::ZooKeeper] {
             let found = index.allows_write_to_any_topic(client, kind, ResultWithoutAcls::Deny);
             prop_assert_eq!(found, expected);
         }
@@ -241,8 +244,16 @@ fn the_authorizers_differ_on_any_topic_if_everyone_is_allowed() {
     ] {
         let (index, client) = (index_of(&[acl(text)]), subject("User:a", "::1"));
         let allows = |kind| index.allows_write_to_any_topic(client, kind, ResultWithoutAcls::Allow);
-        assert_eq!(allows(AuthorizerKind::Standard), by_standard, "{text}");
-        assert_eq!(allows(AuthorizerKind::ZooKeeper), by_zookeeper, "{text}");
+        assert_eq!(
+            allows(KraftOrZkAuthorizerKind::Standard),
+            by_standard,
+            "{text}"
+        );
+        assert_eq!(
+            allows(KraftOrZkAuthorizerKind::ZooKeeper),
+            by_zookeeper,
+            "{text}"
+        );
     }
 }
 
@@ -292,7 +303,7 @@ fn invalid_creations_are_rejected_with_their_cause() {
         operation: 4,
         permission_type: 3,
     };
-    assert!(AclBinding::from_creation(&valid, AuthorizerKind::Standard).is_ok());
+    assert!(AclBinding::from_creation(&valid, KraftOrZkAuthorizerKind::Standard).is_ok());
     let cases: [(Damage, &str); 8] = [
         (|_| {}, "no znode"),
         (|it| it.resource_type = 4, "only valid name for the CLUSTER"),
@@ -306,7 +317,8 @@ fn invalid_creations_are_rejected_with_their_cause() {
     for (damage, cause) in cases {
         let mut creation = valid.clone();
         damage(&mut creation);
-        let error = AclBinding::from_creation(&creation, AuthorizerKind::ZooKeeper).unwrap_err();
+        let error =
+            AclBinding::from_creation(&creation, KraftOrZkAuthorizerKind::ZooKeeper).unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidRequest);
         assert!(error.message.unwrap().contains(cause), "{cause}");
     }
@@ -316,12 +328,12 @@ fn invalid_creations_are_rejected_with_their_cause() {
 fn deleting_one_acl_of_a_resource_keeps_the_others_also_in_snapshots() {
     let [allow, deny] = ["Allow", "Deny"].map(|it| acl(&format!("{it} User:a * Read Literal t")));
     let (mut image, mut random) = (MetadataImage::new("cluster"), counted());
-    let mut commit = |image: &mut MetadataImage, change: AclChange| {
+    let mut commit = |image: &mut MetadataImage, change: AclCreateOrDeleteBatch| {
         let records = change.decide(image, &mut random).unwrap().records;
         apply(image, &records);
         records.len()
     };
-    let both = change(AclAction::Create, [allow.clone(), deny.clone()]);
+    let both = change(AclCreateOrDelete::Create, [allow.clone(), deny.clone()]);
     assert_eq!(commit(&mut image, both.clone()), 2);
     let before = image.clone();
     assert_eq!(commit(&mut image, both), 0);
@@ -329,7 +341,7 @@ fn deleting_one_acl_of_a_resource_keeps_the_others_also_in_snapshots() {
     // Kafka's migration may store an ACL under two ids.
     let twice = crate::MetadataRecord::AccessControlEntry(allow.record(id(7)));
     apply(&mut image, &[twice]);
-    let deletion = change(AclAction::Delete, [allow.clone()]);
+    let deletion = change(AclCreateOrDelete::Delete, [allow.clone()]);
     assert_eq!(commit(&mut image, deletion.clone()), 2);
     assert_eq!(commit(&mut image, deletion), 0);
     let mut restored = MetadataImage::new("cluster");
@@ -346,7 +358,7 @@ fn changes_that_do_not_fit_a_batch_are_rejected() {
         let name = "t".repeat(name_bytes);
         let acls = (0..count).map(|n| acl(&format!("Allow User:{n} * Read Literal {name}")));
         let image = MetadataImage::new("cluster");
-        let decided = change(AclAction::Create, acls).decide(&image, &mut counted());
+        let decided = change(AclCreateOrDelete::Create, acls).decide(&image, &mut counted());
         assert_eq!(decided.unwrap_err().code, ErrorCode::PolicyViolation);
     }
 }
@@ -357,10 +369,10 @@ fn overlapping_filters_repeat_acls_up_to_a_limit() {
     let index = index_of(&[acl(&format!("Allow User:a * Read Literal {name}"))]);
     let filters = vec![AclFilter::default(); 100];
     for (kind, expected) in [
-        (AuthorizerKind::ZooKeeper, 1),
-        (AuthorizerKind::Standard, 35),
+        (KraftOrZkAuthorizerKind::ZooKeeper, 1),
+        (KraftOrZkAuthorizerKind::Standard, 35),
     ] {
-        let (change, reported) = AclChange::deletion(&index, &filters, kind);
+        let (change, reported) = AclCreateOrDeleteBatch::deletion(&index, &filters, kind);
         assert_eq!((change.bindings.len(), reported.len()), (1, 100));
         let with_acls = reported.iter().take_while(|it| !it.is_empty());
         assert_eq!(with_acls.count(), expected);

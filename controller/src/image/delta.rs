@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use super::shared_map::SharedMapDifference;
+use super::copy_on_write_map::MapEntryBeforeAndAfter;
 use super::{ConfigOverrides, ConfigResourceType, MetadataImage, RegisteredBroker, TopicImage};
 use crate::zk_broker::wire_topic_id;
 
@@ -18,11 +18,12 @@ use crate::zk_broker::wire_topic_id;
 #[derive(Debug)]
 pub struct MetadataDelta<'a> {
     /// Topics, sorted by name. A topic that was deleted and created again has another id.
-    pub topics: Vec<SharedMapDifference<'a, Arc<str>, Arc<TopicImage>>>,
+    pub topics: Vec<MapEntryBeforeAndAfter<'a, Arc<str>, Arc<TopicImage>>>,
     /// The overrides of resources.
-    pub configs: Vec<SharedMapDifference<'a, (ConfigResourceType, String), Arc<ConfigOverrides>>>,
+    pub configs:
+        Vec<MapEntryBeforeAndAfter<'a, (ConfigResourceType, String), Arc<ConfigOverrides>>>,
     /// Registered brokers.
-    pub brokers: Vec<SharedMapDifference<'a, BrokerId, Arc<RegisteredBroker>>>,
+    pub brokers: Vec<MapEntryBeforeAndAfter<'a, BrokerId, Arc<RegisteredBroker>>>,
     image: &'a MetadataImage,
 }
 
@@ -98,7 +99,7 @@ mod tests {
         ConfigRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord,
         TopicRecord,
     };
-    use crate::standalone_bootstrap::{NodeLifecycleStage, advance};
+    use crate::standalone_bootstrap::{RegisteredBrokerState, advance};
     use crate::testing::{apply, image_with};
     use protocol::ids::BrokerEpoch;
 
@@ -186,7 +187,7 @@ mod tests {
     fn changed_registrations_are_found() {
         let before = image_with(2);
         let mut image = before.clone();
-        let stopped = advance(BrokerId(1), BrokerEpoch(1), NodeLifecycleStage::Stopped);
+        let stopped = advance(BrokerId(1), BrokerEpoch(1), RegisteredBrokerState::Stopped);
         apply(&mut image, &[stopped]);
         let differences = image.differences(&before);
         let brokers: Vec<_> = differences

@@ -3,17 +3,17 @@
 //!
 //! Invariant: `image()` never contains part of a transaction.
 
-use super::{ImageReplayError, KRAFT_VERSION, MetadataImage};
+use super::{KRAFT_VERSION, MetadataImage, MetadataRecordReplayError};
 use crate::record::MetadataRecord;
 
 /// An image and the transaction in progress, if there is one.
 #[derive(Clone, Debug)]
-pub struct MetadataLoader {
+pub struct TransactionalMetadataImageReplayer {
     image: MetadataImage,
     before_transaction: Option<MetadataImage>,
 }
 
-impl MetadataLoader {
+impl TransactionalMetadataImageReplayer {
     /// Creates a loader for an image, usually an empty one.
     pub fn new(image: MetadataImage) -> Self {
         Self {
@@ -23,10 +23,10 @@ impl MetadataLoader {
     }
 
     /// Applies a record. After an error the image is unchanged.
-    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ImageReplayError> {
+    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), MetadataRecordReplayError> {
         match record {
             MetadataRecord::BeginTransaction(_) if self.in_transaction() => {
-                return Err(ImageReplayError::NestedTransaction);
+                return Err(MetadataRecordReplayError::NestedTransaction);
             }
             MetadataRecord::BeginTransaction(_) => {
                 self.before_transaction = Some(self.image.clone())
@@ -39,9 +39,9 @@ impl MetadataLoader {
     }
 
     /// Returns the image from before the transaction.
-    fn end_transaction(&mut self) -> Result<MetadataImage, ImageReplayError> {
+    fn end_transaction(&mut self) -> Result<MetadataImage, MetadataRecordReplayError> {
         let before = self.before_transaction.take();
-        before.ok_or(ImageReplayError::NoTransaction)
+        before.ok_or(MetadataRecordReplayError::NoTransaction)
     }
 
     /// Applies the control record with the level of `kraft.version`, which no transaction takes back.

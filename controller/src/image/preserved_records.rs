@@ -15,12 +15,12 @@ type QuotaKey = (Vec<(String, Option<String>)>, String);
 
 /// Records that are stored unchanged.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct SecurityAndQuotaRecords {
+pub(super) struct ScramAndQuotaMetadataRecords {
     quotas: BTreeMap<QuotaKey, ClientQuotaRecord<'static>>,
     scram: BTreeMap<(String, i8), UserScramCredentialRecord<'static>>,
 }
 
-impl SecurityAndQuotaRecords {
+impl ScramAndQuotaMetadataRecords {
     /// Stores or removes a record of one of these types; others are ignored. Removing a record that
     /// does not exist has no effect.
     pub(super) fn apply(&mut self, record: &MetadataRecord) {

@@ -9,8 +9,8 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Producer
 
 use super::brokers::DIRECTORY_MIGRATING;
 use super::{
-    AdvertisedEndpoint, ConfigResourceType, LeaderRecoveryState, MetadataImage, PartitionEpoch,
-    PartitionImage, RegisteredBroker, SharedMap, SupportedFeature, TopicImage,
+    AdvertisedEndpoint, ConfigResourceType, CopyOnWriteSortedMap, LeaderRecoveryState,
+    MetadataImage, PartitionEpoch, PartitionImage, RegisteredBroker, SupportedFeature, TopicImage,
 };
 use crate::record::{
     BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord,
@@ -19,7 +19,7 @@ use crate::record::{
 
 /// The reason why a record does not fit the image.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ImageReplayError {
+pub enum MetadataRecordReplayError {
     /// The topic does not exist.
     #[error("no topic has the id {0}")]
     UnknownTopic(Uuid),
@@ -70,8 +70,8 @@ const NO_LEADER_CHANGE: i32 = -2;
 
 impl MetadataImage {
     /// Applies a record. After an error the image is unchanged. Begin, end and abort of a
-    /// transaction have no effect here: see [`super::MetadataLoader`].
-    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ImageReplayError> {
+    /// transaction have no effect here: see [`super::TransactionalMetadataImageReplayer`].
+    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), MetadataRecordReplayError> {
         match record {
             MetadataRecord::RegisterBroker(record) => self.register_broker(record),
             MetadataRecord::UnregisterBroker(record) => {
@@ -93,7 +93,7 @@ impl MetadataImage {
                 let topic = TopicImage {
                     name: Arc::from(&*record.name),
                     id: record.topic_id,
-                    partitions: SharedMap::default(),
+                    partitions: CopyOnWriteSortedMap::default(),
                 };
                 Arc::make_mut(&mut self.topics).insert(topic);
             }
@@ -110,7 +110,7 @@ impl MetadataImage {
                 let (current, given) =
                     (self.next_producer_id(), ProducerId(record.next_producer_id));
                 if self.next_producer_id.is_some() && given <= current {
-                    return Err(ImageReplayError::ProducerIds { current, given });
+                    return Err(MetadataRecordReplayError::ProducerIds { current, given });
                 }
                 self.next_producer_id = Some(given);
             }
@@ -170,10 +170,12 @@ impl MetadataImage {
         &self,
         id: BrokerId,
         epoch: BrokerEpoch,
-    ) -> Result<&Arc<RegisteredBroker>, ImageReplayError> {
-        let broker = self.broker(id).ok_or(ImageReplayError::UnknownBroker(id))?;
+    ) -> Result<&Arc<RegisteredBroker>, MetadataRecordReplayError> {
+        let broker = self
+            .broker(id)
+            .ok_or(MetadataRecordReplayError::UnknownBroker(id))?;
         if broker.epoch != epoch {
-            return Err(ImageReplayError::BrokerEpoch {
+            return Err(MetadataRecordReplayError::BrokerEpoch {
                 broker: id,
                 registered: broker.epoch,
                 given: epoch,
@@ -187,7 +189,7 @@ impl MetadataImage {
         id: i32,
         epoch: i64,
         change: impl FnOnce(&mut RegisteredBroker),
-    ) -> Result<(), ImageReplayError> {
+    ) -> Result<(), MetadataRecordReplayError> {
         let mut broker = self.registered(BrokerId(id), BrokerEpoch(epoch))?.clone();
         change(Arc::make_mut(&mut broker));
         Arc::make_mut(&mut self.brokers).insert(broker.id, broker);
@@ -197,7 +199,7 @@ impl MetadataImage {
     fn change_registration(
         &mut self,
         record: &BrokerRegistrationChangeRecord,
-    ) -> Result<(), ImageReplayError> {
+    ) -> Result<(), MetadataRecordReplayError> {
         let reject = |field, value| Err(unknown("BrokerRegistrationChangeRecord", field, value));
         let fenced = match record.fenced {
             0 => None,
@@ -219,7 +221,7 @@ impl MetadataImage {
         })
     }
 
-    fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ImageReplayError> {
+    fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), MetadataRecordReplayError> {
         let partition = PartitionImage {
             replicas: broker_ids(&record.replicas),
             directories: per_replica(&record.directories, record.replicas.len()),
@@ -237,11 +239,14 @@ impl MetadataImage {
         self.put_partition(record.topic_id, index, partition)
     }
 
-    fn change_partition(&mut self, record: &PartitionChangeRecord) -> Result<(), ImageReplayError> {
+    fn change_partition(
+        &mut self,
+        record: &PartitionChangeRecord,
+    ) -> Result<(), MetadataRecordReplayError> {
         let (id, index) = (record.topic_id, PartitionIndex(record.partition_id));
         let topic = self.topic_by_id(id);
-        let topic = topic.ok_or(ImageReplayError::UnknownTopic(id))?;
-        let unknown = ImageReplayError::UnknownPartition(id, index);
+        let topic = topic.ok_or(MetadataRecordReplayError::UnknownTopic(id))?;
+        let unknown = MetadataRecordReplayError::UnknownPartition(id, index);
         let mut next = topic.partition(index).ok_or(unknown)?.clone();
         let change = |list: &mut Vec<BrokerId>, to: &Option<Vec<i32>>| {
             if let Some(to) = to {
@@ -272,17 +277,17 @@ impl MetadataImage {
         id: Uuid,
         index: PartitionIndex,
         partition: PartitionImage,
-    ) -> Result<(), ImageReplayError> {
+    ) -> Result<(), MetadataRecordReplayError> {
         let topic = Arc::make_mut(&mut self.topics).by_id_mut(id);
-        let topic = topic.ok_or(ImageReplayError::UnknownTopic(id))?;
+        let topic = topic.ok_or(MetadataRecordReplayError::UnknownTopic(id))?;
         topic.partitions.insert(index, partition);
         Ok(())
     }
 
-    fn remove_topic(&mut self, id: Uuid) -> Result<(), ImageReplayError> {
+    fn remove_topic(&mut self, id: Uuid) -> Result<(), MetadataRecordReplayError> {
         let removed = Arc::make_mut(&mut self.topics)
             .remove(id)
-            .ok_or(ImageReplayError::UnknownTopic(id))?;
+            .ok_or(MetadataRecordReplayError::UnknownTopic(id))?;
         let resource = (ConfigResourceType::Topic, removed.name.to_string());
         if self.configs.contains_key(&resource) {
             Arc::make_mut(&mut self.configs).remove(&resource);
@@ -290,7 +295,7 @@ impl MetadataImage {
         Ok(())
     }
 
-    fn set_config(&mut self, record: &ConfigRecord) -> Result<(), ImageReplayError> {
+    fn set_config(&mut self, record: &ConfigRecord) -> Result<(), MetadataRecordReplayError> {
         let kind = ConfigResourceType::from_wire(record.resource_type).ok_or(unknown(
             "ConfigRecord",
             "resourceType",
@@ -320,15 +325,18 @@ impl MetadataImage {
     }
 }
 
-fn unknown(record: &'static str, field: &'static str, value: i8) -> ImageReplayError {
-    ImageReplayError::Field {
+fn unknown(record: &'static str, field: &'static str, value: i8) -> MetadataRecordReplayError {
+    MetadataRecordReplayError::Field {
         record,
         field,
         value: value.into(),
     }
 }
 
-fn recovery(record: &'static str, value: i8) -> Result<LeaderRecoveryState, ImageReplayError> {
+fn recovery(
+    record: &'static str,
+    value: i8,
+) -> Result<LeaderRecoveryState, MetadataRecordReplayError> {
     LeaderRecoveryState::from_wire(value).ok_or(unknown(record, "leaderRecoveryState", value))
 }
 

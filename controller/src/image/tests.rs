@@ -4,7 +4,10 @@
 use proptest::prelude::*;
 use protocol::ids::{BrokerId, PartitionIndex, ProducerId, Uuid};
 
-use super::{ConfigResourceType, ImageReplayError, MetadataImage, MetadataLoader};
+use super::{
+    ConfigResourceType, MetadataImage, MetadataRecordReplayError,
+    TransactionalMetadataImageReplayer,
+};
 use crate::alter_configs::{AlterConfigOp, alter_topic};
 use crate::record::*;
 use crate::testing::{apply, counted, image_with, topic, with_defaults};
@@ -112,9 +115,10 @@ fn leader_lost(image: &MetadataImage, topic: &str) -> Vec<MetadataRecord> {
 
 /// Writes a log as a node does, and returns it with the final image.
 fn write_log(steps: &[Step]) -> (Vec<MetadataRecord>, MetadataImage) {
-    let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
+    let mut loader = TransactionalMetadataImageReplayer::new(MetadataImage::new("cluster"));
     let mut log = Vec::new();
-    let mut commit = |loader: &mut MetadataLoader, records: Vec<MetadataRecord>| {
+    let mut commit = |loader: &mut TransactionalMetadataImageReplayer,
+                      records: Vec<MetadataRecord>| {
         for record in records {
             loader
                 .apply(&record)
@@ -127,7 +131,7 @@ fn write_log(steps: &[Step]) -> (Vec<MetadataRecord>, MetadataImage) {
         standalone_bootstrap::first_records(&MetadataImage::default()),
     );
     let broker = image_with(1).broker(BrokerId(0)).unwrap().clone();
-    let registration = standalone_bootstrap::NodeRegistration {
+    let registration = standalone_bootstrap::StandaloneBrokerRegistration {
         id: broker.id,
         epoch: broker.epoch,
         incarnation: broker.incarnation,
@@ -142,7 +146,7 @@ fn write_log(steps: &[Step]) -> (Vec<MetadataRecord>, MetadataImage) {
     let ready = standalone_bootstrap::advance(
         broker.id,
         broker.epoch,
-        standalone_bootstrap::NodeLifecycleStage::Ready,
+        standalone_bootstrap::RegisteredBrokerState::Ready,
     );
     commit(&mut loader, vec![ready]);
     let mut draw = counted();
@@ -172,7 +176,7 @@ proptest! {
     #[test]
     fn replaying_a_log_restores_its_image(steps in prop::collection::vec(step(), 0..40)) {
         let (log, image) = write_log(&steps);
-        let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
+        let mut loader = TransactionalMetadataImageReplayer::new(MetadataImage::new("cluster"));
         for record in &log {
             let read = record_codec::decode(&record_codec::encode(record)).unwrap();
             prop_assert_eq!(&read, record);
@@ -199,7 +203,7 @@ proptest! {
         skip in 0..20usize,
     ) {
         let (log, _) = write_log(&steps);
-        let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
+        let mut loader = TransactionalMetadataImageReplayer::new(MetadataImage::new("cluster"));
         for record in log.iter().take(cut) {
             loader.apply(record).unwrap();
         }
@@ -230,7 +234,7 @@ proptest! {
 
 #[test]
 fn open_transactions_are_invisible() {
-    let mut loader = MetadataLoader::new(image_with(1));
+    let mut loader = TransactionalMetadataImageReplayer::new(image_with(1));
     let begin = MetadataRecord::BeginTransaction(Default::default());
     let block = |next| {
         MetadataRecord::ProducerIds(ProducerIdsRecord {
@@ -243,7 +247,7 @@ fn open_transactions_are_invisible() {
     assert_eq!(loader.image().next_producer_id(), ProducerId(0));
     assert_eq!(
         loader.apply(&begin),
-        Err(ImageReplayError::NestedTransaction)
+        Err(MetadataRecordReplayError::NestedTransaction)
     );
     assert!(loader.in_transaction());
     loader
@@ -258,7 +262,7 @@ fn open_transactions_are_invisible() {
     assert_eq!(loader.image().next_producer_id(), ProducerId(1000));
     assert!(matches!(
         loader.apply(&block(1000)),
-        Err(ImageReplayError::ProducerIds { .. })
+        Err(MetadataRecordReplayError::ProducerIds { .. })
     ));
 }
 
@@ -303,7 +307,7 @@ fn records_of_another_registration_do_not_apply() {
     };
     assert!(matches!(
         image.apply(&change(77)),
-        Err(ImageReplayError::BrokerEpoch { .. })
+        Err(MetadataRecordReplayError::BrokerEpoch { .. })
     ));
     image.apply(&change(0)).unwrap();
     assert!(!image.broker(BrokerId(0)).unwrap().is_active());

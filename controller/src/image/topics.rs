@@ -6,7 +6,7 @@ use std::sync::Arc;
 pub use protocol::ids::PartitionEpoch;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, Uuid};
 
-use super::{DIRECTORY_LOST, SharedMap};
+use super::{CopyOnWriteSortedMap, DIRECTORY_LOST};
 use crate::topic_name;
 
 /// Whether the leader is recovering from an unclean election.
@@ -80,7 +80,7 @@ pub struct TopicImage {
     pub id: Uuid,
     /// The partitions by index. Indexes are consecutive from 0 once all records of a creation are
     /// applied.
-    pub partitions: SharedMap<PartitionIndex, PartitionImage>,
+    pub partitions: CopyOnWriteSortedMap<PartitionIndex, PartitionImage>,
 }
 
 impl TopicImage {
@@ -93,9 +93,9 @@ impl TopicImage {
 /// All topics, by name and by id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TopicsImage {
-    pub by_name: SharedMap<Arc<str>, Arc<TopicImage>>,
-    pub names: SharedMap<Uuid, Arc<str>>,
-    pub collisions: SharedMap<String, BTreeSet<Arc<str>>>,
+    pub by_name: CopyOnWriteSortedMap<Arc<str>, Arc<TopicImage>>,
+    pub names: CopyOnWriteSortedMap<Uuid, Arc<str>>,
+    pub collisions: CopyOnWriteSortedMap<String, BTreeSet<Arc<str>>>,
 }
 
 impl TopicsImage {

@@ -45,15 +45,15 @@ pub struct EffectiveQuota<'a> {
 
 /// How a level selects users, or client ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum QuotaEntitySelector {
+enum QuotaEntityMatchKind {
     Named,
     Default,
     Absent,
 }
 
 /// The levels as user and client id, by precedence.
-const LEVELS: [(QuotaEntitySelector, QuotaEntitySelector); 8] = {
-    use QuotaEntitySelector::{Absent, Default, Named};
+const LEVELS: [(QuotaEntityMatchKind, QuotaEntityMatchKind); 8] = {
+    use QuotaEntityMatchKind::{Absent, Default, Named};
     [
         (Named, Named),
         (Named, Default),
@@ -67,12 +67,12 @@ const LEVELS: [(QuotaEntitySelector, QuotaEntitySelector); 8] = {
 };
 
 /// The quotas of all levels that match one client.
-pub struct MatchingQuotas<'a> {
+pub struct QuotasMatchingClient<'a> {
     /// By precedence.
     quotas: Vec<(&'a str, EffectiveQuota<'a>)>,
 }
 
-impl<'a> MatchingQuotas<'a> {
+impl<'a> QuotasMatchingClient<'a> {
     /// The quotas of a user's client. Unlike in Kafka, the default client id includes the empty one, which would
     /// otherwise avoid every quota of client ids.
     pub fn of(image: &'a MetadataImage, user: &'a str, client_id: &'a str) -> Self {
@@ -82,22 +82,22 @@ impl<'a> MatchingQuotas<'a> {
             let parts = [(CLIENT_ID, of_client, client_id), (USER, of_user, user)];
             let entity: ClientQuotaEntity = parts
                 .into_iter()
-                .filter(|(_, part, _)| *part != QuotaEntitySelector::Absent)
+                .filter(|(_, part, _)| *part != QuotaEntityMatchKind::Absent)
                 .map(|(entity_type, part, name)| {
-                    let name = (part == QuotaEntitySelector::Named).then(|| name.to_owned());
+                    let name = (part == QuotaEntityMatchKind::Named).then(|| name.to_owned());
                     (entity_type.to_owned(), name)
                 })
                 .collect();
             for (key, value) in image.quotas_of(&entity) {
                 let quota = EffectiveQuota {
-                    user: (of_user != QuotaEntitySelector::Absent).then_some(user),
-                    client_id: (of_client != QuotaEntitySelector::Absent).then_some(client_id),
+                    user: (of_user != QuotaEntityMatchKind::Absent).then_some(user),
+                    client_id: (of_client != QuotaEntityMatchKind::Absent).then_some(client_id),
                     value,
                 };
                 quotas.push((key, quota));
             }
         }
-        MatchingQuotas { quotas }
+        QuotasMatchingClient { quotas }
     }
 
     /// The quota that applies, if there is one. As in Kafka, a negative value in a znode is no limit, and hides
@@ -163,12 +163,12 @@ mod tests {
                 client_id,
                 value: f64::from(value),
             };
-            let found = MatchingQuotas::of(&image, "ann", "app");
+            let found = QuotasMatchingClient::of(&image, "ann", "app");
             assert_eq!(found.effective(KIND), Some(expected));
             set(&mut image, whom, KIND.key(), None);
         }
         assert_eq!(
-            MatchingQuotas::of(&image, "ann", "app").effective(KIND),
+            QuotasMatchingClient::of(&image, "ann", "app").effective(KIND),
             None
         );
     }
@@ -195,7 +195,7 @@ mod tests {
         ] {
             set(&mut image, &[(CLIENT_ID, "*")], key, Some(2.0));
         }
-        let found = MatchingQuotas::of(&image, "ann", "");
+        let found = QuotasMatchingClient::of(&image, "ann", "");
         let value = |kind| found.effective(kind).map(|quota| quota.value);
         assert_eq!(value(ClientQuotaKind::ProducerBytes), Some(1.0));
         assert_eq!(value(ClientQuotaKind::ConsumerBytes), Some(2.0));

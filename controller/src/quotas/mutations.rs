@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use protocol::error::ErrorCode;
 
-use crate::decision::{ApiError, MetadataDecision};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::MetadataRecord;
 use crate::topics::delete::TopicDeletionResult;
 
 /// The result of a decision for one topic.
-pub trait TopicMutationResult {
+pub trait ThrottleableTopicAdminResult {
     /// The topic's name, if it is known.
     fn topic(&self) -> Option<&str>;
 
@@ -19,7 +19,7 @@ pub trait TopicMutationResult {
     fn reject(&mut self, error: ApiError);
 }
 
-impl<T> TopicMutationResult for (String, Result<T, ApiError>) {
+impl<T> ThrottleableTopicAdminResult for (String, Result<T, ApiError>) {
     fn topic(&self) -> Option<&str> {
         Some(&self.0)
     }
@@ -29,7 +29,7 @@ impl<T> TopicMutationResult for (String, Result<T, ApiError>) {
     }
 }
 
-impl TopicMutationResult for TopicDeletionResult {
+impl ThrottleableTopicAdminResult for TopicDeletionResult {
     fn topic(&self) -> Option<&str> {
         self.name.as_deref()
     }
@@ -40,7 +40,7 @@ impl TopicMutationResult for TopicDeletionResult {
 }
 
 /// The consecutive records of one topic.
-struct TopicMutations {
+struct TopicPartitionMutationCount {
     name: String,
     first_record: usize,
     partitions: usize,
@@ -48,9 +48,9 @@ struct TopicMutations {
 
 /// Calls `admit` with the number of mutations of each topic that a decision on `image` changes. The first topic
 /// that it refuses and all later ones get THROTTLING_QUOTA_EXCEEDED, and their records are removed.
-pub fn limit<R: TopicMutationResult>(
+pub fn limit<R: ThrottleableTopicAdminResult>(
     image: &MetadataImage,
-    decision: &mut MetadataDecision<Vec<R>>,
+    decision: &mut MetadataRecordsAndResponse<Vec<R>>,
     mut admit: impl FnMut(usize) -> bool,
 ) {
     let topics = by_topic(image, &decision.records);
@@ -67,8 +67,8 @@ pub fn limit<R: TopicMutationResult>(
     }
 }
 
-fn by_topic(image: &MetadataImage, records: &[MetadataRecord]) -> Vec<TopicMutations> {
-    let mut topics: Vec<TopicMutations> = Vec::new();
+fn by_topic(image: &MetadataImage, records: &[MetadataRecord]) -> Vec<TopicPartitionMutationCount> {
+    let mut topics: Vec<TopicPartitionMutationCount> = Vec::new();
     let mut current = None;
     for (first_record, record) in records.iter().enumerate() {
         let (id, new_name, partitions) = match record {
@@ -86,7 +86,7 @@ fn by_topic(image: &MetadataImage, records: &[MetadataRecord]) -> Vec<TopicMutat
             Some(topic) if current == Some(id) => topic.partitions += partitions,
             _ => {
                 let name = new_name.or_else(|| Some(&*image.topic_by_id(id)?.name));
-                topics.push(TopicMutations {
+                topics.push(TopicPartitionMutationCount {
                     name: name.unwrap_or_default().to_owned(),
                     first_record,
                     partitions,
@@ -111,7 +111,7 @@ mod tests {
 
     const THROTTLED: Option<ErrorCode> = Some(ErrorCode::ThrottlingQuotaExceeded);
 
-    fn creation(image: &MetadataImage) -> MetadataDecision<CreateTopicsResults> {
+    fn creation(image: &MetadataImage) -> MetadataRecordsAndResponse<CreateTopicsResults> {
         let configured = |name, partitions| NewTopic {
             configs: vec![("retention.ms".to_owned(), Some("7".to_owned()))],
             ..topic(name, partitions, 1)
@@ -122,9 +122,9 @@ mod tests {
     }
 
     /// Admits `count` topics, and applies the decision. Returns the mutations that were offered.
-    fn admit<R: TopicMutationResult>(
+    fn admit<R: ThrottleableTopicAdminResult>(
         image: &mut MetadataImage,
-        decision: &mut MetadataDecision<Vec<R>>,
+        decision: &mut MetadataRecordsAndResponse<Vec<R>>,
         count: usize,
     ) -> Vec<usize> {
         let mut offered = Vec::new();

@@ -10,7 +10,7 @@ use super::{
     new_partition, too_large, zk_assignment,
 };
 use crate::config_source::{BrokerConfigSources, ConfigEntry};
-use crate::decision::{ApiError, MetadataDecision, RandomSource, draw_uuid};
+use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource, draw_uuid};
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::placement::place;
 use crate::record::{MetadataRecord, config_record, topic_record};
@@ -88,7 +88,7 @@ pub fn create(
     topics: &[NewTopic],
     mode: CommitOrValidate,
     draw: &mut dyn RandomSource,
-) -> Result<MetadataDecision<CreateTopicsResults>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<CreateTopicsResults>, ApiError> {
     check_total(defaults, topics)?;
     let twice = duplicates(topics.iter().map(|topic| &*topic.name));
     let mut records = Vec::new();
@@ -107,7 +107,7 @@ pub fn create(
         let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
         results.push((name.into(), Err(rejection)));
     }
-    Ok(MetadataDecision::in_mode(mode, records, results))
+    Ok(MetadataRecordsAndResponse::in_mode(mode, records, results))
 }
 
 /// Checked before anything is allocated for the partitions.

@@ -7,7 +7,7 @@ use super::{
     CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
     new_partition, too_large, zk_assignment,
 };
-use crate::decision::{ApiError, MetadataDecision, RandomSource};
+use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource};
 use crate::image::MetadataImage;
 use crate::placement::place;
 use crate::record::MetadataRecord;
@@ -33,7 +33,7 @@ pub fn grow(
     topics: &[PartitionIncrease],
     mode: CommitOrValidate,
     draw: &mut dyn RandomSource,
-) -> Result<MetadataDecision<CreatePartitionsResults>, ApiError> {
+) -> Result<MetadataRecordsAndResponse<CreatePartitionsResults>, ApiError> {
     let twice = duplicates(topics.iter().map(|topic| &*topic.name));
     let mut results = CreatePartitionsResults::new();
     for name in &twice {
@@ -48,7 +48,7 @@ pub fn grow(
         }
         results.push((topic.name.clone(), result));
     }
-    Ok(MetadataDecision::in_mode(mode, records, results))
+    Ok(MetadataRecordsAndResponse::in_mode(mode, records, results))
 }
 
 fn grow_one(

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
-use crate::decision::{ApiError, MetadataDecision};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, RemoveTopicRecord};
 
@@ -33,8 +33,8 @@ pub struct TopicDeletionResult {
 pub fn delete(
     image: &MetadataImage,
     topics: &[TopicToDelete],
-) -> MetadataDecision<Vec<TopicDeletionResult>> {
-    let mut requested = DeduplicatedDeletions::default();
+) -> MetadataRecordsAndResponse<Vec<TopicDeletionResult>> {
+    let mut requested = DeduplicatedTopicsToDelete::default();
     for topic in topics {
         requested.add(topic);
     }
@@ -86,7 +86,7 @@ pub fn delete(
             result: Ok(()),
         });
     }
-    MetadataDecision { records, outcome }
+    MetadataRecordsAndResponse { records, outcome }
 }
 
 /// The unique items of a request, and its duplicates.
@@ -106,13 +106,13 @@ impl<T: Ord + Clone> UniqueAndDuplicates<T> {
 }
 
 #[derive(Default)]
-struct DeduplicatedDeletions {
+struct DeduplicatedTopicsToDelete {
     names: UniqueAndDuplicates<String>,
     ids: UniqueAndDuplicates<Uuid>,
     rejected: Vec<TopicDeletionResult>,
 }
 
-impl DeduplicatedDeletions {
+impl DeduplicatedTopicsToDelete {
     fn add(&mut self, topic: &TopicToDelete) {
         let reject = |text: &str| ApiError::new(ErrorCode::InvalidRequest, text);
         match (&topic.name, topic.id.is_zero()) {

@@ -10,18 +10,18 @@ use crate::record::broker_ids;
 
 /// A topic with partitions in the request.
 #[derive(Clone, Debug, PartialEq)]
-pub struct AssignedTopic {
+pub struct ReceivedLeaderAndIsrTopic {
     /// The topic's name.
     pub name: Arc<str>,
     /// The topic's id, if the controller uses ids.
     pub id: Option<Uuid>,
     /// The partitions, in the order of the request.
-    pub partitions: Vec<AssignedPartition>,
+    pub partitions: Vec<ReceivedLeaderAndIsrPartition>,
 }
 
 /// A partition with its state.
 #[derive(Clone, Debug, PartialEq)]
-pub struct AssignedPartition {
+pub struct ReceivedLeaderAndIsrPartition {
     /// The partition's index.
     pub index: PartitionIndex,
     /// The replicas, ISR, leader and epochs from the request.
@@ -31,12 +31,12 @@ pub struct AssignedPartition {
 }
 
 /// The topics of a request of any version.
-pub fn assigned_topics(request: &LeaderAndIsrRequest<'_>) -> Vec<AssignedTopic> {
-    let mut topics: Vec<AssignedTopic> = Vec::new();
+pub fn assigned_topics(request: &LeaderAndIsrRequest<'_>) -> Vec<ReceivedLeaderAndIsrTopic> {
+    let mut topics: Vec<ReceivedLeaderAndIsrTopic> = Vec::new();
     // Versions 0 and 1 name the topic of each partition.
     for state in &request.ungrouped_partition_states {
         if topics.last().is_none_or(|it| *it.name != *state.topic_name) {
-            topics.push(AssignedTopic {
+            topics.push(ReceivedLeaderAndIsrTopic {
                 name: Arc::from(&*state.topic_name),
                 id: None,
                 partitions: Vec::new(),
@@ -47,7 +47,7 @@ pub fn assigned_topics(request: &LeaderAndIsrRequest<'_>) -> Vec<AssignedTopic> 
     }
     for topic in &request.topic_states {
         let partitions = topic.partition_states.iter().map(assigned_partition);
-        topics.push(AssignedTopic {
+        topics.push(ReceivedLeaderAndIsrTopic {
             name: Arc::from(&*topic.topic_name),
             id: (!topic.topic_id.is_zero()).then_some(topic.topic_id),
             partitions: partitions.collect(),
@@ -56,8 +56,8 @@ pub fn assigned_topics(request: &LeaderAndIsrRequest<'_>) -> Vec<AssignedTopic> 
     topics
 }
 
-fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> AssignedPartition {
-    AssignedPartition {
+fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> ReceivedLeaderAndIsrPartition {
+    ReceivedLeaderAndIsrPartition {
         index: PartitionIndex(state.partition_index),
         state: PartitionImage {
             replicas: broker_ids(&state.replicas),

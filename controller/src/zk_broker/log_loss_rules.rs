@@ -6,7 +6,7 @@
 
 use protocol::ids::Offset;
 
-use crate::zookeeper::LogCondition;
+use crate::zookeeper::ReplicaLogDataLossStatus;
 
 /// Whether a log directory is older than the broker left it. `own` is its change count of this broker, if it has
 /// one. `stored` is the count that all directories had on disk, as the broker last wrote it to ZooKeeper.
@@ -16,7 +16,7 @@ pub fn is_older_copy(own: Option<i64>, stored: Option<i64>) -> bool {
 
 /// What a starting broker finds of a replica that has a log.
 #[derive(Clone, Copy, Debug)]
-pub struct LogAtStartup {
+pub struct ReplicaLogStateAtStartup {
     /// The end of the log, after its recovery.
     pub end: Offset,
     /// Its high watermark in the checkpoint.
@@ -50,7 +50,7 @@ pub enum LogIntegrityAtStartup {
     FoundBefore,
 }
 
-impl LogAtStartup {
+impl ReplicaLogStateAtStartup {
     /// What has happened to the log.
     pub fn judge(&self) -> LogIntegrityAtStartup {
         // A follower may have removed flushed records since the last periodic checkpoint.
@@ -77,12 +77,12 @@ impl LogAtStartup {
 
 impl LogIntegrityAtStartup {
     /// What the broker reports to the controller.
-    pub fn condition(self) -> LogCondition {
+    pub fn condition(self) -> ReplicaLogDataLossStatus {
         match self {
-            Self::Intact => LogCondition::Intact,
-            Self::Unclean | Self::Unavailable => LogCondition::Unclean,
+            Self::Intact => ReplicaLogDataLossStatus::Intact,
+            Self::Unclean | Self::Unavailable => ReplicaLogDataLossStatus::Unclean,
             Self::Missing | Self::Shortened | Self::OlderCopy | Self::FoundBefore => {
-                LogCondition::Incomplete
+                ReplicaLogDataLossStatus::Incomplete
             }
         }
     }
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_log_is_compared_with_its_checkpoints() {
-        let closed = LogAtStartup {
+        let closed = ReplicaLogStateAtStartup {
             end: Offset(100),
             high_watermark: Some(Offset(90)),
             recovery_point: Some(Offset(100)),
@@ -117,7 +117,7 @@ mod tests {
             is_in_older_copy: false,
             was_incomplete: false,
         };
-        type Change = fn(&mut LogAtStartup);
+        type Change = fn(&mut ReplicaLogStateAtStartup);
         let cases: [(Change, LogIntegrityAtStartup); 8] = [
             (|_| (), LogIntegrityAtStartup::Intact),
             (|it| it.end = Offset(99), LogIntegrityAtStartup::Shortened),

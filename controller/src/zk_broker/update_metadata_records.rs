@@ -10,7 +10,7 @@ use protocol::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
 };
 
-use super::assigned_partitions::AssignedTopic;
+use super::assigned_partitions::ReceivedLeaderAndIsrTopic;
 use super::substitute_topic_id::{substitute_id, wire_topic_id};
 use crate::image::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, LeaderRecoveryState, MetadataImage,
@@ -58,7 +58,10 @@ pub fn published_records(
 /// The records of the partitions that a LeaderAndIsr request assigns, as far as they are newer than
 /// those in the image. The same follows in UpdateMetadata, but until then other brokers and clients
 /// would not find a new topic here.
-pub fn assigned_records(image: &MetadataImage, topics: &[AssignedTopic]) -> Vec<MetadataRecord> {
+pub fn assigned_records(
+    image: &MetadataImage,
+    topics: &[ReceivedLeaderAndIsrTopic],
+) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for assigned in topics {
         let known = image.topic(&assigned.name);

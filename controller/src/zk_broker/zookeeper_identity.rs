@@ -1,7 +1,7 @@
 //! Distinguishes the ZooKeeper that a broker has used from an empty one, another cluster's, and an older copy.
 //!
 //! ZooKeeper's own transaction ids cannot do that: those of a restored copy grow with every session and every
-//! election. The broker's [`MetadataChangeCount`] is written to ZooKeeper first and to the log directories afterwards, so
+//! election. The broker's [`BrokerZkChangeCounter`] is written to ZooKeeper first and to the log directories afterwards, so
 //! the right ZooKeeper never has a lower one than the broker knows.
 //!
 //! ```text
@@ -13,22 +13,22 @@
 
 use protocol::ids::BrokerId;
 
-use crate::zookeeper::MetadataChangeCount;
+use crate::zookeeper::BrokerZkChangeCounter;
 
 /// What a broker last saw in ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LastSeenZkState {
+pub struct LastSeenZkClusterAndCounter {
     /// The id of the cluster.
     pub cluster_id: String,
     /// The id of the broker.
     pub broker: BrokerId,
     /// The highest count that ZooKeeper has confirmed.
-    pub count: MetadataChangeCount,
+    pub count: BrokerZkChangeCounter,
 }
 
 /// Why a broker does not use the ZooKeeper that it has reached.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ZkStateMismatch {
+pub enum WrongOrStaleZooKeeperError {
     /// It has no cluster.
     #[error("ZooKeeper has no cluster id, but this broker belongs to cluster {own}")]
     NoCluster {
@@ -57,34 +57,38 @@ pub enum ZkStateMismatch {
     },
 }
 
-impl LastSeenZkState {
+impl LastSeenZkClusterAndCounter {
     /// Compares it with a ZooKeeper that has this cluster id, and this count of the broker.
     pub fn check(
         &self,
         cluster_id: Option<&str>,
-        count: MetadataChangeCount,
-    ) -> Result<(), ZkStateMismatch> {
+        count: BrokerZkChangeCounter,
+    ) -> Result<(), WrongOrStaleZooKeeperError> {
         let own = self.cluster_id.clone();
         match cluster_id {
-            None => Err(ZkStateMismatch::NoCluster { own }),
-            Some(found) if found != own => Err(ZkStateMismatch::OtherCluster {
+            None => Err(WrongOrStaleZooKeeperError::NoCluster { own }),
+            Some(found) if found != own => Err(WrongOrStaleZooKeeperError::OtherCluster {
                 own,
                 found: found.to_owned(),
             }),
             Some(_) if count < self.count => {
                 let what = format!("the change count of broker {}", self.broker);
-                Err(ZkStateMismatch::older(what, self.count.0, count.0))
+                Err(WrongOrStaleZooKeeperError::older(
+                    what,
+                    self.count.0,
+                    count.0,
+                ))
             }
             Some(_) => Ok(()),
         }
     }
 }
 
-impl ZkStateMismatch {
+impl WrongOrStaleZooKeeperError {
     /// ZooKeeper has `found` of a number that only grows, and that has reached `own`.
-    pub fn older(what: impl Into<String>, own: i64, found: i64) -> ZkStateMismatch {
+    pub fn older(what: impl Into<String>, own: i64, found: i64) -> WrongOrStaleZooKeeperError {
         let what = what.into();
-        ZkStateMismatch::Older { what, own, found }
+        WrongOrStaleZooKeeperError::Older { what, own, found }
     }
 }
 
@@ -94,13 +98,13 @@ mod tests {
 
     #[test]
     fn only_the_own_cluster_with_all_changes_is_accepted() {
-        let seen = LastSeenZkState {
+        let seen = LastSeenZkClusterAndCounter {
             cluster_id: "a".into(),
             broker: BrokerId(1),
-            count: MetadataChangeCount(8),
+            count: BrokerZkChangeCounter(8),
         };
         let check = |cluster_id, count| {
-            let checked = seen.check(cluster_id, MetadataChangeCount(count));
+            let checked = seen.check(cluster_id, BrokerZkChangeCounter(count));
             checked.err().map(|it| it.to_string()).unwrap_or_default()
         };
         assert_eq!(check(Some("a"), 8), "");

@@ -14,7 +14,7 @@ use super::live_brokers::LiveBroker;
 use super::partition::ElectionType;
 use super::request_batch::BrokerControlRequests;
 use crate::decision::ApiError;
-use crate::zookeeper::{AdminReassignments, PartitionState, TopicAssignment};
+use crate::zookeeper::{PartitionState, ReassignPartitionsZnode, TopicAssignment};
 
 /// A partition, by the name of its topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,15 +42,15 @@ pub struct VersionedPartitionState {
 
 /// Identifies a request whose response is sent later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ControllerRequestId(pub u64);
+pub struct PendingControllerRequestId(pub u64);
 
 /// Identifies a write within a term, so that an outcome cannot be taken for that of another write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct StateWriteId(pub u64);
+pub struct PartitionZnodeWriteId(pub u64);
 
 /// A topic as ZooKeeper has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopicSnapshot {
+pub struct TopicZnodeSnapshot {
     /// The topic's name, which is also that of its znode.
     pub name: Arc<str>,
     /// The id and the partitions.
@@ -67,9 +67,9 @@ pub struct TopicSnapshot {
 
 /// `/admin/reassign_partitions` as ZooKeeper has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReassignmentsSnapshot {
+pub struct ReassignmentZnodeSnapshot {
     /// The content; empty if it cannot be parsed, which has the znode deleted.
-    pub requested: AdminReassignments,
+    pub requested: ReassignPartitionsZnode,
     /// The czxid of the znode.
     pub created_at: i64,
     /// The version of the znode.
@@ -78,7 +78,7 @@ pub struct ReassignmentsSnapshot {
 
 /// A query for the ends of a broker's logs of partitions without a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogEndQuery {
+pub struct ReplicaLogEndOffsetsRequest {
     /// The recipient of the query.
     pub broker: BrokerId,
     /// The epoch of the broker that it is meant for.
@@ -106,7 +106,7 @@ pub enum ControllerEvent {
     /// All registered brokers, read after `/brokers/ids` or a registration changed.
     Brokers(Vec<LiveBroker>),
     /// A topic, read after `/brokers/topics` or the topic's znode changed.
-    Topic(TopicSnapshot),
+    Topic(TopicZnodeSnapshot),
     /// The topic has no znode any more.
     TopicGone(Arc<str>),
     /// All requested deletions, read after they changed.
@@ -122,25 +122,25 @@ pub enum ControllerEvent {
     /// An AlterPartitionReassignments request.
     Reassign {
         /// Returned with the response.
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         /// The new replicas of each partition; `None` cancels its reassignment.
         partitions: Vec<(ZkTopicPartition, Option<Vec<BrokerId>>)>,
     },
     /// `/admin/reassign_partitions`, read after it was created, changed or deleted, and after each
     /// [`ControllerAction::WriteReassignments`]; `None` if it does not exist.
-    Reassignments(Option<ReassignmentsSnapshot>),
+    Reassignments(Option<ReassignmentZnodeSnapshot>),
     /// The end of an [`ControllerAction::WriteTopic`]: the topic as it was read afterwards, `None` if it has no
     /// znode. It may overtake an [`ControllerEvent::Topic`], or be overtaken by one.
-    TopicWritten(Arc<str>, Option<TopicSnapshot>),
+    TopicWritten(Arc<str>, Option<TopicZnodeSnapshot>),
     /// The end of an [`ControllerAction::QueryLogEnds`]: the query, and the end of the log of each of its
     /// partitions in its order; `None` where the broker returned an error.
-    LogEnds(LogEndQuery, Vec<Option<ReplicaLogEnd>>),
+    LogEnds(ReplicaLogEndOffsetsRequest, Vec<Option<ReplicaLogEnd>>),
     /// A requested election that needs no response.
     Elect(ZkTopicPartition, ElectionType),
     /// A client's request to elect leaders.
     ElectLeaders {
         /// Returned with the response.
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         /// The type of the elections.
         election_type: ElectionType,
         /// The partitions; `None` is every partition that needs an election.
@@ -153,11 +153,15 @@ pub enum ControllerEvent {
         percentage_max: i32,
     },
     /// The end of an [`ControllerAction::Write`].
-    Written(ZkTopicPartition, StateWriteId, StateWriteOutcome),
+    Written(
+        ZkTopicPartition,
+        PartitionZnodeWriteId,
+        PartitionZnodeWriteOutcome,
+    ),
     /// The end of an [`ControllerAction::Read`]; `None` if the partition has no state.
     Read(
         ZkTopicPartition,
-        StateWriteId,
+        PartitionZnodeWriteId,
         Option<VersionedPartitionState>,
     ),
     /// A partition's state, read after `/isr_change_notification` named it: leaders before Kafka 2.7
@@ -168,7 +172,7 @@ pub enum ControllerEvent {
     /// A broker's request to move leaders away before it stops.
     ControlledShutdown {
         /// Returned with the response.
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         /// The broker that is about to stop.
         broker: BrokerId,
         /// The broker's epoch; -1 in old requests.
@@ -199,7 +203,7 @@ pub enum ControllerEvent {
 
 /// The result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StateWriteOutcome {
+pub enum PartitionZnodeWriteOutcome {
     /// The znode has this version now.
     Written(PartitionEpoch),
     /// The znode exists already, has another version, or none was found. An earlier attempt of the
@@ -211,7 +215,7 @@ pub enum StateWriteOutcome {
 
 /// Why a topic is not deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeletionSkipReason {
+pub enum TopicDeletionSkipReason {
     /// It is not known. The request stays if the topic has a znode by now.
     Unknown,
     /// The topic that was meant does not exist any more, but another one has its name.
@@ -224,7 +228,7 @@ pub enum DeletionSkipReason {
 #[derive(Clone, Debug)]
 pub struct IsrProposalRequest {
     /// Returned with the response.
-    pub request: ControllerRequestId,
+    pub request: PendingControllerRequestId,
     /// The broker that sends it.
     pub broker: BrokerId,
     /// The epoch of that broker.
@@ -250,7 +254,7 @@ pub enum ControllerAction {
         /// The partition whose state znode is written.
         partition: ZkTopicPartition,
         /// The number of the write.
-        attempt: StateWriteId,
+        attempt: PartitionZnodeWriteId,
         /// The new state.
         state: PartitionState,
         /// The expected version of the znode; `None` creates it.
@@ -258,7 +262,7 @@ pub enum ControllerAction {
     },
     /// Read a partition's state after this write, repeatedly until that succeeds, then report
     /// [`ControllerEvent::Read`].
-    Read(ZkTopicPartition, StateWriteId),
+    Read(ZkTopicPartition, PartitionZnodeWriteId),
     /// Write a topic's znode once. Whatever the outcome, then read the topic, repeatedly until that
     /// succeeds, and report [`ControllerEvent::TopicWritten`]. A write without effect is requested again at
     /// once, so pause after an error other than a wrong version.
@@ -274,7 +278,7 @@ pub enum ControllerAction {
     /// [`ControllerAction::WriteTopic`], and report [`ControllerEvent::Reassignments`].
     WriteReassignments {
         /// The new content.
-        remaining: AdminReassignments,
+        remaining: ReassignPartitionsZnode,
         /// The expected version of the znode.
         expected: i32,
     },
@@ -282,7 +286,7 @@ pub enum ControllerAction {
     /// after the requests of earlier actions, repeatedly until a response arrives or the broker's
     /// registration ends, and report [`ControllerEvent::LogEnds`]. The partitions have no leader until then:
     /// their in-sync replicas started uncleanly, and the longest log is elected.
-    QueryLogEnds(LogEndQuery),
+    QueryLogEnds(ReplicaLogEndOffsetsRequest),
     /// Remove a topic whose replicas are deleted, repeatedly until that succeeds: first its settings
     /// and what is below its znode, then the znode and the requested deletion in one step. No client can
     /// then create a topic of this name that is taken for the old one.
@@ -294,29 +298,29 @@ pub enum ControllerAction {
         /// The czxid of the request.
         requested_at: i64,
         /// Why it is not deleted.
-        why: DeletionSkipReason,
+        why: TopicDeletionSkipReason,
     },
     /// Send requests to a broker, after those of earlier actions.
     Send(BrokerControlRequests),
     /// Respond to an AlterPartition request: the result for each partition in the request's order, or
     /// an error for the whole request.
     AlterPartitionResponse(
-        ControllerRequestId,
+        PendingControllerRequestId,
         Result<Vec<Result<VersionedPartitionState, ErrorCode>>, ErrorCode>,
     ),
     /// Respond to a ControlledShutdown request with the partitions that the broker still leads.
     ControlledShutdownResponse(
-        ControllerRequestId,
+        PendingControllerRequestId,
         Result<Vec<ZkTopicPartition>, ErrorCode>,
     ),
     /// Respond to an ElectLeaders request: the leader of each partition.
     ElectLeadersResponse(
-        ControllerRequestId,
+        PendingControllerRequestId,
         Vec<(ZkTopicPartition, Result<BrokerId, ErrorCode>)>,
     ),
     /// Respond to an AlterPartitionReassignments request: the result for each partition in the request's
     /// order.
-    ReassignResponse(ControllerRequestId, Vec<Result<(), ApiError>>),
+    ReassignResponse(PendingControllerRequestId, Vec<Result<(), ApiError>>),
     /// End this term: a later controller has written a state.
     Resign,
 }

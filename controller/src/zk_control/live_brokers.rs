@@ -7,7 +7,7 @@ use std::sync::Arc;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
 use super::event::ZkTopicPartition;
-use crate::zookeeper::{LogCondition, ZkBrokerRegistration};
+use crate::zookeeper::{ReplicaLogDataLossStatus, ZkBrokerRegistration};
 
 /// A broker with a registration below `/brokers/ids`. It may be shutting down.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,9 +112,13 @@ impl LiveBrokers {
     }
 
     /// What a broker's registration says about its log of a partition.
-    pub fn condition(&self, broker: BrokerId, partition: &ZkTopicPartition) -> LogCondition {
+    pub fn condition(
+        &self,
+        broker: BrokerId,
+        partition: &ZkTopicPartition,
+    ) -> ReplicaLogDataLossStatus {
         let logs = self.live.get(&broker).map(|it| &it.registration.logs);
-        logs.map_or(LogCondition::Intact, |logs| {
+        logs.map_or(ReplicaLogDataLossStatus::Intact, |logs| {
             logs.condition(&partition.topic, partition.index)
         })
     }

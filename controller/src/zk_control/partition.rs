@@ -13,19 +13,21 @@ use std::collections::BTreeMap;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
-use super::event::{StateWriteId, VersionedPartitionState, ZkTopicPartition};
+use super::event::{PartitionZnodeWriteId, VersionedPartitionState, ZkTopicPartition};
 use super::isr_proposal::IsrProposalVerdict;
 use super::live_brokers::LiveBrokers;
 use super::pending_responses::{
-    AlterPartitionResult, AlterResultPosition, ElectionResult, PartitionResultPosition,
+    AlterPartitionResult, AlterPartitionResultPosition, ElectionResult, PartitionResultPosition,
 };
 use super::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
-use crate::zookeeper::{ControllerEpoch, LogCondition, PartitionState, ReplicaAssignment};
+use crate::zookeeper::{
+    ControllerEpoch, PartitionState, ReplicaAssignment, ReplicaLogDataLossStatus,
+};
 pub use leaderless::LeaderlessReason;
-use longest_log_election::LogEndQueryState;
-use pending_replica_events::PendingReplicaEvents;
+use longest_log_election::ReplicaLogEndRequestState;
+use pending_replica_events::UnhandledReplicaFailures;
 use queued_proposals_and_elections::QueuedPartitionRequests;
-use reassignment::ReassignmentWriteEffect;
+use reassignment::CompletedReassignmentStep;
 
 /// A requested election. It has no effect if the partition does not need it, or if no replica is
 /// eligible.
@@ -38,7 +40,7 @@ pub enum ElectionType {
 }
 
 /// The cluster's state and the settings that a decision about one partition depends on.
-pub(super) struct PartitionDecisionContext<'a> {
+pub(super) struct LeaderAndIsrDecisionContext<'a> {
     pub name: &'a ZkTopicPartition,
     pub live_brokers: &'a LiveBrokers,
     pub controller_epoch: ControllerEpoch,
@@ -51,10 +53,10 @@ pub(super) struct PartitionDecisionContext<'a> {
     /// Whether a requested assignment is being written to the topic's znode.
     pub awaits_assignment: bool,
     /// The number of the next write.
-    pub attempt: StateWriteId,
+    pub attempt: PartitionZnodeWriteId,
 }
 
-impl PartitionDecisionContext<'_> {
+impl LeaderAndIsrDecisionContext<'_> {
     fn is_online(&self, broker: BrokerId) -> bool {
         self.live_brokers.is_online(broker, self.name)
     }
@@ -64,14 +66,14 @@ pub(super) use queued_proposals_and_elections::{AbortedPartitionRequests, Queued
 
 /// The controller's state of one partition. It has at most one write in flight.
 #[derive(Debug)]
-pub(super) struct ControlledPartition {
+pub(super) struct ControllerPartitionState {
     pub assignment: ReplicaAssignment,
     /// The last known content of the state's znode.
     pub stored: Option<VersionedPartitionState>,
     phases: BTreeMap<BrokerId, ReplicaPhase>,
-    pending: PendingReplicaEvents,
+    pending: UnhandledReplicaFailures,
     /// The ends of the candidates' logs, in the present leader epoch.
-    log_ends: BTreeMap<BrokerId, LogEndQueryState>,
+    log_ends: BTreeMap<BrokerId, ReplicaLogEndRequestState>,
     /// Whether the end of a reassignment has had its first write.
     is_handed_over: bool,
     /// Replicas that have to be sent the state, and whether they may be new.
@@ -80,55 +82,55 @@ pub(super) struct ControlledPartition {
     is_published: bool,
     /// Whether the topic is being deleted.
     is_deleted: bool,
-    write: Option<InFlightStateWrite>,
+    write: Option<InFlightPartitionZnodeWrite>,
     waiting: QueuedPartitionRequests,
 }
 
 /// A write in flight.
 #[derive(Debug)]
-struct InFlightStateWrite {
-    attempt: StateWriteId,
+struct InFlightPartitionZnodeWrite {
+    attempt: PartitionZnodeWriteId,
     state: PartitionState,
-    reason: StateWriteReason,
+    reason: PartitionZnodeWriteReason,
 }
 
 #[derive(Debug)]
-enum StateWriteReason {
+enum PartitionZnodeWriteReason {
     /// The controller's own decision.
     Change {
         /// What it takes into account.
-        pending: PendingReplicaEvents,
-        progress: Option<ReassignmentWriteEffect>,
+        pending: UnhandledReplicaFailures,
+        progress: Option<CompletedReassignmentStep>,
         recipients: Vec<BrokerId>,
     },
     Proposal(QueuedIsrProposal),
 }
 
 /// What to do next.
-pub(super) enum PartitionDecision {
+pub(super) enum ControllerPartitionAction {
     /// Wait for the write in flight.
     Wait,
     /// Begin a write.
     Write(PartitionState, Option<PartitionEpoch>),
     /// Respond to a proposal.
-    Respond(AlterResultPosition, AlterPartitionResult),
+    Respond(AlterPartitionResultPosition, AlterPartitionResult),
     /// Report the results of elections.
     Elected(Vec<(PartitionResultPosition, ElectionResult)>),
     /// Nothing remains to be written.
     Idle,
 }
 
-impl InFlightStateWrite {
+impl InFlightPartitionZnodeWrite {
     /// The proposal that is written.
-    fn result_position(&self) -> Option<AlterResultPosition> {
+    fn result_position(&self) -> Option<AlterPartitionResultPosition> {
         match &self.reason {
-            StateWriteReason::Change { .. } => None,
-            StateWriteReason::Proposal(proposed) => Some(proposed.result_position),
+            PartitionZnodeWriteReason::Change { .. } => None,
+            PartitionZnodeWriteReason::Proposal(proposed) => Some(proposed.result_position),
         }
     }
 }
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// A partition that was created.
     pub fn new(assignment: ReplicaAssignment) -> Self {
         let mut partition = Self::with_phases(assignment, None, |_| ReplicaPhase::NonExistent);
@@ -177,7 +179,7 @@ impl ControlledPartition {
             phases: phases.collect(),
             assignment,
             stored,
-            pending: PendingReplicaEvents::default(),
+            pending: UnhandledReplicaFailures::default(),
             log_ends: BTreeMap::new(),
             is_handed_over: false,
             uninformed: BTreeMap::new(),
@@ -235,7 +237,7 @@ impl ControlledPartition {
     }
 
     /// A broker was registered.
-    pub fn on_arrival(&mut self, broker: BrokerId, log: LogCondition) {
+    pub fn on_arrival(&mut self, broker: BrokerId, log: ReplicaLogDataLossStatus) {
         self.pending.on_start(broker, log);
         if !self.is_being_removed(broker) {
             // A new replica may have been added while its broker was down, and was sent nothing then.
@@ -299,7 +301,7 @@ impl ControlledPartition {
     }
 
     /// Whether this is the write in flight.
-    pub fn is_writing(&self, attempt: StateWriteId) -> bool {
+    pub fn is_writing(&self, attempt: PartitionZnodeWriteId) -> bool {
         let write = self.write.as_ref();
         write.is_some_and(|write| write.attempt == attempt)
     }
@@ -308,13 +310,13 @@ impl ControlledPartition {
     pub fn on_written(
         &mut self,
         epoch: PartitionEpoch,
-    ) -> Option<(AlterResultPosition, AlterPartitionResult)> {
-        let InFlightStateWrite { state, reason, .. } = self.write.take()?;
+    ) -> Option<(AlterPartitionResultPosition, AlterPartitionResult)> {
+        let InFlightPartitionZnodeWrite { state, reason, .. } = self.write.take()?;
         let stored = VersionedPartitionState { state, epoch };
         let is_new = self.stored.is_none();
         self.adopt(Some(stored.clone()));
         match reason {
-            StateWriteReason::Change {
+            PartitionZnodeWriteReason::Change {
                 recipients,
                 progress,
                 ..
@@ -330,7 +332,9 @@ impl ControlledPartition {
                 }
                 None
             }
-            StateWriteReason::Proposal(proposed) => Some((proposed.result_position, Ok(stored))),
+            PartitionZnodeWriteReason::Proposal(proposed) => {
+                Some((proposed.result_position, Ok(stored)))
+            }
         }
     }
 
@@ -339,7 +343,7 @@ impl ControlledPartition {
     pub fn on_read(
         &mut self,
         found: Option<VersionedPartitionState>,
-    ) -> Option<(AlterResultPosition, AlterPartitionResult)> {
+    ) -> Option<(AlterPartitionResultPosition, AlterPartitionResult)> {
         let written = self.write.as_ref().map(|write| &write.state);
         if let Some(found) = &found
             && Some(&found.state) == written
@@ -347,8 +351,10 @@ impl ControlledPartition {
             return self.on_written(found.epoch);
         }
         match self.write.take()?.reason {
-            StateWriteReason::Change { pending, .. } => self.pending.extend(pending),
-            StateWriteReason::Proposal(proposed) => self.waiting.proposals.push_front(proposed),
+            PartitionZnodeWriteReason::Change { pending, .. } => self.pending.extend(pending),
+            PartitionZnodeWriteReason::Proposal(proposed) => {
+                self.waiting.proposals.push_front(proposed)
+            }
         }
         if found != self.stored {
             self.adopt(found);
@@ -407,16 +413,19 @@ impl ControlledPartition {
     }
 
     /// Decides what to do next. The controller's own changes come before proposals.
-    pub fn next_step(&mut self, context: &PartitionDecisionContext<'_>) -> PartitionDecision {
+    pub fn next_step(
+        &mut self,
+        context: &LeaderAndIsrDecisionContext<'_>,
+    ) -> ControllerPartitionAction {
         if self.write.is_some() {
-            return PartitionDecision::Wait;
+            return ControllerPartitionAction::Wait;
         }
         let change = match self.is_deleted {
             true => self.last_state(context),
             false => self.change(context),
         };
         if let Some(change) = change {
-            let reason = StateWriteReason::Change {
+            let reason = PartitionZnodeWriteReason::Change {
                 pending: std::mem::take(&mut self.pending),
                 recipients: change.recipients,
                 progress: change.progress,
@@ -424,25 +433,25 @@ impl ControlledPartition {
             return self.begin_write(context.attempt, change.state, reason);
         }
         if self.is_deleted {
-            return PartitionDecision::Idle;
+            return ControllerPartitionAction::Idle;
         }
         // The state takes all of it into account, but no leader epoch has begun.
-        self.pending = PendingReplicaEvents {
+        self.pending = UnhandledReplicaFailures {
             unfenced: std::mem::take(&mut self.pending.unfenced),
             maybe_rejected: std::mem::take(&mut self.pending.maybe_rejected),
-            ..PendingReplicaEvents::default()
+            ..UnhandledReplicaFailures::default()
         };
         if self.awaited_log_ends(context).is_empty() {
             let elections = self.end_elections(|id| context.is_online(id));
             if !elections.is_empty() {
-                return PartitionDecision::Elected(elections);
+                return ControllerPartitionAction::Elected(elections);
             }
         }
         let Some(proposed) = self.waiting.proposals.pop_front() else {
-            return PartitionDecision::Idle;
+            return ControllerPartitionAction::Idle;
         };
         let Some(now) = &self.stored else {
-            return PartitionDecision::Respond(
+            return ControllerPartitionAction::Respond(
                 proposed.result_position,
                 Err(ErrorCode::UnknownTopicOrPartition),
             );
@@ -456,10 +465,10 @@ impl ControlledPartition {
         };
         match proposal.check(*from, context.name, now, epoch, context.live_brokers) {
             IsrProposalVerdict::Unchanged => {
-                PartitionDecision::Respond(proposed.result_position, Ok(now.clone()))
+                ControllerPartitionAction::Respond(proposed.result_position, Ok(now.clone()))
             }
             IsrProposalVerdict::Rejected(code) => {
-                PartitionDecision::Respond(proposed.result_position, Err(code))
+                ControllerPartitionAction::Respond(proposed.result_position, Err(code))
             }
             IsrProposalVerdict::Accepted(_) if proposal.isr.iter().any(is_ambiguous) => {
                 self.begin_epoch();
@@ -471,24 +480,28 @@ impl ControlledPartition {
             IsrProposalVerdict::Accepted(mut state) => {
                 state.eligible =
                     self.eligible(context, &now.state, &state.isr, &self.assignment.replicas);
-                self.begin_write(context.attempt, state, StateWriteReason::Proposal(proposed))
+                self.begin_write(
+                    context.attempt,
+                    state,
+                    PartitionZnodeWriteReason::Proposal(proposed),
+                )
             }
         }
     }
 
     fn begin_write(
         &mut self,
-        attempt: StateWriteId,
+        attempt: PartitionZnodeWriteId,
         state: PartitionState,
-        reason: StateWriteReason,
-    ) -> PartitionDecision {
+        reason: PartitionZnodeWriteReason,
+    ) -> ControllerPartitionAction {
         let before = self.stored.as_ref().map(|stored| &stored.state);
         crate::partition_invariants::assert_valid(before, &state, &self.assignment.replicas);
-        self.write = Some(InFlightStateWrite {
+        self.write = Some(InFlightPartitionZnodeWrite {
             attempt,
             state: state.clone(),
             reason,
         });
-        PartitionDecision::Write(state, self.stored.as_ref().map(|stored| stored.epoch))
+        ControllerPartitionAction::Write(state, self.stored.as_ref().map(|stored| stored.epoch))
     }
 }

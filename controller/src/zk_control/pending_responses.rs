@@ -6,7 +6,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::event::{
-    ControllerAction, ControllerRequestId, VersionedPartitionState, ZkTopicPartition,
+    ControllerAction, PendingControllerRequestId, VersionedPartitionState, ZkTopicPartition,
 };
 use super::partition::AbortedPartitionRequests;
 use crate::decision::ApiError;
@@ -14,13 +14,13 @@ use crate::decision::ApiError;
 /// The position of a result in the response to a request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PartitionResultPosition {
-    pub request: ControllerRequestId,
+    pub request: PendingControllerRequestId,
     pub position: usize,
 }
 
 /// The position of a result in the response to an AlterPartition request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct AlterResultPosition {
+pub(super) struct AlterPartitionResultPosition {
     pub place: PartitionResultPosition,
     /// The request names topics, and so has an old version without [`ErrorCode::IneligibleReplica`].
     pub is_by_name: bool,
@@ -34,15 +34,17 @@ pub(super) type ElectionResult = Result<BrokerId, ErrorCode>;
 /// The requests that wait. The caller limits their number.
 #[derive(Debug, Default)]
 pub(super) struct PendingControllerResponses {
-    alterations: BTreeMap<ControllerRequestId, PartialPartitionResults<AlterPartitionResult>>,
+    alterations:
+        BTreeMap<PendingControllerRequestId, PartialPartitionResults<AlterPartitionResult>>,
     elections: BTreeMap<
-        ControllerRequestId,
+        PendingControllerRequestId,
         (
             Vec<ZkTopicPartition>,
             PartialPartitionResults<ElectionResult>,
         ),
     >,
-    reassignments: BTreeMap<ControllerRequestId, PartialPartitionResults<Result<(), ApiError>>>,
+    reassignments:
+        BTreeMap<PendingControllerRequestId, PartialPartitionResults<Result<(), ApiError>>>,
     shutdowns: Vec<PendingControlledShutdown>,
 }
 
@@ -55,7 +57,7 @@ struct PartialPartitionResults<R> {
 
 #[derive(Debug)]
 struct PendingControlledShutdown {
-    request: ControllerRequestId,
+    request: PendingControllerRequestId,
     broker: BrokerId,
     /// Partitions that may still be written.
     busy: BTreeSet<ZkTopicPartition>,
@@ -86,7 +88,7 @@ impl PendingControllerResponses {
     /// Begins the response to an AlterPartition request for this number of partitions.
     pub fn begin_alteration(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         partitions: usize,
     ) -> Option<ControllerAction> {
         self.alterations
@@ -97,7 +99,7 @@ impl PendingControllerResponses {
     /// Adds a result. Returns the response once it is complete.
     pub fn record(
         &mut self,
-        result_position: AlterResultPosition,
+        result_position: AlterPartitionResultPosition,
         result: AlterPartitionResult,
     ) -> Option<ControllerAction> {
         let result = result.map_err(|code| match code {
@@ -112,7 +114,10 @@ impl PendingControllerResponses {
         self.complete_alteration(request)
     }
 
-    fn complete_alteration(&mut self, request: ControllerRequestId) -> Option<ControllerAction> {
+    fn complete_alteration(
+        &mut self,
+        request: PendingControllerRequestId,
+    ) -> Option<ControllerAction> {
         let results = self.alterations.get_mut(&request)?.take()?;
         self.alterations.remove(&request);
         Some(ControllerAction::AlterPartitionResponse(
@@ -124,7 +129,7 @@ impl PendingControllerResponses {
     /// Begins the response to an ElectLeaders request for these partitions.
     pub fn begin_elections(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         partitions: Vec<ZkTopicPartition>,
     ) -> Option<ControllerAction> {
         let results = PartialPartitionResults::new(partitions.len());
@@ -143,7 +148,10 @@ impl PendingControllerResponses {
         self.complete_elections(place.request)
     }
 
-    fn complete_elections(&mut self, request: ControllerRequestId) -> Option<ControllerAction> {
+    fn complete_elections(
+        &mut self,
+        request: PendingControllerRequestId,
+    ) -> Option<ControllerAction> {
         let results = self.elections.get_mut(&request)?.1.take()?;
         let (partitions, _) = self.elections.remove(&request)?;
         let results = partitions.into_iter().zip(results).collect();
@@ -153,7 +161,7 @@ impl PendingControllerResponses {
     /// Begins the response to an AlterPartitionReassignments request for this number of partitions.
     pub fn begin_reassignments(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         partitions: usize,
     ) -> Option<ControllerAction> {
         self.reassignments
@@ -172,7 +180,10 @@ impl PendingControllerResponses {
         self.complete_reassignments(place.request)
     }
 
-    fn complete_reassignments(&mut self, request: ControllerRequestId) -> Option<ControllerAction> {
+    fn complete_reassignments(
+        &mut self,
+        request: PendingControllerRequestId,
+    ) -> Option<ControllerAction> {
         let results = self.reassignments.get_mut(&request)?.take()?;
         self.reassignments.remove(&request);
         Some(ControllerAction::ReassignResponse(request, results))
@@ -194,7 +205,7 @@ impl PendingControllerResponses {
     /// Delays the response to a ControlledShutdown request until all these partitions are written.
     pub fn begin_shutdown(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         broker: BrokerId,
         busy: BTreeSet<ZkTopicPartition>,
     ) {
@@ -213,7 +224,7 @@ impl PendingControllerResponses {
     }
 
     /// Removes the ControlledShutdown requests that no longer wait for a write.
-    pub fn take_finished(&mut self) -> Vec<(ControllerRequestId, BrokerId)> {
+    pub fn take_finished(&mut self) -> Vec<(PendingControllerRequestId, BrokerId)> {
         let finished = self
             .shutdowns
             .extract_if(.., |shutdown| shutdown.busy.is_empty());

@@ -12,8 +12,8 @@ use super::tests::{Fault, RULES, TOPIC, Znodes, broker, name, started, topic};
 use super::*;
 use crate::image::LeaderRecoveryState;
 use crate::zookeeper::{
-    AdminReassignments, ControllerEpoch, LogCondition, LogConditions, PartitionReassignment,
-    ReplicaAssignment,
+    BrokerLogDataLossStatuses, ControllerEpoch, PartitionReassignment, ReassignPartitionsZnode,
+    ReplicaAssignment, ReplicaLogDataLossStatus,
 };
 
 const PARTITIONS: [&[i32]; 4] = [&[1, 2, 3], &[2, 3, 1], &[3, 1], &[2]];
@@ -36,22 +36,26 @@ struct World {
     /// The czxid of the requested deletion.
     deletion_requested_at: Option<i64>,
     /// The registrations after unclean starts.
-    unclean: BTreeMap<BrokerEpoch, LogConditions>,
+    unclean: BTreeMap<BrokerEpoch, BrokerLogDataLossStatuses>,
     /// The brokers that have a log of a partition, also while they are down.
     logs: BTreeSet<(BrokerId, ZkTopicPartition)>,
     processes: BTreeMap<BrokerId, Process>,
-    term: ControllerTerm,
+    term: ActiveZkControllerStateMachine,
     controller_epoch: ControllerEpoch,
     /// Writes and reads of ZooKeeper in flight.
     operations: VecDeque<ControllerAction>,
     requests: u64,
-    in_flight: BTreeSet<ControllerRequestId>,
+    in_flight: BTreeSet<PendingControllerRequestId>,
 }
 
 impl World {
     fn new(seed: u64) -> Self {
         let epoch = ControllerEpoch(1);
-        let (term, _) = ControllerTerm::begin(epoch, RULES, ClusterSnapshot::default());
+        let (term, _) = ActiveZkControllerStateMachine::begin(
+            epoch,
+            RULES,
+            ZkClusterMetadataSnapshot::default(),
+        );
         let mut world = Self {
             random: test_rng::Rng::new(seed),
             znodes: Znodes::default(),
@@ -73,7 +77,7 @@ impl World {
         if self.znodes.topic.is_none() {
             assert!(self.logs.is_empty(), "old logs remain: {:?}", self.logs);
             self.znodes.zxid += 1;
-            let topic = TopicSnapshot {
+            let topic = TopicZnodeSnapshot {
                 created_at: self.znodes.zxid,
                 min_insync_replicas: Some(1 + self.below(3) as usize),
                 ..topic(&PARTITIONS)
@@ -160,10 +164,13 @@ impl World {
             failed: BTreeSet::new(),
             is_stopping: false,
         };
-        let conditions = [LogCondition::Unclean, LogCondition::Incomplete];
+        let conditions = [
+            ReplicaLogDataLossStatus::Unclean,
+            ReplicaLogDataLossStatus::Incomplete,
+        ];
         if let Some(condition) = conditions.get(self.below(4) as usize) {
             self.unclean
-                .insert(process.epoch, LogConditions::all(*condition));
+                .insert(process.epoch, BrokerLogDataLossStatuses::all(*condition));
         }
         self.processes.insert(id, process);
     }
@@ -175,10 +182,11 @@ impl World {
             .collect()
     }
 
-    fn next_request(&mut self) -> ControllerRequestId {
+    fn next_request(&mut self) -> PendingControllerRequestId {
         self.requests += 1;
-        self.in_flight.insert(ControllerRequestId(self.requests));
-        ControllerRequestId(self.requests)
+        self.in_flight
+            .insert(PendingControllerRequestId(self.requests));
+        PendingControllerRequestId(self.requests)
     }
 
     fn shut_down(&mut self) {
@@ -233,7 +241,7 @@ impl World {
                     replicas,
                 };
                 self.znodes
-                    .request_reassignments(AdminReassignments(vec![entry]))
+                    .request_reassignments(ReassignPartitionsZnode(vec![entry]))
             }
             kind => ControllerEvent::Reassign {
                 request: self.next_request(),
@@ -322,11 +330,12 @@ impl World {
                 written_at < Some(process.epoch.0)
             });
         }
-        let found = ClusterSnapshot {
+        let found = ZkClusterMetadataSnapshot {
             deletions: self.deletions(),
             ..self.znodes.found(self.registered())
         };
-        let (term, actions) = ControllerTerm::begin(self.controller_epoch, RULES, found);
+        let (term, actions) =
+            ActiveZkControllerStateMachine::begin(self.controller_epoch, RULES, found);
         self.term = term;
         self.carry_out(actions);
     }

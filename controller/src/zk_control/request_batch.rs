@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Uuid};
 
-use super::event::{ControllerAction, LogEndQuery, VersionedPartitionState, ZkTopicPartition};
+use super::event::{
+    ControllerAction, ReplicaLogEndOffsetsRequest, VersionedPartitionState, ZkTopicPartition,
+};
 use super::live_brokers::{LiveBroker, LiveBrokers};
 use crate::zookeeper::ReplicaAssignment;
 
 /// A partition in LeaderAndIsr and UpdateMetadata requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ControlPartitionState {
+pub struct ControlRequestPartitionState {
     /// The topic's name and the partition's index.
     pub partition: ZkTopicPartition,
     /// The id of the topic, if it has one.
@@ -28,14 +30,14 @@ pub struct ControlPartitionState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderAndIsrEntry {
     /// The state, shared by the requests for all brokers.
-    pub partition: Arc<ControlPartitionState>,
+    pub partition: Arc<ControlRequestPartitionState>,
     /// Whether the broker may not have a log of the partition yet.
     pub is_new: bool,
 }
 
 /// A partition of a topic that is being deleted. UpdateMetadata requests have it with the leader -2.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeletedPartition {
+pub struct UpdateMetadataDeletedPartition {
     /// The topic's name and the partition's index.
     pub partition: ZkTopicPartition,
     /// The id of the topic, if it has one.
@@ -59,9 +61,9 @@ pub struct UpdateMetadataContent {
     /// All registered brokers.
     pub brokers: Vec<LiveBroker>,
     /// Partitions that may have changed.
-    pub partitions: Vec<Arc<ControlPartitionState>>,
+    pub partitions: Vec<Arc<ControlRequestPartitionState>>,
     /// Partitions that clients can no longer use.
-    pub deleted: Vec<DeletedPartition>,
+    pub deleted: Vec<UpdateMetadataDeletedPartition>,
 }
 
 /// Requests for one broker, in the order in which they are sent. Empty ones are left out.
@@ -83,8 +85,8 @@ pub struct BrokerControlRequests {
 #[derive(Debug, Default)]
 pub(super) struct ControlRequestBatch {
     roles: BTreeMap<BrokerId, Vec<LeaderAndIsrEntry>>,
-    partitions: Vec<Arc<ControlPartitionState>>,
-    deleted: Vec<DeletedPartition>,
+    partitions: Vec<Arc<ControlRequestPartitionState>>,
+    deleted: Vec<UpdateMetadataDeletedPartition>,
     stopped: BTreeMap<BrokerId, Vec<StopReplicaEntry>>,
     log_ends: BTreeMap<BrokerId, Vec<(ZkTopicPartition, LeaderEpoch)>>,
 }
@@ -92,7 +94,11 @@ pub(super) struct ControlRequestBatch {
 impl ControlRequestBatch {
     /// Sends a partition's state to all brokers, and as their role to its `replicas`, of which some
     /// may be new.
-    pub fn inform(&mut self, partition: ControlPartitionState, replicas: BTreeMap<BrokerId, bool>) {
+    pub fn inform(
+        &mut self,
+        partition: ControlRequestPartitionState,
+        replicas: BTreeMap<BrokerId, bool>,
+    ) {
         let partition = Arc::new(partition);
         for (broker, is_new) in replicas {
             let partition = partition.clone();
@@ -103,7 +109,7 @@ impl ControlRequestBatch {
     }
 
     /// Notifies all brokers that a partition is being deleted.
-    pub fn announce_deletion(&mut self, partition: DeletedPartition) {
+    pub fn announce_deletion(&mut self, partition: UpdateMetadataDeletedPartition) {
         self.deleted.push(partition);
     }
 
@@ -145,11 +151,13 @@ impl ControlRequestBatch {
                 actions.push(ControllerAction::Send(requests));
             }
             if let Some(partitions) = self.log_ends.remove(&broker.id) {
-                actions.push(ControllerAction::QueryLogEnds(LogEndQuery {
-                    broker: broker.id,
-                    broker_epoch: broker.epoch,
-                    partitions,
-                }));
+                actions.push(ControllerAction::QueryLogEnds(
+                    ReplicaLogEndOffsetsRequest {
+                        broker: broker.id,
+                        broker_epoch: broker.epoch,
+                        partitions,
+                    },
+                ));
             }
         }
     }
@@ -159,8 +167,8 @@ impl UpdateMetadataContent {
     /// All brokers with some partitions.
     pub(super) fn new(
         live_brokers: &LiveBrokers,
-        partitions: Vec<Arc<ControlPartitionState>>,
-        deleted: Vec<DeletedPartition>,
+        partitions: Vec<Arc<ControlRequestPartitionState>>,
+        deleted: Vec<UpdateMetadataDeletedPartition>,
     ) -> Arc<Self> {
         let brokers = live_brokers.live().cloned().collect();
         Arc::new(Self {

@@ -16,29 +16,30 @@ use std::sync::Arc;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 use super::event::{
-    ControllerAction, ControllerEvent, RequestedDeletions, StateWriteId, StateWriteOutcome,
-    VersionedPartitionState, ZkTopicPartition,
+    ControllerAction, ControllerEvent, PartitionZnodeWriteId, PartitionZnodeWriteOutcome,
+    RequestedDeletions, VersionedPartitionState, ZkTopicPartition,
 };
 use super::live_brokers::{LiveBroker, LiveBrokers};
 use super::partition::{
-    ControlledPartition, LeaderlessReason, PartitionDecision, PartitionDecisionContext,
+    ControllerPartitionAction, ControllerPartitionState, LeaderAndIsrDecisionContext,
+    LeaderlessReason,
 };
 use super::pending_responses::PendingControllerResponses;
 use super::request_batch::{
-    BrokerControlRequests, ControlPartitionState, ControlRequestBatch, UpdateMetadataContent,
+    BrokerControlRequests, ControlRequestBatch, ControlRequestPartitionState, UpdateMetadataContent,
 };
 use crate::zookeeper::ControllerEpoch;
-pub use cluster_snapshot::ClusterSnapshot;
-use reassignment_znode::ReassignmentZnode;
-use reassignments::TopicAssignmentState;
+pub use cluster_snapshot::ZkClusterMetadataSnapshot;
+use reassignment_znode::CachedReassignmentZnodeState;
+use reassignments::CachedTopicZnodeState;
 pub use state_change_log::{
-    LoggedStateChange, StateChangeCause, StateChangeLogEntry, UncleanElectionReason,
+    LeaderAndIsrChangeCause, LoggedLeaderAndIsrChange, StateChangeLogEntry, UncleanElectionReason,
 };
 use topic_deletion::TopicDeletionProgress;
 
 /// The cluster's settings that decisions depend on.
 #[derive(Clone, Copy, Debug)]
-pub struct ControllerTermSettings {
+pub struct ZkControllerDecisionSettings {
     /// `unclean.leader.election.enable` of this broker.
     pub unclean_election: bool,
     /// Whether states say that a leader was elected uncleanly, which brokers before 3.2 do not
@@ -52,15 +53,15 @@ pub struct ControllerTermSettings {
 
 /// The term of a controller.
 #[derive(Debug)]
-pub struct ControllerTerm {
+pub struct ActiveZkControllerStateMachine {
     epoch: ControllerEpoch,
-    rules: ControllerTermSettings,
+    rules: ZkControllerDecisionSettings,
     live_brokers: LiveBrokers,
-    partitions: BTreeMap<ZkTopicPartition, ControlledPartition>,
-    topics: BTreeMap<Arc<str>, ControlledTopic>,
+    partitions: BTreeMap<ZkTopicPartition, ControllerPartitionState>,
+    topics: BTreeMap<Arc<str>, ControllerTopicState>,
     topic_names: BTreeMap<Uuid, Arc<str>>,
     deletions: RequestedDeletions,
-    requested_by_znode: ReassignmentZnode,
+    requested_by_znode: CachedReassignmentZnodeState,
     responses: PendingControllerResponses,
     /// The partitions without a leader, and those of them whose reason has not been taken yet.
     waits: BTreeMap<ZkTopicPartition, LeaderlessReason>,
@@ -72,12 +73,12 @@ pub struct ControllerTerm {
 
 /// The controller's state that all partitions of a topic share.
 #[derive(Debug, Default)]
-struct ControlledTopic {
+struct ControllerTopicState {
     id: Option<Uuid>,
     created_at: i64,
     unclean_election: Option<bool>,
     min_insync_replicas: Option<usize>,
-    znode: TopicAssignmentState,
+    znode: CachedTopicZnodeState,
     deletion: Option<TopicDeletionProgress>,
 }
 
@@ -90,12 +91,12 @@ struct PendingControllerActions {
     concerned: BTreeSet<ZkTopicPartition>,
 }
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     /// Begins the term of a controller that was elected with this epoch.
     pub fn begin(
         epoch: ControllerEpoch,
-        rules: ControllerTermSettings,
-        found: ClusterSnapshot,
+        rules: ZkControllerDecisionSettings,
+        found: ZkClusterMetadataSnapshot,
     ) -> (Self, Vec<ControllerAction>) {
         let mut term = Self {
             epoch,
@@ -105,7 +106,7 @@ impl ControllerTerm {
             topics: BTreeMap::new(),
             topic_names: BTreeMap::new(),
             deletions: RequestedDeletions::default(),
-            requested_by_znode: ReassignmentZnode::default(),
+            requested_by_znode: CachedReassignmentZnodeState::default(),
             responses: PendingControllerResponses::default(),
             waits: BTreeMap::new(),
             new_waits: BTreeSet::new(),
@@ -124,7 +125,7 @@ impl ControllerTerm {
                 let name = ZkTopicPartition { topic, index };
                 let (stored, written_at) = states.remove(&name).unzip();
                 let is_online = |id| term.live_brokers.is_online(id, &name);
-                let mut partition = ControlledPartition::found(replicas, stored, is_online);
+                let mut partition = ControllerPartitionState::found(replicas, stored, is_online);
                 if let Some(written_at) = written_at {
                     partition.on_missed_crashes(&name, written_at, &term.live_brokers);
                 }
@@ -247,7 +248,7 @@ impl ControllerTerm {
         &mut self,
         name: ZkTopicPartition,
         next: &mut PendingControllerActions,
-        change: impl FnOnce(&mut ControlledPartition),
+        change: impl FnOnce(&mut ControllerPartitionState),
     ) {
         if let Some(partition) = self.partitions.get_mut(&name) {
             change(partition);
@@ -315,8 +316,8 @@ impl ControllerTerm {
     fn on_written(
         &mut self,
         name: ZkTopicPartition,
-        attempt: StateWriteId,
-        outcome: StateWriteOutcome,
+        attempt: PartitionZnodeWriteId,
+        outcome: PartitionZnodeWriteOutcome,
         next: &mut PendingControllerActions,
     ) {
         let partition = self.partitions.get_mut(&name);
@@ -324,8 +325,8 @@ impl ControllerTerm {
             return;
         };
         match outcome {
-            StateWriteOutcome::Written(epoch) => {
-                let before = state_change_log::PartitionBeforeWrite::of(partition);
+            PartitionZnodeWriteOutcome::Written(epoch) => {
+                let before = state_change_log::PartitionStateBeforeZkWrite::of(partition);
                 if let Some((result_position, result)) = partition.on_written(epoch) {
                     next.actions
                         .extend(self.responses.record(result_position, result));
@@ -333,7 +334,7 @@ impl ControllerTerm {
                 self.report_state(&name, before);
                 next.concerned.insert(name);
             }
-            StateWriteOutcome::Rejected | StateWriteOutcome::Unknown => {
+            PartitionZnodeWriteOutcome::Rejected | PartitionZnodeWriteOutcome::Unknown => {
                 next.actions.push(ControllerAction::Read(name, attempt));
             }
         }
@@ -342,7 +343,7 @@ impl ControllerTerm {
     fn on_read(
         &mut self,
         name: ZkTopicPartition,
-        attempt: StateWriteId,
+        attempt: PartitionZnodeWriteId,
         found: Option<VersionedPartitionState>,
         next: &mut PendingControllerActions,
     ) {
@@ -355,7 +356,7 @@ impl ControllerTerm {
             next.actions.push(ControllerAction::Resign);
             return;
         }
-        let before = state_change_log::PartitionBeforeWrite::of(partition);
+        let before = state_change_log::PartitionStateBeforeZkWrite::of(partition);
         if let Some((result_position, result)) = partition.on_read(found) {
             next.actions
                 .extend(self.responses.record(result_position, result));
@@ -408,7 +409,7 @@ impl ControllerTerm {
         let topic = self.topics.get(&name.topic);
         let unclean = topic.and_then(|topic| topic.unclean_election);
         let min_insync = topic.and_then(|topic| topic.min_insync_replicas);
-        let context = PartitionDecisionContext {
+        let context = LeaderAndIsrDecisionContext {
             name,
             live_brokers: &self.live_brokers,
             controller_epoch: self.epoch,
@@ -416,12 +417,12 @@ impl ControllerTerm {
             has_recovery_state: self.rules.has_recovery_state,
             min_insync_replicas: min_insync.unwrap_or(self.rules.min_insync_replicas),
             awaits_assignment: topic.is_some_and(|topic| topic.znode.is_assigning(name)),
-            attempt: StateWriteId(self.attempts + 1),
+            attempt: PartitionZnodeWriteId(self.attempts + 1),
         };
         loop {
             match partition.next_step(&context) {
-                PartitionDecision::Wait => return,
-                PartitionDecision::Write(state, expected) => {
+                ControllerPartitionAction::Wait => return,
+                ControllerPartitionAction::Write(state, expected) => {
                     self.attempts += 1;
                     actions.push(ControllerAction::Write {
                         partition: name.clone(),
@@ -431,15 +432,15 @@ impl ControllerTerm {
                     });
                     return;
                 }
-                PartitionDecision::Respond(result_position, result) => {
+                ControllerPartitionAction::Respond(result_position, result) => {
                     actions.extend(self.responses.record(result_position, result));
                 }
-                PartitionDecision::Elected(results) => {
+                ControllerPartitionAction::Elected(results) => {
                     for (place, result) in results {
                         actions.extend(self.responses.record_election(place, result));
                     }
                 }
-                PartitionDecision::Idle => break,
+                ControllerPartitionAction::Idle => break,
             }
         }
         for broker in partition.query_log_ends(&context) {
@@ -459,14 +460,14 @@ impl ControllerTerm {
     fn info(
         &self,
         name: &ZkTopicPartition,
-        partition: &ControlledPartition,
-    ) -> Option<ControlPartitionState> {
+        partition: &ControllerPartitionState,
+    ) -> Option<ControlRequestPartitionState> {
         if partition.is_deleted() {
             return None;
         }
         let replicas = partition.assignment.replicas.iter().copied();
         let offline = replicas.filter(|id| !self.live_brokers.is_online(*id, name));
-        Some(ControlPartitionState {
+        Some(ControlRequestPartitionState {
             partition: name.clone(),
             topic_id: self.topics.get(&name.topic).and_then(|topic| topic.id),
             stored: partition.stored.clone()?,

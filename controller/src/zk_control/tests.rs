@@ -11,8 +11,8 @@ use protocol::ids::{
 use super::*;
 use crate::image::LeaderRecoveryState;
 use crate::zookeeper::{
-    AdminReassignments, ControllerEpoch, LogCondition, LogConditions, PartitionState,
-    ReplicaAssignment, TopicAssignment, ZkBrokerRegistration,
+    BrokerLogDataLossStatuses, ControllerEpoch, PartitionState, ReassignPartitionsZnode,
+    ReplicaAssignment, ReplicaLogDataLossStatus, TopicAssignment, ZkBrokerRegistration,
 };
 
 mod brokers;
@@ -41,8 +41,8 @@ pub(super) enum Fault {
 #[derive(Default)]
 pub(super) struct Znodes {
     pub states: BTreeMap<ZkTopicPartition, (VersionedPartitionState, i64)>,
-    pub topic: Option<TopicSnapshot>,
-    pub reassignments: Option<ReassignmentsSnapshot>,
+    pub topic: Option<TopicZnodeSnapshot>,
+    pub reassignments: Option<ReassignmentZnodeSnapshot>,
     /// The number of writes and registrations so far.
     pub zxid: i64,
     leaders: BTreeMap<(ZkTopicPartition, LeaderEpoch), Option<BrokerId>>,
@@ -55,13 +55,13 @@ impl Znodes {
         state: PartitionState,
         expected: Option<PartitionEpoch>,
         fault: Fault,
-    ) -> StateWriteOutcome {
+    ) -> PartitionZnodeWriteOutcome {
         let before = self.states.get(name).map(|(stored, _)| stored);
         if fault == Fault::LostRequest {
-            return StateWriteOutcome::Unknown;
+            return PartitionZnodeWriteOutcome::Unknown;
         }
         if before.map(|stored| stored.epoch) != expected {
-            return StateWriteOutcome::Rejected;
+            return PartitionZnodeWriteOutcome::Rejected;
         }
         check_change(name, before, &state);
         let of_epoch = self.leaders.entry((name.clone(), state.leader_epoch));
@@ -72,9 +72,9 @@ impl Znodes {
         let stored = VersionedPartitionState { state, epoch };
         self.states.insert(name.clone(), (stored, self.zxid));
         match fault {
-            Fault::None => StateWriteOutcome::Written(epoch),
-            Fault::Resent => StateWriteOutcome::Rejected,
-            Fault::LostRequest | Fault::LostResponse => StateWriteOutcome::Unknown,
+            Fault::None => PartitionZnodeWriteOutcome::Written(epoch),
+            Fault::Resent => PartitionZnodeWriteOutcome::Rejected,
+            Fault::LostRequest | Fault::LostResponse => PartitionZnodeWriteOutcome::Unknown,
         }
     }
 
@@ -124,9 +124,9 @@ impl Znodes {
     }
 
     /// Creates `/admin/reassign_partitions`, unless it exists.
-    pub fn request_reassignments(&mut self, requested: AdminReassignments) -> ControllerEvent {
+    pub fn request_reassignments(&mut self, requested: ReassignPartitionsZnode) -> ControllerEvent {
         self.zxid += 1;
-        self.reassignments.get_or_insert(ReassignmentsSnapshot {
+        self.reassignments.get_or_insert(ReassignmentZnodeSnapshot {
             requested,
             created_at: self.zxid,
             version: 0,
@@ -135,10 +135,10 @@ impl Znodes {
     }
 
     /// What a new controller reads, without requested deletions.
-    pub fn found(&self, brokers: Vec<LiveBroker>) -> ClusterSnapshot {
+    pub fn found(&self, brokers: Vec<LiveBroker>) -> ZkClusterMetadataSnapshot {
         let states = self.states.iter();
         let states = states.map(|(name, (stored, zxid))| (name.clone(), stored.clone(), *zxid));
-        ClusterSnapshot {
+        ZkClusterMetadataSnapshot {
             brokers,
             topics: self.topic.iter().cloned().collect(),
             states: states.collect(),
@@ -189,7 +189,7 @@ fn check_change(
 
 pub(super) const TOPIC: Uuid = Uuid([7; 16]);
 
-pub(super) const RULES: ControllerTermSettings = ControllerTermSettings {
+pub(super) const RULES: ZkControllerDecisionSettings = ZkControllerDecisionSettings {
     unclean_election: false,
     has_recovery_state: true,
     deletes_topics: true,
@@ -214,7 +214,7 @@ pub(super) fn broker(id: BrokerId, epoch: BrokerEpoch) -> LiveBroker {
         features: Vec::new(),
         jmx_port: -1,
         registered_at: TimestampMs(0),
-        logs: LogConditions::default(),
+        logs: BrokerLogDataLossStatuses::default(),
         adoptable_logs: None,
     };
     LiveBroker {
@@ -227,7 +227,7 @@ pub(super) fn broker(id: BrokerId, epoch: BrokerEpoch) -> LiveBroker {
 /// Gives a registration the conditions of its logs, if it is among the `unclean` ones.
 pub(super) fn started(
     mut broker: LiveBroker,
-    unclean: &BTreeMap<BrokerEpoch, LogConditions>,
+    unclean: &BTreeMap<BrokerEpoch, BrokerLogDataLossStatuses>,
 ) -> LiveBroker {
     let logs = unclean.get(&broker.epoch).cloned();
     Arc::make_mut(&mut broker.registration).logs = logs.unwrap_or_default();
@@ -235,7 +235,7 @@ pub(super) fn started(
 }
 
 /// The topic `t` with these replicas.
-pub(super) fn topic(partitions: &[&[i32]]) -> TopicSnapshot {
+pub(super) fn topic(partitions: &[&[i32]]) -> TopicZnodeSnapshot {
     let partitions = (0..).zip(partitions).map(|(index, replicas)| {
         let replicas = ReplicaAssignment {
             replicas: ids(replicas),
@@ -243,7 +243,7 @@ pub(super) fn topic(partitions: &[&[i32]]) -> TopicSnapshot {
         };
         (PartitionIndex(index), replicas)
     });
-    TopicSnapshot {
+    TopicZnodeSnapshot {
         name: "t".into(),
         assignment: TopicAssignment {
             topic_id: Some(TOPIC),
@@ -258,11 +258,11 @@ pub(super) fn topic(partitions: &[&[i32]]) -> TopicSnapshot {
 
 /// A cluster whose ZooKeeper responds at once.
 struct Cluster {
-    term: ControllerTerm,
+    term: ActiveZkControllerStateMachine,
     znodes: Znodes,
     brokers: BTreeMap<BrokerId, BrokerEpoch>,
     /// The registrations after unclean starts.
-    unclean: BTreeMap<BrokerEpoch, LogConditions>,
+    unclean: BTreeMap<BrokerEpoch, BrokerLogDataLossStatuses>,
     log_ends: BTreeMap<BrokerId, ReplicaLogEnd>,
     /// The controller dies when it begins one more write.
     writes_left: usize,
@@ -277,8 +277,11 @@ struct Cluster {
 impl Cluster {
     /// A cluster of the brokers 1, 2 and 3 with a topic.
     fn new(partitions: &[&[i32]]) -> Self {
-        let (term, _) =
-            ControllerTerm::begin(ControllerEpoch(1), RULES, ClusterSnapshot::default());
+        let (term, _) = ActiveZkControllerStateMachine::begin(
+            ControllerEpoch(1),
+            RULES,
+            ZkClusterMetadataSnapshot::default(),
+        );
         let mut cluster = Self {
             term,
             znodes: Znodes::default(),
@@ -373,14 +376,15 @@ impl Cluster {
 
     fn fail_over(&mut self) {
         let found = self.znodes.found(self.registered());
-        let (term, actions) = ControllerTerm::begin(ControllerEpoch(2), RULES, found);
+        let (term, actions) =
+            ActiveZkControllerStateMachine::begin(ControllerEpoch(2), RULES, found);
         (self.term, self.writes_left) = (term, usize::MAX);
         self.carry_out(actions);
     }
 
     fn shut_down(&mut self, id: i32) {
         self.on(ControllerEvent::ControlledShutdown {
-            request: ControllerRequestId(9),
+            request: PendingControllerRequestId(9),
             broker: BrokerId(id),
             broker_epoch: self.brokers[&BrokerId(id)],
         });
@@ -429,18 +433,21 @@ impl Cluster {
         proposal: LeaderIsrProposal,
     ) -> Response {
         self.on(ControllerEvent::AlterPartition(IsrProposalRequest {
-            request: ControllerRequestId(5),
+            request: PendingControllerRequestId(5),
             broker: from,
             broker_epoch: self.brokers[&from],
             partitions: vec![(topic, PartitionIndex(index), proposal)],
         }));
         match &self.responses[..] {
-            [ControllerAction::AlterPartitionResponse(ControllerRequestId(5), Ok(results))] => {
-                match &results[..] {
-                    [result] => result.clone(),
-                    _ => panic!("expected one result: {results:?}"),
-                }
-            }
+            [
+                ControllerAction::AlterPartitionResponse(
+                    PendingControllerRequestId(5),
+                    Ok(results),
+                ),
+            ] => match &results[..] {
+                [result] => result.clone(),
+                _ => panic!("expected one result: {results:?}"),
+            },
             _ => panic!("expected one response: {:?}", self.responses),
         }
     }

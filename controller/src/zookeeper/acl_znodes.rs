@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
-use super::{NotificationKind, Znode};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json};
+use super::{ZkNotificationKind, ZnodePath};
 use crate::acls::{
     AccessControlEntry, AclOperation, AclPermissionType, PatternType, ResourcePattern,
     ResourceType, WILDCARD, WILDCARD_PRINCIPAL,
@@ -48,7 +48,7 @@ impl ResourceAcls {
 }
 
 impl ZnodeContent for ResourceAcls {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         if data.is_empty() {
             return Ok(Self::default());
         }
@@ -104,16 +104,16 @@ struct AclChangeJson {
 
 impl AclChangeNotification {
     /// The notifications about patterns of a type.
-    pub fn kind(pattern_type: PatternType) -> NotificationKind {
+    pub fn kind(pattern_type: PatternType) -> ZkNotificationKind {
         match pattern_type {
-            PatternType::Literal => NotificationKind::LiteralAclChanges,
-            PatternType::Prefixed => NotificationKind::PrefixedAclChanges,
+            PatternType::Literal => ZkNotificationKind::LiteralAclChanges,
+            PatternType::Prefixed => ZkNotificationKind::PrefixedAclChanges,
         }
     }
 }
 
 impl ZnodeContent for AclChangeNotification {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let (resource_type, name, pattern_type) = if data.trim_ascii_start().starts_with(b"{") {
             let json: AclChangeJson = from_json(data)?;
             if json.version > VERSION {
@@ -152,8 +152,12 @@ impl ZnodeContent for AclChangeNotification {
     }
 }
 
-fn named<T>(name: &str, of: fn(&str) -> Option<T>, what: &str) -> Result<T, InvalidZnodeContent> {
-    of(name).ok_or_else(|| InvalidZnodeContent(format!("{name:?} is no {what}")))
+fn named<T>(
+    name: &str,
+    of: fn(&str) -> Option<T>,
+    what: &str,
+) -> Result<T, ZnodeContentParseError> {
+    of(name).ok_or_else(|| ZnodeContentParseError(format!("{name:?} is no {what}")))
 }
 
 /// Whether ZooKeeper accepts the name of a pattern as the last part of a path. It is not escaped.
@@ -172,11 +176,11 @@ pub(super) fn acl_root(pattern_type: PatternType) -> &'static str {
 }
 
 /// The znode at the parts of a path that follow [`acl_root`].
-pub(super) fn acl_znode(pattern_type: PatternType, parts: &[&str]) -> Option<Znode> {
+pub(super) fn acl_znode(pattern_type: PatternType, parts: &[&str]) -> Option<ZnodePath> {
     let resource_type = ResourceType::from_name(parts.first()?)?;
     match parts[1..] {
-        [] => Some(Znode::AclPatterns(pattern_type, resource_type)),
-        [name] => Some(Znode::Acls(ResourcePattern {
+        [] => Some(ZnodePath::AclPatterns(pattern_type, resource_type)),
+        [name] => Some(ZnodePath::Acls(ResourcePattern {
             resource_type,
             name: name.to_owned(),
             pattern_type,
@@ -217,9 +221,9 @@ mod tests {
                 PREFIXED,
             ),
         ] {
-            let patterns = Znode::AclPatterns(pattern_type, ResourceType::TransactionalId);
-            assert_eq!(Znode::from_path(parent).as_ref(), Some(&patterns));
-            let znode = Znode::Acls(pattern(pattern_type));
+            let patterns = ZnodePath::AclPatterns(pattern_type, ResourceType::TransactionalId);
+            assert_eq!(ZnodePath::from_path(parent).as_ref(), Some(&patterns));
+            let znode = ZnodePath::Acls(pattern(pattern_type));
             assert_eq!(znode.to_string(), format!("{parent}/a:b"));
             assert_eq!(patterns.child("a:b"), Some(znode));
             let changed = AclChangeNotification(pattern(pattern_type));
@@ -227,8 +231,8 @@ mod tests {
             let parsed = AclChangeNotification::parse(notification.as_bytes());
             assert_eq!(parsed, Ok(changed));
             let kind = AclChangeNotification::kind(pattern_type);
-            let child = Znode::Notifications(kind).child("acl_changes_0000000007");
-            assert_eq!(child, Some(Znode::Notification(kind, 7)));
+            let child = ZnodePath::Notifications(kind).child("acl_changes_0000000007");
+            assert_eq!(child, Some(ZnodePath::Notification(kind, 7)));
         }
     }
 

@@ -3,16 +3,16 @@
 use protocol::ids::{BrokerId, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, to_json};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, to_json};
 use super::notifications::{partitions, partitions_json};
 use crate::record::{broker_ids, raw_ids};
 
 /// Partitions whose preferred replicas become leaders: `/admin/preferred_replica_election`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AdminPreferredElections(pub Vec<(String, PartitionIndex)>);
+pub struct PreferredReplicaElectionZnode(pub Vec<(String, PartitionIndex)>);
 
-impl ZnodeContent for AdminPreferredElections {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+impl ZnodeContent for PreferredReplicaElectionZnode {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         partitions(data).map(Self)
     }
 
@@ -23,7 +23,7 @@ impl ZnodeContent for AdminPreferredElections {
 
 /// Partitions that get other replicas: `/admin/reassign_partitions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AdminReassignments(pub Vec<PartitionReassignment>);
+pub struct ReassignPartitionsZnode(pub Vec<PartitionReassignment>);
 
 /// The new replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct PartitionReassignment {
 // Unlike everywhere else, Kafka rejects unknown fields here.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct ReassignmentsJson {
+struct ReassignPartitionsZnodeJson {
     #[serde(default)]
     version: i32,
     partitions: Vec<PartitionReassignmentJson>,
@@ -54,9 +54,9 @@ struct PartitionReassignmentJson {
     replicas: Vec<i32>,
 }
 
-impl ZnodeContent for AdminReassignments {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
-        let json: ReassignmentsJson = from_json(data)?;
+impl ZnodeContent for ReassignPartitionsZnode {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
+        let json: ReassignPartitionsZnodeJson = from_json(data)?;
         let partitions = json.partitions.into_iter().map(|it| PartitionReassignment {
             topic: it.topic,
             partition: PartitionIndex(it.partition),
@@ -71,7 +71,7 @@ impl ZnodeContent for AdminReassignments {
             partition: it.partition.0,
             replicas: raw_ids(&it.replicas),
         });
-        to_json(&ReassignmentsJson {
+        to_json(&ReassignPartitionsZnodeJson {
             version: 1,
             partitions: partitions.collect(),
         })

@@ -11,7 +11,7 @@ const LISTED_BYTES_MAX: usize = 200_000;
 
 /// The logs that a broker has of partitions unknown to ZooKeeper. A new partition of that name continues its log.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub struct AdoptableLogs {
+pub struct PartitionLogsUnknownToZk {
     /// The latest leader epoch in any of them.
     epoch: i32,
     /// Their topics; `None` if those are too many to list.
@@ -19,7 +19,7 @@ pub struct AdoptableLogs {
     topics: Option<BTreeSet<String>>,
 }
 
-impl AdoptableLogs {
+impl PartitionLogsUnknownToZk {
     /// From the topic and the latest epoch of each log; `None` if there is no log.
     pub fn of(logs: &[(&str, LeaderEpoch)]) -> Option<Self> {
         let epoch = logs.iter().map(|(_, epoch)| epoch.0).max()?;
@@ -42,12 +42,13 @@ mod tests {
 
     #[test]
     fn only_the_topics_of_the_logs_are_concerned() {
-        assert_eq!(AdoptableLogs::of(&[]), None);
-        let logs = AdoptableLogs::of(&[("a", LeaderEpoch(7)), ("b", LeaderEpoch(2))]).unwrap();
+        assert_eq!(PartitionLogsUnknownToZk::of(&[]), None);
+        let logs =
+            PartitionLogsUnknownToZk::of(&[("a", LeaderEpoch(7)), ("b", LeaderEpoch(2))]).unwrap();
         assert_eq!(logs.epoch("b"), Some(LeaderEpoch(7)));
         assert_eq!(logs.epoch("c"), None);
         let long = "t".repeat(LISTED_BYTES_MAX);
-        let unlisted = AdoptableLogs::of(&[(&long, LeaderEpoch(1))]).unwrap();
+        let unlisted = PartitionLogsUnknownToZk::of(&[(&long, LeaderEpoch(1))]).unwrap();
         assert_eq!(unlisted.epoch("c"), Some(LeaderEpoch(1)));
     }
 }

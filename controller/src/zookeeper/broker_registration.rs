@@ -3,11 +3,11 @@
 use protocol::ids::TimestampMs;
 use serde::{Deserialize, Serialize};
 
-use super::adoptable_logs::AdoptableLogs;
+use super::adoptable_logs::PartitionLogsUnknownToZk;
 use super::content::{
-    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, invalid, timestamp, to_json,
+    OrderedJsonObject, ZnodeContent, ZnodeContentParseError, from_json, invalid, timestamp, to_json,
 };
-use super::log_conditions::{LogCondition, LogConditions};
+use super::log_conditions::{BrokerLogDataLossStatuses, ReplicaLogDataLossStatus};
 use crate::image::{AdvertisedEndpoint, SupportedFeature};
 
 /// The version that brokers write since Kafka 2.7.
@@ -31,9 +31,9 @@ pub struct ZkBrokerRegistration {
     pub registered_at: TimestampMs,
     /// Which logs may have lost records. A process reports that until a controller has sent it a
     /// LeaderAndIsr request; in its later sessions all are intact. Kafka neither writes nor reads the keys.
-    pub logs: LogConditions,
+    pub logs: BrokerLogDataLossStatuses,
     /// The logs that new partitions would continue, if there are any. Kafka neither writes nor reads the key.
-    pub adoptable_logs: Option<AdoptableLogs>,
+    pub adoptable_logs: Option<PartitionLogsUnknownToZk>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -54,13 +54,13 @@ struct BrokerRegistrationJson {
     chiplog_unclean_start: bool,
     /// The details of an unclean start. Without them, all logs are unclean.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    chiplog_logs: Option<LogConditions>,
+    chiplog_logs: Option<BrokerLogDataLossStatuses>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    chiplog_adoptable: Option<AdoptableLogs>,
+    chiplog_adoptable: Option<PartitionLogsUnknownToZk>,
 }
 
 impl ZnodeContent for ZkBrokerRegistration {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: BrokerRegistrationJson = from_json(data)?;
         let endpoints = match json.version {
             ..1 => return invalid(format!("version {} is not supported", json.version)),
@@ -76,10 +76,10 @@ impl ZnodeContent for ZkBrokerRegistration {
         };
         let features = json.features.unwrap_or_default().0;
         let logs = match json.chiplog_unclean_start {
-            true => json
-                .chiplog_logs
-                .unwrap_or(LogConditions::all(LogCondition::Unclean)),
-            false => LogConditions::default(),
+            true => json.chiplog_logs.unwrap_or(BrokerLogDataLossStatuses::all(
+                ReplicaLogDataLossStatus::Unclean,
+            )),
+            false => BrokerLogDataLossStatuses::default(),
         };
         Ok(Self {
             endpoints,
@@ -106,8 +106,8 @@ impl ZnodeContent for ZkBrokerRegistration {
             let levels = levels.map(|(name, level)| (name.to_owned(), level.into()));
             (feature.name.clone(), OrderedJsonObject(levels.into()))
         });
-        let has_details =
-            !self.logs.are_intact() && self.logs != LogConditions::all(LogCondition::Unclean);
+        let has_details = !self.logs.are_intact()
+            && self.logs != BrokerLogDataLossStatuses::all(ReplicaLogDataLossStatus::Unclean);
         to_json(&BrokerRegistrationJson {
             features: Some(OrderedJsonObject(features.collect())),
             listener_security_protocol_map: Some(OrderedJsonObject(protocols.collect())),
@@ -129,7 +129,7 @@ impl ZnodeContent for ZkBrokerRegistration {
 
 fn endpoint_of_version_1(
     json: &BrokerRegistrationJson,
-) -> Result<AdvertisedEndpoint, InvalidZnodeContent> {
+) -> Result<AdvertisedEndpoint, ZnodeContentParseError> {
     let port = json.port.and_then(|port| u16::try_from(port).ok());
     let (Some(host), Some(port)) = (json.host.clone(), port) else {
         return invalid("expected a host and a port");
@@ -147,7 +147,7 @@ fn endpoint_of_version_1(
 fn endpoint(
     text: &str,
     protocols: Option<&OrderedJsonObject<String>>,
-) -> Result<AdvertisedEndpoint, InvalidZnodeContent> {
+) -> Result<AdvertisedEndpoint, ZnodeContentParseError> {
     let parts = text.rsplit_once("://").and_then(|(name, address)| {
         let (host, port) = address.rsplit_once(':')?;
         Some((name, host, port.parse().ok()?))
@@ -189,7 +189,7 @@ fn endpoint_text(endpoint: &AdvertisedEndpoint) -> String {
 
 fn feature(
     (name, levels): &(String, OrderedJsonObject<i32>),
-) -> Result<SupportedFeature, InvalidZnodeContent> {
+) -> Result<SupportedFeature, ZnodeContentParseError> {
     let level = |label: &str| {
         let mut levels = levels.0.iter().rev();
         let found = levels.find(|(other, _)| other == label);

@@ -2,34 +2,34 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, to_json};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, to_json};
 
 /// A number that a broker raises after changes of the cluster's metadata. Only that broker writes it, so a copy of
 /// ZooKeeper from before a change has a lower one, whatever other brokers have written to the copy since.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MetadataChangeCount(pub i64);
+pub struct BrokerZkChangeCounter(pub i64);
 
 #[derive(Deserialize, Serialize)]
-struct MetadataChangeCountJson {
+struct BrokerZkChangeCounterJson {
     #[serde(skip_deserializing)]
     version: i32,
     count: i64,
 }
 
-impl MetadataChangeCount {
+impl BrokerZkChangeCounter {
     /// The count after one more change.
-    pub fn next(self) -> MetadataChangeCount {
-        MetadataChangeCount(self.0.saturating_add(1))
+    pub fn next(self) -> BrokerZkChangeCounter {
+        BrokerZkChangeCounter(self.0.saturating_add(1))
     }
 }
 
-impl ZnodeContent for MetadataChangeCount {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
-        from_json(data).map(|json: MetadataChangeCountJson| Self(json.count))
+impl ZnodeContent for BrokerZkChangeCounter {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
+        from_json(data).map(|json: BrokerZkChangeCounterJson| Self(json.count))
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        to_json(&MetadataChangeCountJson {
+        to_json(&BrokerZkChangeCounterJson {
             version: 1,
             count: self.0,
         })

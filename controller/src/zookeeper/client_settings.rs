@@ -9,11 +9,11 @@ use crate::record::UserScramCredentialRecord;
 use crate::scram::StoredScramCredential;
 
 use super::config_entity::ConfigEntity;
-use super::content::{InvalidZnodeContent, invalid};
+use super::content::{ZnodeContentParseError, invalid};
 use super::entity_settings::EntityConfigs;
 
 /// The quotas of an entity.
-pub fn quotas(settings: &EntityConfigs) -> Result<Vec<(&str, f64)>, InvalidZnodeContent> {
+pub fn quotas(settings: &EntityConfigs) -> Result<Vec<(&str, f64)>, ZnodeContentParseError> {
     let settings = settings.0.iter();
     let quotas = settings.filter(|(key, _)| ScramMechanism::from_name(key).is_none());
     quotas
@@ -38,7 +38,7 @@ pub fn credential(
     settings: &EntityConfigs,
     user: &str,
     mechanism: ScramMechanism,
-) -> Result<Option<StoredScramCredential>, InvalidZnodeContent> {
+) -> Result<Option<StoredScramCredential>, ZnodeContentParseError> {
     let Some(text) = settings.value(mechanism.name()) else {
         return Ok(None);
     };

@@ -6,7 +6,7 @@ use std::ops::Range;
 use protocol::ids::BrokerId;
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json};
 
 /// The id of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ struct ClusterIdJson {
 }
 
 impl ZnodeContent for ClusterId {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         from_json(data).map(|json: ClusterIdJson| Self(json.id))
     }
 
@@ -52,7 +52,7 @@ struct ProducerIdBlockJson {
 }
 
 impl ZnodeContent for ProducerIdBlock {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: ProducerIdBlockJson = from_json(data)?;
         let first = json.block_start.parse::<i64>().ok();
         let end = json.block_end.parse::<i64>().ok();

@@ -30,7 +30,7 @@ pub enum ConfigEntity {
 
 /// Entities with the same parent. `Display` writes the path below `/config`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum ConfigEntityGroup {
+pub enum ConfigEntityParentZnode {
     /// All topics.
     Topics,
     /// All brokers.
@@ -62,7 +62,7 @@ impl ConfigEntity {
     }
 }
 
-impl ConfigEntityGroup {
+impl ConfigEntityParentZnode {
     /// The groups that always exist.
     pub const TOP: [Self; 5] = [
         Self::Topics,
@@ -103,7 +103,7 @@ impl fmt::Display for ConfigEntity {
     }
 }
 
-impl fmt::Display for ConfigEntityGroup {
+impl fmt::Display for ConfigEntityParentZnode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Topics => f.write_str("topics"),

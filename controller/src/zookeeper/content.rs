@@ -7,12 +7,12 @@ use protocol::ids::TimestampMs;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
-use super::Znode;
+use super::ZnodePath;
 
 /// What a znode contains.
 pub trait ZnodeContent: Sized {
     /// Parses the data of a znode. [`read`] adds the path to the error.
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent>;
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError>;
 
     /// The data to write to a znode.
     fn to_bytes(&self) -> Vec<u8>;
@@ -21,21 +21,21 @@ pub trait ZnodeContent: Sized {
 /// The reason why the data of a znode cannot be understood.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidZnodeContent(pub String);
+pub struct ZnodeContentParseError(pub String);
 
 /// A znode that cannot be understood.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the znode {znode} cannot be read: {problem}")]
-pub struct InvalidZnode {
+pub struct InvalidZnodeError {
     /// The znode whose data is invalid.
-    pub znode: Znode,
+    pub znode: ZnodePath,
     /// What is wrong with its data.
-    pub problem: InvalidZnodeContent,
+    pub problem: ZnodeContentParseError,
 }
 
 /// Parses the data of a znode.
-pub fn read<C: ZnodeContent>(znode: &Znode, data: &[u8]) -> Result<C, InvalidZnode> {
-    C::parse(data).map_err(|problem| InvalidZnode {
+pub fn read<C: ZnodeContent>(znode: &ZnodePath, data: &[u8]) -> Result<C, InvalidZnodeError> {
+    C::parse(data).map_err(|problem| InvalidZnodeError {
         znode: znode.clone(),
         problem,
     })
@@ -43,7 +43,7 @@ pub fn read<C: ZnodeContent>(znode: &Znode, data: &[u8]) -> Result<C, InvalidZno
 
 /// A znode that can be empty.
 impl<C: ZnodeContent> ZnodeContent for Option<C> {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         match data {
             [] => Ok(None),
             data => C::parse(data).map(Some),
@@ -55,18 +55,20 @@ impl<C: ZnodeContent> ZnodeContent for Option<C> {
     }
 }
 
-pub(super) fn invalid<T>(problem: impl Into<String>) -> Result<T, InvalidZnodeContent> {
-    Err(InvalidZnodeContent(problem.into()))
+pub(super) fn invalid<T>(problem: impl Into<String>) -> Result<T, ZnodeContentParseError> {
+    Err(ZnodeContentParseError(problem.into()))
 }
 
 /// Parses a JSON object. Like Kafka, ignores what follows it.
-pub(super) fn from_json<'a, T: Deserialize<'a>>(data: &'a [u8]) -> Result<T, InvalidZnodeContent> {
+pub(super) fn from_json<'a, T: Deserialize<'a>>(
+    data: &'a [u8],
+) -> Result<T, ZnodeContentParseError> {
     // serde also reads structs from arrays.
     if data.trim_ascii_start().first() != Some(&b'{') {
         return invalid("expected a JSON object");
     }
     let mut reader = serde_json::Deserializer::from_slice(data);
-    T::deserialize(&mut reader).map_err(|problem| InvalidZnodeContent(problem.to_string()))
+    T::deserialize(&mut reader).map_err(|problem| ZnodeContentParseError(problem.to_string()))
 }
 
 /// Writes a JSON object. Kafka escapes control characters in upper case, and also characters above

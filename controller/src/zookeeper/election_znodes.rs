@@ -3,11 +3,13 @@
 use protocol::ids::{BrokerId, TimestampMs};
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, timestamp, to_json};
+use super::content::{
+    ZnodeContent, ZnodeContentParseError, from_json, invalid, timestamp, to_json,
+};
 
 /// The broker that is the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ActiveController {
+pub struct ControllerZnodeContent {
     /// The id of the broker that won the election.
     pub broker: BrokerId,
     /// The time of the election.
@@ -23,7 +25,7 @@ pub struct ControllerEpoch(pub i32);
 const NO_KRAFT_EPOCH: i32 = -1;
 
 #[derive(Deserialize, Serialize)]
-struct ActiveControllerJson {
+struct ControllerZnodeJson {
     #[serde(skip_deserializing)]
     version: i32,
     brokerid: i32,
@@ -32,9 +34,9 @@ struct ActiveControllerJson {
     kraft_controller_epoch: Option<i32>,
 }
 
-impl ZnodeContent for ActiveController {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
-        let json: ActiveControllerJson = from_json(data)?;
+impl ZnodeContent for ControllerZnodeContent {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
+        let json: ControllerZnodeJson = from_json(data)?;
         let kraft_epoch = json.kraft_controller_epoch;
         Ok(Self {
             broker: BrokerId(json.brokerid),
@@ -44,7 +46,7 @@ impl ZnodeContent for ActiveController {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        to_json(&ActiveControllerJson {
+        to_json(&ControllerZnodeJson {
             version: 2,
             brokerid: self.broker.0,
             timestamp: Some(self.elected_at.to_string()),
@@ -54,7 +56,7 @@ impl ZnodeContent for ActiveController {
 }
 
 impl ZnodeContent for ControllerEpoch {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let number = str::from_utf8(data).ok().and_then(|text| text.parse().ok());
         number.map_or_else(|| invalid("expected a number"), |epoch| Ok(Self(epoch)))
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, to_json};
+use super::content::{OrderedJsonObject, ZnodeContent, ZnodeContentParseError, from_json, to_json};
 use crate::image::ConfigOverrides;
 
 /// The settings of an entity. Those of users and clients are quotas and SCRAM credentials
@@ -31,7 +31,7 @@ impl From<ConfigOverrides> for EntityConfigs {
 }
 
 #[derive(Deserialize, Serialize)]
-struct EntitySettingsJson {
+struct EntityConfigZnodeJson {
     #[serde(skip_deserializing)]
     version: i32,
     config: Option<OrderedJsonObject<String>>,
@@ -39,16 +39,16 @@ struct EntitySettingsJson {
 
 impl ZnodeContent for EntityConfigs {
     /// An empty znode has no settings: `/config/users/ann` is empty if only her clients have some.
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         if data.is_empty() {
             return Ok(Self::default());
         }
-        let json: EntitySettingsJson = from_json(data)?;
+        let json: EntityConfigZnodeJson = from_json(data)?;
         Ok(Self(json.config.unwrap_or_default().0))
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        to_json(&EntitySettingsJson {
+        to_json(&EntityConfigZnodeJson {
             version: 1,
             config: Some(OrderedJsonObject(self.0.clone())),
         })

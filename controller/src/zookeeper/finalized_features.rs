@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::content::{
-    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, invalid, to_json,
+    OrderedJsonObject, ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json,
 };
 
 /// The finalized features of the cluster. Kafka brokers with ZooKeeper support none, and stop if
@@ -11,9 +11,9 @@ use super::content::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinalizedFeatures {
     /// The format, which depends on `inter.broker.protocol.version`.
-    pub format: FeaturesFormat,
+    pub format: FeatureZnodeFormatVersion,
     /// Whether brokers use the features.
-    pub status: FeatureStatus,
+    pub status: FeatureZnodeStatus,
     /// The features with their levels, which are at least 1.
     pub levels: Vec<(String, i16)>,
 }
@@ -21,7 +21,7 @@ pub struct FinalizedFeatures {
 /// The version of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
-pub enum FeaturesFormat {
+pub enum FeatureZnodeFormatVersion {
     /// Written before 3.3, with a lowest level for each feature.
     WithLowestLevels = 1,
     /// Written since 3.3.
@@ -31,7 +31,7 @@ pub enum FeaturesFormat {
 /// Whether brokers use the features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
-pub enum FeatureStatus {
+pub enum FeatureZnodeStatus {
     /// A broker has an `inter.broker.protocol.version` before 2.7.
     Disabled = 0,
     /// Brokers use the features.
@@ -53,22 +53,22 @@ struct FeatureLevelsJson {
 }
 
 impl ZnodeContent for FinalizedFeatures {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: FinalizedFeaturesJson = from_json(data)?;
         let format = match json.version {
-            1 => FeaturesFormat::WithLowestLevels,
-            2 => FeaturesFormat::Levels,
+            1 => FeatureZnodeFormatVersion::WithLowestLevels,
+            2 => FeatureZnodeFormatVersion::Levels,
             other => return invalid(format!("version {other} is not supported")),
         };
         let status = match json.status {
-            0 => FeatureStatus::Disabled,
-            1 => FeatureStatus::Enabled,
+            0 => FeatureZnodeStatus::Disabled,
+            1 => FeatureZnodeStatus::Enabled,
             other => return invalid(format!("{other} is not a status")),
         };
         let levels = json.features.0.into_iter().map(|(name, levels)| {
             let min = match format {
-                FeaturesFormat::WithLowestLevels => levels.min_version_level,
-                FeaturesFormat::Levels => Some(1),
+                FeatureZnodeFormatVersion::WithLowestLevels => levels.min_version_level,
+                FeatureZnodeFormatVersion::Levels => Some(1),
             };
             match min {
                 Some(1..) if min <= Some(levels.max_version_level) => {
@@ -85,7 +85,7 @@ impl ZnodeContent for FinalizedFeatures {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let has_min = self.format == FeaturesFormat::WithLowestLevels;
+        let has_min = self.format == FeatureZnodeFormatVersion::WithLowestLevels;
         let features = self.levels.iter().map(|(name, level)| {
             let levels = FeatureLevelsJson {
                 max_version_level: *level,

@@ -11,7 +11,7 @@ use super::ProducerIdBlock;
 use super::broker_registration::ZkBrokerRegistration;
 use super::client_settings::{credential, quotas};
 use super::config_entity::ConfigEntity;
-use super::content::InvalidZnodeContent;
+use super::content::ZnodeContentParseError;
 use super::entity_settings::EntityConfigs;
 use super::topic_assignment::TopicAssignment;
 use crate::image::{ConfigResourceType, MetadataImage};
@@ -75,7 +75,7 @@ pub fn setting_records(
     image: &MetadataImage,
     entity: &ConfigEntity,
     settings: &EntityConfigs,
-) -> Result<Vec<MetadataRecord>, InvalidZnodeContent> {
+) -> Result<Vec<MetadataRecord>, ZnodeContentParseError> {
     if let Some((kind, name)) = resource(entity) {
         let before = image.overrides(kind, &name);
         let after: BTreeMap<&str, &str> = settings.0.iter().map(|(k, v)| (&**k, &**v)).collect();
@@ -109,7 +109,7 @@ fn credential_record(
     user: &str,
     mechanism: ScramMechanism,
     settings: &EntityConfigs,
-) -> Result<Option<MetadataRecord>, InvalidZnodeContent> {
+) -> Result<Option<MetadataRecord>, ZnodeContentParseError> {
     let before = image.scram_credential(user, mechanism);
     let after = credential(settings, user, mechanism)?;
     if before == after.as_deref() {

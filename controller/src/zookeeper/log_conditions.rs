@@ -13,7 +13,7 @@ const PARTITION_BYTES_MAX: usize = 26;
 /// Whether a replica's log still has the records that it had. Later variants are worse.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum LogCondition {
+pub enum ReplicaLogDataLossStatus {
     /// It is as the last process has closed it.
     #[default]
     Intact,
@@ -25,16 +25,16 @@ pub enum LogCondition {
 
 /// The conditions of all logs of a broker. By default they are intact.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-pub struct LogConditions {
+pub struct BrokerLogDataLossStatuses {
     /// The condition of the logs that are not listed.
-    others: LogCondition,
+    others: ReplicaLogDataLossStatus,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    topics: BTreeMap<String, BTreeMap<i32, LogCondition>>,
+    topics: BTreeMap<String, BTreeMap<i32, ReplicaLogDataLossStatus>>,
 }
 
-impl LogConditions {
+impl BrokerLogDataLossStatuses {
     /// All logs have this condition.
-    pub fn all(condition: LogCondition) -> Self {
+    pub fn all(condition: ReplicaLogDataLossStatus) -> Self {
         Self {
             others: condition,
             topics: BTreeMap::new(),
@@ -42,8 +42,8 @@ impl LogConditions {
     }
 
     /// Lists the logs that differ from most. If those are too many for a znode, all have the worst condition.
-    pub fn of(logs: &[(&str, PartitionIndex, LogCondition)]) -> Self {
-        let mut counts: BTreeMap<LogCondition, usize> = BTreeMap::new();
+    pub fn of(logs: &[(&str, PartitionIndex, ReplicaLogDataLossStatus)]) -> Self {
+        let mut counts: BTreeMap<ReplicaLogDataLossStatus, usize> = BTreeMap::new();
         for (.., condition) in logs {
             *counts.entry(*condition).or_default() += 1;
         }
@@ -65,7 +65,7 @@ impl LogConditions {
     }
 
     /// The condition of a partition's log.
-    pub fn condition(&self, topic: &str, index: PartitionIndex) -> LogCondition {
+    pub fn condition(&self, topic: &str, index: PartitionIndex) -> ReplicaLogDataLossStatus {
         let listed = self.topics.get(topic).and_then(|it| it.get(&index.0));
         listed.copied().unwrap_or(self.others)
     }
@@ -78,21 +78,21 @@ impl LogConditions {
 
 #[cfg(test)]
 mod tests {
-    use super::LogCondition::{Incomplete, Intact, Unclean};
+    use super::ReplicaLogDataLossStatus::{Incomplete, Intact, Unclean};
     use super::*;
 
     #[test]
     fn only_logs_that_differ_from_most_are_listed() {
         let [first, second] = [0, 1].map(PartitionIndex);
-        assert!(LogConditions::of(&[]).are_intact());
-        assert!(LogConditions::of(&[("a", first, Intact)]).are_intact());
+        assert!(BrokerLogDataLossStatuses::of(&[]).are_intact());
+        assert!(BrokerLogDataLossStatuses::of(&[("a", first, Intact)]).are_intact());
         let logs = [
             ("a", first, Unclean),
             ("a", second, Incomplete),
             ("b", first, Unclean),
             ("c", first, Intact),
         ];
-        let conditions = LogConditions::of(&logs);
+        let conditions = BrokerLogDataLossStatuses::of(&logs);
         for (topic, index, condition) in logs {
             assert_eq!(conditions.condition(topic, index), condition);
         }
@@ -106,7 +106,7 @@ mod tests {
     fn a_list_that_is_too_long_gives_all_the_worst_condition() {
         let condition = |index| [Intact, Intact, Incomplete][index as usize % 3];
         let logs = (0..30_000).map(|index| ("t", PartitionIndex(index), condition(index)));
-        let conditions = LogConditions::of(&logs.collect::<Vec<_>>());
-        assert_eq!(conditions, LogConditions::all(Incomplete));
+        let conditions = BrokerLogDataLossStatuses::of(&logs.collect::<Vec<_>>());
+        assert_eq!(conditions, BrokerLogDataLossStatuses::all(Incomplete));
     }
 }

@@ -3,23 +3,23 @@
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use serde::{Deserialize, Serialize};
 
-use super::change_count::MetadataChangeCount;
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
+use super::change_count::BrokerZkChangeCounter;
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json};
 
 /// A part of a broker's report. Part 0 is written last, and shows that the report is complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecoveryLogReport {
+pub struct ZkRebuildLogInventory {
     /// The cluster that the logs belong to.
     pub cluster_id: String,
     /// The count in the broker's log directories.
-    pub change_count: MetadataChangeCount,
-    /// Up to [`RecoveryLogReport::LOGS_MAX`] logs.
-    pub logs: Vec<ReportedLog>,
+    pub change_count: BrokerZkChangeCounter,
+    /// Up to [`ZkRebuildLogInventory::LOGS_MAX`] logs.
+    pub logs: Vec<ZkRebuildReplicaLogSummary>,
 }
 
 /// The log of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReportedLog {
+pub struct ZkRebuildReplicaLogSummary {
     /// The name of the topic.
     pub topic: String,
     /// The id of the topic, if the log has it.
@@ -40,22 +40,22 @@ pub struct ReportedLog {
     pub is_compacted: bool,
 }
 
-impl RecoveryLogReport {
+impl ZkRebuildLogInventory {
     /// A log takes up to 500 bytes, and a znode up to 1 MB.
     pub const LOGS_MAX: usize = 1500;
 }
 
 #[derive(Deserialize, Serialize)]
-struct LogReportJson {
+struct ZkRebuildLogInventoryJson {
     #[serde(skip_deserializing)]
     version: i32,
     cluster_id: String,
     change_count: i64,
-    logs: Vec<ReportedLogJson>,
+    logs: Vec<ZkRebuildReplicaLogSummaryJson>,
 }
 
 #[derive(Deserialize, Serialize)]
-struct ReportedLogJson {
+struct ZkRebuildReplicaLogSummaryJson {
     topic: String,
     topic_id: Option<String>,
     partition: i32,
@@ -67,14 +67,14 @@ struct ReportedLogJson {
     compacted: bool,
 }
 
-impl ZnodeContent for RecoveryLogReport {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
-        let json: LogReportJson = from_json(data)?;
+impl ZnodeContent for ZkRebuildLogInventory {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
+        let json: ZkRebuildLogInventoryJson = from_json(data)?;
         let logs = json.logs.into_iter().map(|log| {
             let Ok(topic_id) = log.topic_id.map(|id| id.parse()).transpose() else {
                 return invalid(format!("the id of topic {} is not valid", log.topic));
             };
-            Ok(ReportedLog {
+            Ok(ZkRebuildReplicaLogSummary {
                 topic: log.topic,
                 topic_id,
                 partition: PartitionIndex(log.partition),
@@ -88,13 +88,13 @@ impl ZnodeContent for RecoveryLogReport {
         });
         Ok(Self {
             cluster_id: json.cluster_id,
-            change_count: MetadataChangeCount(json.change_count),
+            change_count: BrokerZkChangeCounter(json.change_count),
             logs: logs.collect::<Result<_, _>>()?,
         })
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let logs = self.logs.iter().map(|log| ReportedLogJson {
+        let logs = self.logs.iter().map(|log| ZkRebuildReplicaLogSummaryJson {
             topic: log.topic.clone(),
             topic_id: log.topic_id.map(|id| id.to_string()),
             partition: log.partition.0,
@@ -105,7 +105,7 @@ impl ZnodeContent for RecoveryLogReport {
             latest_epoch: log.latest_epoch.0,
             compacted: log.is_compacted,
         });
-        to_json(&LogReportJson {
+        to_json(&ZkRebuildLogInventoryJson {
             version: 1,
             cluster_id: self.cluster_id.clone(),
             change_count: self.change_count.0,
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn the_largest_report_fits_into_a_znode() {
-        let log = ReportedLog {
+        let log = ZkRebuildReplicaLogSummary {
             topic: "t".repeat(249),
             topic_id: Some(Uuid([7; 16])),
             partition: PartitionIndex(i32::MAX),
@@ -131,13 +131,13 @@ mod tests {
             latest_epoch: LeaderEpoch(i32::MAX),
             is_compacted: false,
         };
-        let report = RecoveryLogReport {
+        let report = ZkRebuildLogInventory {
             cluster_id: "cluster".into(),
-            change_count: MetadataChangeCount(3),
-            logs: vec![log; RecoveryLogReport::LOGS_MAX],
+            change_count: BrokerZkChangeCounter(3),
+            logs: vec![log; ZkRebuildLogInventory::LOGS_MAX],
         };
         let data = report.to_bytes();
         assert!(data.len() < 900_000, "{}", data.len());
-        assert_eq!(RecoveryLogReport::parse(&data), Ok(report));
+        assert_eq!(ZkRebuildLogInventory::parse(&data), Ok(report));
     }
 }

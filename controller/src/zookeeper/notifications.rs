@@ -4,7 +4,7 @@ use protocol::ids::{BrokerId, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 use super::config_entity::ConfigEntity;
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json};
 
 /// The settings of an entity were changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ struct ConfigChangeJson {
 }
 
 impl ZnodeContent for ConfigChangeNotification {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: ConfigChangeJson = from_json(data)?;
         let path = match (json.version, json.entity_type, json.entity_name) {
             // Written before 0.9.
@@ -70,7 +70,7 @@ struct TopicPartitionJson {
 /// Parses a list of partitions.
 pub(super) fn partitions(
     data: &[u8],
-) -> Result<Vec<(String, PartitionIndex)>, InvalidZnodeContent> {
+) -> Result<Vec<(String, PartitionIndex)>, ZnodeContentParseError> {
     let json: PartitionListJson = from_json(data)?;
     let partitions = json.partitions.into_iter();
     let partitions = partitions.map(|it| (it.topic, PartitionIndex(it.partition)));
@@ -90,7 +90,7 @@ pub(super) fn partitions_json(partitions: &[(String, PartitionIndex)]) -> Vec<u8
 }
 
 impl ZnodeContent for IsrChangeNotification {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         partitions(data).map(Self)
     }
 
@@ -113,7 +113,7 @@ struct LogDirFailureJson {
 }
 
 impl ZnodeContent for LogDirFailureNotification {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         from_json(data).map(|json: LogDirFailureJson| Self(BrokerId(json.broker)))
     }
 

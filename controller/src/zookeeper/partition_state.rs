@@ -4,7 +4,7 @@
 use protocol::ids::{BrokerId, LeaderEpoch};
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json};
 use super::election_znodes::ControllerEpoch;
 use crate::image::LeaderRecoveryState;
 use crate::record::{broker_ids, raw_ids};
@@ -61,7 +61,7 @@ struct PartitionStateJson {
 }
 
 impl ZnodeContent for PartitionState {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: PartitionStateJson = from_json(data)?;
         let recovery = json.leader_recovery_state.unwrap_or_default();
         let Some(recovery) = LeaderRecoveryState::from_wire(recovery) else {

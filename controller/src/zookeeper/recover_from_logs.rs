@@ -17,7 +17,7 @@ use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 
 use super::{
     ControllerEpoch, EntityConfigs, PartitionState, ProducerIdBlock, ReplicaAssignment,
-    ReportedLog, TopicAssignment,
+    TopicAssignment, ZkRebuildReplicaLogSummary,
 };
 use crate::image::LeaderRecoveryState;
 use crate::topic_name;
@@ -29,7 +29,7 @@ const PRODUCER_IDS_PER_MS: i64 = 1000;
 
 /// A topic as ZooKeeper has it.
 #[derive(Clone, Debug, Default)]
-pub struct TopicBeforeRecovery {
+pub struct TopicMetadataBeforeZkRebuild {
     /// The replicas of each partition before the recovery.
     pub assignment: TopicAssignment,
     /// The leader epochs of the partitions that have a state.
@@ -38,7 +38,7 @@ pub struct TopicBeforeRecovery {
 
 /// What is written for a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecoveredTopic {
+pub struct TopicMetadataRebuiltFromLogs {
     /// The replicas of each partition after the recovery.
     pub assignment: TopicAssignment,
     /// The new states. Partitions of which no broker has a log keep theirs, unless the topic is new.
@@ -52,13 +52,14 @@ pub struct RecoveredTopic {
 /// Decides on the topic `name`, of which the brokers have `logs`. There is at least one.
 pub fn recover_topic(
     name: &str,
-    stored: Option<&TopicBeforeRecovery>,
-    logs: &[(BrokerId, ReportedLog)],
-) -> RecoveredTopic {
+    stored: Option<&TopicMetadataBeforeZkRebuild>,
+    logs: &[(BrokerId, ZkRebuildReplicaLogSummary)],
+) -> TopicMetadataRebuiltFromLogs {
     let stored_id = stored.and_then(|topic| topic.assignment.topic_id);
     let topic_id = topic_id(stored_id, logs);
     let same = stored.filter(|_| stored_id.is_none() || stored_id == topic_id);
-    let is_own = |log: &ReportedLog| log.topic_id.is_none() || log.topic_id == topic_id;
+    let is_own =
+        |log: &ZkRebuildReplicaLogSummary| log.topic_id.is_none() || log.topic_id == topic_id;
     let (own, others): (Vec<_>, Vec<_>) = logs.iter().partition(|(_, log)| is_own(log));
     let mut by_partition: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (broker, log) in &own {
@@ -91,7 +92,7 @@ pub fn recover_topic(
         partitions.insert(index, of_last.clone());
     }
     let is_compacted = own.iter().any(|(_, log)| log.is_compacted);
-    RecoveredTopic {
+    TopicMetadataRebuiltFromLogs {
         assignment: TopicAssignment {
             topic_id,
             partitions: partitions.into_iter().collect(),
@@ -113,7 +114,7 @@ pub fn recover_producer_ids(stored: Option<&ProducerIdBlock>, now: TimestampMs) 
 }
 
 /// ZooKeeper's id if a log has it. Otherwise the topic was created again since, and it is the id of most logs.
-fn topic_id(stored: Option<Uuid>, logs: &[(BrokerId, ReportedLog)]) -> Option<Uuid> {
+fn topic_id(stored: Option<Uuid>, logs: &[(BrokerId, ZkRebuildReplicaLogSummary)]) -> Option<Uuid> {
     let mut counts = BTreeMap::new();
     for id in logs.iter().filter_map(|(_, log)| log.topic_id) {
         *counts.entry(id).or_insert(0_usize) += 1;
@@ -127,7 +128,7 @@ fn topic_id(stored: Option<Uuid>, logs: &[(BrokerId, ReportedLog)]) -> Option<Uu
 fn replicas(
     index: PartitionIndex,
     stored: Option<&ReplicaAssignment>,
-    logs: &[(BrokerId, &ReportedLog)],
+    logs: &[(BrokerId, &ZkRebuildReplicaLogSummary)],
 ) -> Vec<BrokerId> {
     let mut replicas: Vec<_> = logs.iter().map(|(broker, _)| *broker).collect();
     let Some(stored) = stored else {
@@ -148,7 +149,7 @@ fn replicas(
 fn state(
     replicas: &[BrokerId],
     stored_epoch: Option<LeaderEpoch>,
-    logs: &[(BrokerId, &ReportedLog)],
+    logs: &[(BrokerId, &ZkRebuildReplicaLogSummary)],
 ) -> PartitionState {
     let rank = |id: &BrokerId| {
         let log = logs.iter().find(|(broker, _)| broker == id);
@@ -172,7 +173,7 @@ fn state(
 }
 
 /// Whether `log` shows that `other` lacks committed records, although that has a later epoch.
-fn supersedes(log: &ReportedLog, other: &ReportedLog) -> bool {
+fn supersedes(log: &ZkRebuildReplicaLogSummary, other: &ZkRebuildReplicaLogSummary) -> bool {
     match log.last_epoch {
         // Retention has emptied it, or its records are older than epochs.
         LeaderEpoch::NONE => log.high_watermark > other.end,
@@ -207,8 +208,13 @@ mod tests {
     const ID: Option<Uuid> = Some(Uuid([1; 16]));
     const OTHER_ID: Option<Uuid> = Some(Uuid([2; 16]));
 
-    fn log(broker: i32, partition: i32, epoch: i32, end: i64) -> (BrokerId, ReportedLog) {
-        let log = ReportedLog {
+    fn log(
+        broker: i32,
+        partition: i32,
+        epoch: i32,
+        end: i64,
+    ) -> (BrokerId, ZkRebuildReplicaLogSummary) {
+        let log = ZkRebuildReplicaLogSummary {
             topic: "t".into(),
             topic_id: ID,
             partition: PartitionIndex(partition),
@@ -222,7 +228,7 @@ mod tests {
         (BrokerId(broker), log)
     }
 
-    fn stored(topic_id: Option<Uuid>, partitions: &[&[i32]]) -> TopicBeforeRecovery {
+    fn stored(topic_id: Option<Uuid>, partitions: &[&[i32]]) -> TopicMetadataBeforeZkRebuild {
         let partitions = (0..).map(PartitionIndex).zip(partitions);
         let partitions = partitions.map(|(index, replicas)| {
             let assignment = ReplicaAssignment {
@@ -231,7 +237,7 @@ mod tests {
             };
             (index, assignment)
         });
-        TopicBeforeRecovery {
+        TopicMetadataBeforeZkRebuild {
             assignment: TopicAssignment {
                 topic_id,
                 partitions: partitions.collect(),
@@ -241,7 +247,7 @@ mod tests {
     }
 
     /// Each partition's replicas, and its ISR and leader epoch if it gets a state.
-    fn described(topic: &RecoveredTopic) -> Vec<String> {
+    fn described(topic: &TopicMetadataRebuiltFromLogs) -> Vec<String> {
         let ids = |ids: &[BrokerId]| ids.iter().map(BrokerId::to_string).collect::<String>();
         let partitions = topic.assignment.partitions.iter();
         let lines = partitions.map(|(index, assignment)| {

@@ -68,7 +68,7 @@ fn registrations_have_kafkas_text() {
         rack: None,
         features: vec![],
         jmx_port: 9999,
-        logs: LogConditions::default(),
+        logs: BrokerLogDataLossStatuses::default(),
         adoptable_logs: None,
         registered_at: TimestampMs(1_797_617_177_107),
     };
@@ -92,7 +92,7 @@ fn registrations_have_kafkas_text() {
     same(
         r#"{"features":{},"listener_security_protocol_map":{"IN":"SASL_SSL"},"endpoints":["IN://h:1"],"jmx_port":-1,"port":-1,"host":null,"version":5,"timestamp":"0","chiplog_unclean_start":true}"#,
         ZkBrokerRegistration {
-            logs: LogConditions::all(LogCondition::Unclean),
+            logs: BrokerLogDataLossStatuses::all(ReplicaLogDataLossStatus::Unclean),
             endpoints: vec![endpoint("IN", "h", 1, 3)],
             jmx_port: -1,
             registered_at: TimestampMs(0),
@@ -100,7 +100,7 @@ fn registrations_have_kafkas_text() {
         },
     );
     let detailed = ZkBrokerRegistration {
-        logs: LogConditions::all(LogCondition::Incomplete),
+        logs: BrokerLogDataLossStatuses::all(ReplicaLogDataLossStatus::Incomplete),
         ..plain
     };
     let text = String::from_utf8(detailed.to_bytes()).unwrap();
@@ -227,7 +227,7 @@ fn partition_states_have_kafkas_text() {
 
 #[test]
 fn a_problem_is_reported_with_the_path() {
-    let node = Znode::PartitionState("t".into(), PartitionIndex(0));
+    let node = ZnodePath::PartitionState("t".into(), PartitionIndex(0));
     let text = br#"{"leader":1,"leader_epoch":1,"isr":[1]}"#;
     assert_eq!(
         read::<PartitionState>(&node, text).unwrap_err().to_string(),
@@ -242,14 +242,14 @@ fn a_problem_is_reported_with_the_path() {
 
 #[test]
 fn the_election_has_kafkas_text() {
-    let controller = ActiveController {
+    let controller = ControllerZnodeContent {
         broker: BrokerId(1),
         elected_at: TimestampMs(1_700_000_000_000),
         kraft_epoch: None,
     };
     same(CONTROLLER, controller);
     let old = r#"{"version":1,"brokerid":1,"timestamp":"1700000000000"}"#;
-    assert_eq!(parsed::<ActiveController>(old), controller);
+    assert_eq!(parsed::<ControllerZnodeContent>(old), controller);
     same("12", ControllerEpoch(12));
     assert_eq!(problem::<ControllerEpoch>(" 1"), "expected a number");
 }
@@ -312,7 +312,7 @@ fn notifications_have_kafkas_text() {
     let partitions = vec![("t".to_owned(), PartitionIndex(0))];
     let text = PARTITIONS;
     same(text, IsrChangeNotification(partitions.clone()));
-    same(text, AdminPreferredElections(partitions));
+    same(text, PreferredReplicaElectionZnode(partitions));
     same(
         r#"{"version":1,"broker":1,"event":1}"#,
         LogDirFailureNotification(BrokerId(1)),
@@ -323,14 +323,14 @@ fn notifications_have_kafkas_text() {
 fn reassignments_have_kafkas_text() {
     same(
         REASSIGNMENTS,
-        AdminReassignments(vec![PartitionReassignment {
+        ReassignPartitionsZnode(vec![PartitionReassignment {
             topic: "t".into(),
             partition: PartitionIndex(0),
             replicas: ids([1, 2]),
         }]),
     );
     let unknown = r#"{"version":1,"partitions":[],"other":1}"#;
-    assert!(problem::<AdminReassignments>(unknown).starts_with("unknown field `other`"));
+    assert!(problem::<ReassignPartitionsZnode>(unknown).starts_with("unknown field `other`"));
 }
 
 #[test]
@@ -349,8 +349,8 @@ fn the_cluster_has_kafkas_text() {
 #[test]
 fn features_have_kafkas_text() {
     let empty = FinalizedFeatures {
-        format: FeaturesFormat::Levels,
-        status: FeatureStatus::Enabled,
+        format: FeatureZnodeFormatVersion::Levels,
+        status: FeatureZnodeStatus::Enabled,
         levels: vec![],
     };
     same(r#"{"features":{},"version":2,"status":1}"#, empty.clone());
@@ -365,8 +365,8 @@ fn features_have_kafkas_text() {
     same(
         FEATURES,
         FinalizedFeatures {
-            format: FeaturesFormat::WithLowestLevels,
-            status: FeatureStatus::Disabled,
+            format: FeatureZnodeFormatVersion::WithLowestLevels,
+            status: FeatureZnodeStatus::Disabled,
             ..some
         },
     );
@@ -403,14 +403,14 @@ fn read_as_everything(data: &[u8]) {
     read_as::<ZkBrokerRegistration>(data);
     read_as::<TopicAssignment>(data);
     read_as::<PartitionState>(data);
-    read_as::<ActiveController>(data);
+    read_as::<ControllerZnodeContent>(data);
     read_as::<ControllerEpoch>(data);
     read_as::<EntityConfigs>(data);
     read_as::<ConfigChangeNotification>(data);
     read_as::<IsrChangeNotification>(data);
     read_as::<LogDirFailureNotification>(data);
-    read_as::<AdminReassignments>(data);
-    read_as::<AdminPreferredElections>(data);
+    read_as::<ReassignPartitionsZnode>(data);
+    read_as::<PreferredReplicaElectionZnode>(data);
     read_as::<ClusterId>(data);
     read_as::<Option<ProducerIdBlock>>(data);
     read_as::<FinalizedFeatures>(data);
@@ -471,7 +471,7 @@ proptest! {
 
     #[test]
     fn any_path_is_parsed_or_refused(path in "(/(config|users|brokers|topics|clients|ips|[a%0-9é<]{0,4})){0,6}") {
-        if let Some(node) = Znode::from_path(&path) {
+        if let Some(node) = ZnodePath::from_path(&path) {
             prop_assert_eq!(node.to_string(), path);
         }
     }

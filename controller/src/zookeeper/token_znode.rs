@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use super::config_entity::{encoded, name};
-use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
+use super::content::{ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json};
 use crate::delegation_tokens::DelegationToken;
 
 /// The version that added the requester.
@@ -25,7 +25,7 @@ struct DelegationTokenJson {
 }
 
 impl ZnodeContent for DelegationToken {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: DelegationTokenJson = from_json(data)?;
         let requester = match (json.version, &json.token_requester) {
             (1..VERSION, _) => &json.owner,
@@ -60,7 +60,7 @@ impl ZnodeContent for DelegationToken {
     }
 }
 
-fn principal(encoded: &str) -> Result<Cow<'static, str>, InvalidZnodeContent> {
+fn principal(encoded: &str) -> Result<Cow<'static, str>, ZnodeContentParseError> {
     match name(encoded).flatten() {
         Some(principal) if principal.contains(':') => Ok(principal.into()),
         _ => invalid(format!("{encoded} is not a principal")),

@@ -6,7 +6,7 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use serde::{Deserialize, Serialize};
 
 use super::content::{
-    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, invalid, to_json,
+    OrderedJsonObject, ZnodeContent, ZnodeContentParseError, from_json, invalid, to_json,
 };
 use crate::record::{broker_ids, raw_ids};
 
@@ -96,7 +96,7 @@ struct TopicAssignmentJson {
 }
 
 impl ZnodeContent for TopicAssignment {
-    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+    fn parse(data: &[u8]) -> Result<Self, ZnodeContentParseError> {
         let json: TopicAssignmentJson = from_json(data)?;
         let topic_id = json.topic_id.map(|id| match id.parse() {
             Ok(id) => Ok(id),

@@ -5,12 +5,12 @@ use std::fmt;
 use protocol::ids::{BrokerId, PartitionIndex};
 
 use super::acl_znodes::{acl_root, acl_znode};
-use super::config_entity::{ConfigEntity, ConfigEntityGroup};
+use super::config_entity::{ConfigEntity, ConfigEntityParentZnode};
 use crate::acls::{PatternType, ResourcePattern, ResourceType};
 
 /// A znode. `Display` writes its path.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Znode {
+pub enum ZnodePath {
     /// The offsets of consumers before 0.9. Brokers create this znode and do not use it.
     Consumers,
     /// The parent of all registrations.
@@ -22,15 +22,15 @@ pub enum Znode {
     BrokerSequence,
     /// The parent of the brokers' change counts. Kafka does not have it.
     ChangeCounts,
-    /// The [`MetadataChangeCount`](super::MetadataChangeCount) of a broker.
+    /// The [`BrokerZkChangeCounter`](super::MetadataChangeCount) of a broker.
     ChangeCount(BrokerId),
     /// The parent of the stored counts. Kafka does not read it.
     StoredCounts,
-    /// A broker's last [`MetadataChangeCount`](super::MetadataChangeCount) that all its log directories stored.
+    /// A broker's last [`BrokerZkChangeCounter`](super::MetadataChangeCount) that all its log directories stored.
     StoredCount(BrokerId),
     /// Exists while ZooKeeper is being recovered from the brokers' logs. Kafka does not have it.
     Recovery,
-    /// The [`RecoveryLogReport`](super::RecoveryLogReport) of a broker, in numbered parts.
+    /// The [`ZkRebuildLogInventory`](super::RecoveryLogReport) of a broker, in numbered parts.
     LogReport(BrokerId, i32),
     /// The parent of all topics.
     Topics,
@@ -43,12 +43,12 @@ pub enum Znode {
     /// The [`PartitionState`](super::PartitionState) of a partition. Its version is the partition's
     /// epoch.
     PartitionState(String, PartitionIndex),
-    /// The [`ActiveController`](super::ActiveController). It is ephemeral.
+    /// The [`ControllerZnodeContent`](super::ActiveController). It is ephemeral.
     Controller,
     /// The [`ControllerEpoch`](super::ControllerEpoch). Its version fences all writes of a controller.
     ControllerEpoch,
     /// The parent of configured entities.
-    ConfigEntities(ConfigEntityGroup),
+    ConfigEntities(ConfigEntityParentZnode),
     /// The [`EntityConfigs`](super::EntitySettings) of an entity.
     Config(ConfigEntity),
     /// The parent of the patterns of one type that have ACLs, for one type of resources.
@@ -60,16 +60,16 @@ pub enum Znode {
     /// The [`DelegationToken`](crate::delegation_tokens::DelegationToken) with this id.
     DelegationToken(String),
     /// The parent of notifications.
-    Notifications(NotificationKind),
+    Notifications(ZkNotificationKind),
     /// A notification, with the number that ZooKeeper appended to its name.
-    Notification(NotificationKind, i32),
+    Notification(ZkNotificationKind, i32),
     /// The parent of the topics to delete.
     DeletedTopics,
     /// A topic to delete. The znode is empty.
     DeletedTopic(String),
-    /// The [`AdminReassignments`](super::AdminReassignments) that a tool requests.
+    /// The [`ReassignPartitionsZnode`](super::AdminReassignments) that a tool requests.
     Reassignments,
-    /// The [`AdminPreferredElections`](super::AdminPreferredElections) that a tool requests.
+    /// The [`PreferredReplicaElectionZnode`](super::AdminPreferredElections) that a tool requests.
     PreferredElections,
     /// The newest [`ProducerIdBlock`](super::ProducerIdBlock); empty before the first one.
     ProducerIds,
@@ -77,7 +77,7 @@ pub enum Znode {
     ClusterId,
     /// The [`FinalizedFeatures`](super::FinalizedFeatures).
     Features,
-    /// The parent of [`Znode::HashedPartitions`]. Only chiplog uses it.
+    /// The parent of [`ZnodePath::HashedPartitions`]. Only chiplog uses it.
     HashedTopics,
     /// The number of partitions that an internal topic had before it got more, in decimal.
     HashedPartitions(String),
@@ -85,7 +85,7 @@ pub enum Znode {
 
 /// The kinds of notifications: sequential znodes, which their receivers delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum NotificationKind {
+pub enum ZkNotificationKind {
     /// A [`ConfigChangeNotification`](super::ConfigChangeNotification), for all brokers.
     ConfigChanges,
     /// An [`AclChangeNotification`](super::AclChangeNotification) of a literal pattern, for all brokers.
@@ -100,7 +100,7 @@ pub enum NotificationKind {
     LogDirFailures,
 }
 
-impl NotificationKind {
+impl ZkNotificationKind {
     const ALL: [Self; 3] = [Self::ConfigChanges, Self::IsrChanges, Self::LogDirFailures];
     /// Their parents exist only in a cluster with an authorizer.
     const OF_ACLS: [Self; 2] = [Self::LiteralAclChanges, Self::PrefixedAclChanges];
@@ -123,7 +123,7 @@ impl NotificationKind {
     }
 }
 
-impl Znode {
+impl ZnodePath {
     /// The znodes that a broker creates at its start if they are missing, with their parents.
     pub fn persistent() -> impl Iterator<Item = Self> {
         let fixed = [
@@ -134,12 +134,12 @@ impl Znode {
             Self::BrokerSequence,
             Self::ProducerIds,
         ];
-        let notifications = NotificationKind::ALL.map(Self::Notifications);
-        let entities = ConfigEntityGroup::TOP.map(Self::ConfigEntities);
+        let notifications = ZkNotificationKind::ALL.map(Self::Notifications);
+        let entities = ConfigEntityParentZnode::TOP.map(Self::ConfigEntities);
         fixed.into_iter().chain(notifications).chain(entities)
     }
 
-    /// The znode of a path. `None` if the path is not one that [`Znode`] writes.
+    /// The znode of a path. `None` if the path is not one that [`ZnodePath`] writes.
     pub fn from_path(path: &str) -> Option<Self> {
         let node = match path.strip_prefix("/config/").and_then(Self::from_config) {
             Some(node) => node,
@@ -154,7 +154,7 @@ impl Znode {
     }
 
     fn from_config(path: &str) -> Option<Self> {
-        let group = ConfigEntityGroup::from_path(path).map(Self::ConfigEntities);
+        let group = ConfigEntityParentZnode::from_path(path).map(Self::ConfigEntities);
         group.or_else(|| ConfigEntity::from_path(path).map(Self::Config))
     }
 
@@ -212,9 +212,9 @@ impl Znode {
     }
 
     fn from_notification(path: &str) -> Option<Self> {
-        let kinds = NotificationKind::ALL.into_iter();
-        let kinds = kinds.chain([NotificationKind::TokenChanges]);
-        kinds.chain(NotificationKind::OF_ACLS).find_map(|kind| {
+        let kinds = ZkNotificationKind::ALL.into_iter();
+        let kinds = kinds.chain([ZkNotificationKind::TokenChanges]);
+        kinds.chain(ZkNotificationKind::OF_ACLS).find_map(|kind| {
             if path == kind.parent() {
                 return Some(Self::Notifications(kind));
             }
@@ -224,7 +224,7 @@ impl Znode {
     }
 }
 
-impl fmt::Display for Znode {
+impl fmt::Display for ZnodePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Consumers => f.write_str("/consumers"),

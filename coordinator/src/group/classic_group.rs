@@ -9,14 +9,14 @@ use std::rc::Rc;
 use protocol::ids::TimestampMs;
 use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::records::group::GroupMetadataValue;
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
-use super::deadlines::GroupTimerState;
+use super::deadlines::GroupTimerDeadline;
 use super::member::GroupMember;
 use super::offsets::GroupOffsets;
 use super::state::GroupState;
 use crate::state_machine::CoordinatorRequestId;
-use crate::time::{CoordinatorTime, PastEventTime};
+use crate::time::{CoordinatorPastEventTime, CoordinatorTime};
 
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
@@ -41,7 +41,7 @@ pub enum RebalanceJoinWait {
 pub struct ClassicGroup {
     state: GroupState,
     /// When it entered its state; none if not recorded.
-    pub state_since: Option<PastEventTime>,
+    pub state_since: Option<CoordinatorPastEventTime>,
     /// `consumer`, `connect` and so on; none before the first member.
     pub protocol_type: Option<String>,
     /// The protocol that the members selected for this generation.
@@ -53,7 +53,7 @@ pub struct ClassicGroup {
     members: BTreeMap<Rc<str>, GroupMember>,
     statics: BTreeMap<String, Rc<str>>,
     /// Ids of clients that must rejoin with them.
-    pub pending: BTreeMap<Rc<str>, GroupTimerState>,
+    pub pending: BTreeMap<Rc<str>, GroupTimerDeadline>,
     joining_count: usize,
     /// Number of members that support each protocol.
     supported: BTreeMap<String, usize>,
@@ -66,9 +66,9 @@ pub struct ClassicGroup {
     /// A member joined during the initial delay.
     pub new_member_added: bool,
     /// End of the wait for JoinGroup requests.
-    pub join_alarm: GroupTimerState,
+    pub join_alarm: GroupTimerDeadline,
     /// End of the wait for SyncGroup requests.
-    pub sync_alarm: GroupTimerState,
+    pub sync_alarm: GroupTimerDeadline,
     pub offsets: GroupOffsets,
 }
 
@@ -79,8 +79,9 @@ impl ClassicGroup {
                 true => GroupState::Empty,
                 false => GroupState::Stable,
             },
-            state_since: (value.current_state_timestamp != -1)
-                .then(|| PastEventTime::recorded(TimestampMs(value.current_state_timestamp))),
+            state_since: (value.current_state_timestamp != -1).then(|| {
+                CoordinatorPastEventTime::recorded(TimestampMs(value.current_state_timestamp))
+            }),
             protocol_type: Some(value.protocol_type.to_string()).filter(|name| !name.is_empty()),
             protocol: value.protocol.as_deref().map(str::to_owned),
             generation: value.generation,
@@ -334,7 +335,7 @@ impl ClassicGroup {
         let protocol = self.protocol.as_deref()?;
         let mut topics = BTreeSet::new();
         for member in self.members.values() {
-            let mut decoder = Decoder::new(member.metadata(protocol));
+            let mut decoder = WireDecoder::new(member.metadata(protocol));
             decoder.i16(); // The version. All versions begin with the fields of version 0, which are sufficient.
             let subscription = ConsumerProtocolSubscription::decode(&mut decoder, 0).ok()?;
             topics.extend(subscription.topics.iter().map(ToString::to_string));

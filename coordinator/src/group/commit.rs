@@ -19,33 +19,35 @@ use super::classic_group::ClassicGroup;
 use super::context::GroupEventContext;
 use super::heartbeat_and_leave::renew;
 use super::join::validate_generation;
-use super::large_commit::{CommitPartitionCursor, batch_bytes};
+use super::large_commit::{OffsetCommitPartitionCursor, batch_bytes};
 use super::offsets::CommittedOffset;
 use super::pending_write::{
-    LargeCommitDecision, OffsetCommitWrite, PartitionToCommit, PendingGroupWrite, TopicToCommit,
-    WholeOrPartialCommit, commit_error,
+    LargeOffsetCommitAcceptance, OffsetCommitWrite, PartitionToCommit, PendingGroupWrite,
+    TopicToCommit, WholeOrPartialOffsetCommit, commit_error,
 };
 use super::record;
-use super::request::{GroupResponse, OffsetCommitInput, TxnOffsetCommitInput};
+use super::request::{
+    GroupCoordinatorResponse, OffsetCommitWithSizeLimit, TxnOffsetCommitWithSizeLimit,
+};
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorRequestId, CoordinatorWriteId, ProducerIdAndEpoch};
-use crate::time::{CoordinatorTime, PastEventTime};
+use crate::time::{CoordinatorPastEventTime, CoordinatorTime};
 
 /// Value of fields that the client left to the broker: retention time and commit time.
 pub(super) const NOT_SET: i64 = -1;
 
 /// The sender of a commit.
-struct OffsetCommitSender<'a> {
+struct OffsetCommitterIdentity<'a> {
     member: &'a str,
     instance: Option<&'a str>,
     generation: i32,
     producer: Option<ProducerIdAndEpoch>,
 }
 
-impl<'a> OffsetCommitSender<'a> {
-    fn of(request: &'a OffsetCommitRequest<'_>) -> OffsetCommitSender<'a> {
-        OffsetCommitSender {
+impl<'a> OffsetCommitterIdentity<'a> {
+    fn of(request: &'a OffsetCommitRequest<'_>) -> OffsetCommitterIdentity<'a> {
+        OffsetCommitterIdentity {
             member: &request.member_id,
             instance: request.group_instance_id.as_deref(),
             generation: request.generation_id_or_member_epoch,
@@ -60,7 +62,7 @@ impl GroupCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        commit: OffsetCommitInput,
+        commit: OffsetCommitWithSizeLimit,
         out: &mut GroupActions,
     ) {
         let topics = commit.request.topics.iter();
@@ -79,11 +81,11 @@ impl GroupCoordinator {
         request: &OffsetCommitRequest<'static>,
         out: &mut GroupActions,
     ) {
-        let mut start = CommitPartitionCursor::default();
+        let mut start = OffsetCommitPartitionCursor::default();
         let topics = topics_of(request, &mut start, usize::MAX, now);
         self.commit_topics(
             now,
-            (token, WholeOrPartialCommit::Whole),
+            (token, WholeOrPartialOffsetCommit::Whole),
             request,
             topics,
             out,
@@ -94,12 +96,12 @@ impl GroupCoordinator {
     pub(super) fn commit_topics(
         &mut self,
         now: CoordinatorTime,
-        (token, part): (CoordinatorRequestId, WholeOrPartialCommit),
+        (token, part): (CoordinatorRequestId, WholeOrPartialOffsetCommit),
         request: &OffsetCommitRequest<'static>,
         topics: Vec<TopicToCommit>,
         out: &mut GroupActions,
     ) {
-        let committer = OffsetCommitSender::of(request);
+        let committer = OffsetCommitterIdentity::of(request);
         let commit = OffsetCommitWrite {
             token,
             part,
@@ -108,8 +110,8 @@ impl GroupCoordinator {
             topics,
         };
         let decision = match part {
-            WholeOrPartialCommit::Whole => LargeCommitDecision::Accepted,
-            WholeOrPartialCommit::Portion { decision, .. } => decision,
+            WholeOrPartialOffsetCommit::Whole => LargeOffsetCommitAcceptance::Accepted,
+            WholeOrPartialOffsetCommit::Portion { decision, .. } => decision,
         };
         self.begin_commit(now, commit, (&committer, decision), out);
     }
@@ -120,7 +122,7 @@ impl GroupCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        commit: &TxnOffsetCommitInput,
+        commit: &TxnOffsetCommitWithSizeLimit,
         out: &mut GroupActions,
     ) {
         let request = &commit.request;
@@ -128,7 +130,7 @@ impl GroupCoordinator {
             id: ProducerId(request.producer_id),
             epoch: ProducerEpoch(request.producer_epoch),
         };
-        let committer = OffsetCommitSender {
+        let committer = OffsetCommitterIdentity {
             member: &request.member_id,
             instance: request.group_instance_id.as_deref(),
             generation: request.generation_id,
@@ -143,9 +145,9 @@ impl GroupCoordinator {
             batch_bytes(&request.group_id, partitions, false, metadata_max) > max
         });
         let decision = match self.allows(&request.group_id, &committer) {
-            Err(error) => LargeCommitDecision::Rejected(error),
-            Ok(()) if is_too_large => LargeCommitDecision::TooLarge,
-            Ok(()) => LargeCommitDecision::Accepted,
+            Err(error) => LargeOffsetCommitAcceptance::Rejected(error),
+            Ok(()) if is_too_large => LargeOffsetCommitAcceptance::TooLarge,
+            Ok(()) => LargeOffsetCommitAcceptance::Accepted,
         };
         let committed = |partition: &TxnOffsetCommitRequestPartition<'_>| PartitionToCommit {
             index: partition.partition_index,
@@ -164,7 +166,7 @@ impl GroupCoordinator {
         });
         let commit = OffsetCommitWrite {
             token,
-            part: WholeOrPartialCommit::Whole,
+            part: WholeOrPartialOffsetCommit::Whole,
             group: (&*request.group_id).into(),
             producer: Some(producer.id),
             topics: topics.collect(),
@@ -176,14 +178,14 @@ impl GroupCoordinator {
         &mut self,
         now: CoordinatorTime,
         mut commit: OffsetCommitWrite,
-        (committer, decision): (&OffsetCommitSender<'_>, LargeCommitDecision),
+        (committer, decision): (&OffsetCommitterIdentity<'_>, LargeOffsetCommitAcceptance),
         out: &mut GroupActions,
     ) {
         let id = commit.group.clone();
         let rejected = match decision {
-            LargeCommitDecision::Accepted => self.allows(&id, committer),
-            LargeCommitDecision::Rejected(error) => Err(error),
-            LargeCommitDecision::TooLarge => Ok(()),
+            LargeOffsetCommitAcceptance::Accepted => self.allows(&id, committer),
+            LargeOffsetCommitAcceptance::Rejected(error) => Err(error),
+            LargeOffsetCommitAcceptance::TooLarge => Ok(()),
         };
         let (groups, mut context) = self.with_context(now, out);
         let context = &mut context;
@@ -205,7 +207,7 @@ impl GroupCoordinator {
                     partition.error = ErrorCode::OffsetMetadataTooLarge;
                     continue;
                 }
-                if decision == LargeCommitDecision::TooLarge {
+                if decision == LargeOffsetCommitAcceptance::TooLarge {
                     partition.error = ErrorCode::InvalidCommitOffsetSize;
                     continue;
                 }
@@ -231,10 +233,10 @@ impl GroupCoordinator {
 
     /// Whether the sender of a request may commit now.
     pub(super) fn may_commit(&self, request: &OffsetCommitRequest<'_>) -> Result<(), ErrorCode> {
-        self.allows(&request.group_id, &OffsetCommitSender::of(request))
+        self.allows(&request.group_id, &OffsetCommitterIdentity::of(request))
     }
 
-    fn allows(&self, id: &str, committer: &OffsetCommitSender<'_>) -> Result<(), ErrorCode> {
+    fn allows(&self, id: &str, committer: &OffsetCommitterIdentity<'_>) -> Result<(), ErrorCode> {
         match self.groups.get(id) {
             // Consumers without group management commit without an existing group.
             None if committer.producer.is_none() && committer.generation >= 0 => {
@@ -293,7 +295,7 @@ fn accepted(commit: &OffsetCommitWrite) -> impl Iterator<Item = (&str, &Partitio
 /// Returns up to `partitions_max` partitions of a request, starting at `at`, and advances `at`.
 pub(super) fn topics_of(
     request: &OffsetCommitRequest<'static>,
-    at: &mut CommitPartitionCursor,
+    at: &mut OffsetCommitPartitionCursor,
     partitions_max: usize,
     now: CoordinatorTime,
 ) -> Vec<TopicToCommit> {
@@ -334,7 +336,7 @@ fn committed(
             metadata: metadata.unwrap_or_default().into(),
             commit_timestamp: match partition.commit_timestamp {
                 NOT_SET => now.stamp(),
-                said => PastEventTime::recorded(TimestampMs(said)),
+                said => CoordinatorPastEventTime::recorded(TimestampMs(said)),
             },
             expire_timestamp,
         },
@@ -357,8 +359,8 @@ fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
     }
     let topics = response_topics(commit.topics);
     let topics = match commit.part {
-        WholeOrPartialCommit::Whole => topics,
-        WholeOrPartialCommit::Portion { number, .. } => {
+        WholeOrPartialOffsetCommit::Whole => topics,
+        WholeOrPartialOffsetCommit::Portion { number, .. } => {
             match context.large_commits.done((token, number), topics) {
                 Some(topics) => topics,
                 None => return,
@@ -369,7 +371,7 @@ fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
         topics,
         ..Default::default()
     };
-    context.respond(token, GroupResponse::Commit(response));
+    context.respond(token, GroupCoordinatorResponse::Commit(response));
 }
 
 /// The response for each partition.
@@ -400,12 +402,15 @@ fn respond_in_transaction(commit: OffsetCommitWrite, context: &mut GroupEventCon
         topics: commit.topics.into_iter().map(topic).collect(),
         ..Default::default()
     };
-    context.respond(commit.token, GroupResponse::TxnCommit(response));
+    context.respond(commit.token, GroupCoordinatorResponse::TxnCommit(response));
 }
 
 /// Whether a sender may commit offsets now: members only in their generation, others only if the
 /// group has no members.
-fn may_commit(group: &ClassicGroup, committer: &OffsetCommitSender<'_>) -> Result<(), ErrorCode> {
+fn may_commit(
+    group: &ClassicGroup,
+    committer: &OffsetCommitterIdentity<'_>,
+) -> Result<(), ErrorCode> {
     if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }

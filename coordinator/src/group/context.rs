@@ -10,12 +10,12 @@ use protocol::messages::join_group::JoinGroupResponse;
 use protocol::messages::sync_group::SyncGroupResponse;
 
 use super::classic_group::ClassicGroup;
-use super::deadlines::{DeadlineQueue, GroupTimerState};
+use super::deadlines::{DeadlineQueue, GroupTimerDeadline};
 use super::large_commit::LargeOffsetCommits;
-use super::logged_events::{GroupLogEvent, RebalanceEvent};
+use super::logged_events::{GroupRebalanceLogMessage, RebalanceEvent};
 use super::member::GroupMember;
 use super::pending_write::PendingGroupWrite;
-use super::request::GroupResponse;
+use super::request::GroupCoordinatorResponse;
 use super::{GroupActions, GroupCoordinatorSettings};
 use crate::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
@@ -37,7 +37,7 @@ pub enum GroupTimerKey {
     /// The next check for expired offsets.
     Retention,
     /// The next portion of a large commit.
-    LargeCommit,
+    PendingLargeOffsetCommit,
 }
 
 #[derive(Default)]
@@ -80,16 +80,17 @@ pub struct GroupEventContext<'a> {
 }
 
 impl GroupEventContext<'_> {
-    pub fn respond(&mut self, token: CoordinatorRequestId, response: GroupResponse) {
+    pub fn respond(&mut self, token: CoordinatorRequestId, response: GroupCoordinatorResponse) {
         self.out.push(CoordinatorAction::Response(token, response));
     }
 
     pub fn report(&mut self, id: &Rc<str>, group: &ClassicGroup, event: RebalanceEvent) {
-        self.out.push(CoordinatorAction::Effect(GroupLogEvent {
-            group: id.clone(),
-            generation: group.generation,
-            event,
-        }));
+        self.out
+            .push(CoordinatorAction::Effect(GroupRebalanceLogMessage {
+                group: id.clone(),
+                generation: group.generation,
+                event,
+            }));
     }
 
     /// Responds to a JoinGroup with an error, and the id with which the client must rejoin.
@@ -100,7 +101,7 @@ impl GroupEventContext<'_> {
             member_id: member.to_owned().into(),
             ..Default::default()
         };
-        self.respond(token, GroupResponse::Join(response));
+        self.respond(token, GroupCoordinatorResponse::Join(response));
     }
 
     pub fn reject_sync(&mut self, token: CoordinatorRequestId, error: ErrorCode) {
@@ -108,7 +109,7 @@ impl GroupEventContext<'_> {
             error_code: error.code(),
             ..Default::default()
         };
-        self.respond(token, GroupResponse::Sync(response));
+        self.respond(token, GroupCoordinatorResponse::Sync(response));
     }
 
     pub fn renew_session(&mut self, group: &Rc<str>, id: &Rc<str>, member: &mut GroupMember) {
@@ -116,13 +117,23 @@ impl GroupEventContext<'_> {
         self.expire_session_in(group, id, &mut member.session, timeout);
     }
 
-    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupTimerState) {
+    pub fn forget_session(
+        &mut self,
+        group: &Rc<str>,
+        id: &Rc<str>,
+        session: &mut GroupTimerDeadline,
+    ) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());
         self.alarms.forget(session, timer);
     }
 
     /// Removes the deadline for rejoining with a new id.
-    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut GroupTimerState) {
+    pub fn forget_pending(
+        &mut self,
+        group: &Rc<str>,
+        id: &Rc<str>,
+        pending: &mut GroupTimerDeadline,
+    ) {
         let timer = GroupTimerKey::Pending(group.clone(), id.clone());
         self.alarms.forget(pending, timer);
     }
@@ -132,7 +143,7 @@ impl GroupEventContext<'_> {
         &mut self,
         group: &Rc<str>,
         id: &Rc<str>,
-        session: &mut GroupTimerState,
+        session: &mut GroupTimerDeadline,
         timeout_ms: i64,
     ) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());

@@ -6,16 +6,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::time::ElapsedMs;
+use crate::time::CoordinatorMonotonicMs;
 
 /// One deadline, stored in the object that it belongs to.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct GroupTimerState {
-    due: Option<ElapsedMs>,
-    entry: Option<ElapsedMs>,
+pub struct GroupTimerDeadline {
+    due: Option<CoordinatorMonotonicMs>,
+    entry: Option<CoordinatorMonotonicMs>,
 }
 
-impl GroupTimerState {
+impl GroupTimerDeadline {
     pub fn clear(&mut self) {
         self.due = None;
     }
@@ -24,7 +24,7 @@ impl GroupTimerState {
 /// All deadlines, in order. `K` identifies the object of each.
 #[derive(Clone, Debug)]
 pub struct DeadlineQueue<K> {
-    entries: BTreeSet<(ElapsedMs, K)>,
+    entries: BTreeSet<(CoordinatorMonotonicMs, K)>,
 }
 
 impl<K: Ord> Default for DeadlineQueue<K> {
@@ -37,7 +37,7 @@ impl<K: Ord> Default for DeadlineQueue<K> {
 
 impl<K: Ord + Clone> DeadlineQueue<K> {
     /// Sets an alarm, to an earlier or later time.
-    pub fn set(&mut self, alarm: &mut GroupTimerState, at: ElapsedMs, key: K) {
+    pub fn set(&mut self, alarm: &mut GroupTimerDeadline, at: CoordinatorMonotonicMs, key: K) {
         alarm.due = Some(at);
         if alarm.entry.is_none_or(|entry| at < entry) {
             if let Some(later) = alarm.entry.replace(at) {
@@ -48,7 +48,7 @@ impl<K: Ord + Clone> DeadlineQueue<K> {
     }
 
     /// Removes an alarm together with its entry.
-    pub fn forget(&mut self, alarm: &mut GroupTimerState, key: K) {
+    pub fn forget(&mut self, alarm: &mut GroupTimerDeadline, key: K) {
         alarm.due = None;
         if let Some(at) = alarm.entry.take() {
             self.entries.remove(&(at, key));
@@ -61,12 +61,12 @@ impl<K: Ord + Clone> DeadlineQueue<K> {
     }
 
     /// Time of the first entry.
-    pub fn next(&self) -> Option<ElapsedMs> {
+    pub fn next(&self) -> Option<CoordinatorMonotonicMs> {
         self.entries.first().map(|(at, _)| *at)
     }
 
     /// Removes an entry that is due.
-    pub fn pop(&mut self, now: ElapsedMs) -> Option<(ElapsedMs, K)> {
+    pub fn pop(&mut self, now: CoordinatorMonotonicMs) -> Option<(CoordinatorMonotonicMs, K)> {
         self.next().filter(|at| *at <= now)?;
         self.entries.pop_first()
     }
@@ -75,9 +75,9 @@ impl<K: Ord + Clone> DeadlineQueue<K> {
     /// entry.
     pub fn is_due(
         &mut self,
-        alarm: &mut GroupTimerState,
-        entry: ElapsedMs,
-        now: ElapsedMs,
+        alarm: &mut GroupTimerDeadline,
+        entry: CoordinatorMonotonicMs,
+        now: CoordinatorMonotonicMs,
         key: K,
     ) -> bool {
         if alarm.entry != Some(entry) {
@@ -99,12 +99,12 @@ mod tests {
     #[test]
     fn a_postponed_alarm_fires_once() {
         let mut alarms = DeadlineQueue::default();
-        let mut alarm = GroupTimerState::default();
+        let mut alarm = GroupTimerDeadline::default();
         let mut rang = Vec::new();
-        alarms.set(&mut alarm, ElapsedMs(10), ());
-        alarms.set(&mut alarm, ElapsedMs(15), ());
-        alarms.set(&mut alarm, ElapsedMs(12), ());
-        for now in (0..30).map(ElapsedMs) {
+        alarms.set(&mut alarm, CoordinatorMonotonicMs(10), ());
+        alarms.set(&mut alarm, CoordinatorMonotonicMs(15), ());
+        alarms.set(&mut alarm, CoordinatorMonotonicMs(12), ());
+        for now in (0..30).map(CoordinatorMonotonicMs) {
             while let Some((entry, ())) = alarms.pop(now) {
                 if alarms.is_due(&mut alarm, entry, now, ()) {
                     rang.push(now.0);
@@ -118,31 +118,33 @@ mod tests {
     #[test]
     fn a_removed_alarm_has_no_entry() {
         let mut alarms = DeadlineQueue::default();
-        let mut alarm = GroupTimerState::default();
+        let mut alarm = GroupTimerDeadline::default();
         for at in [50, 40, 60, 30] {
-            alarms.set(&mut alarm, ElapsedMs(at), ());
+            alarms.set(&mut alarm, CoordinatorMonotonicMs(at), ());
             assert_eq!(alarms.entries.len(), 1);
         }
         alarms.forget(&mut alarm, ());
         assert_eq!(
             (alarm, alarms.entries.len()),
-            (GroupTimerState::default(), 0)
+            (GroupTimerDeadline::default(), 0)
         );
     }
 
     #[test]
     fn an_alarm_can_be_moved_and_cleared() {
         let mut alarms = DeadlineQueue::default();
-        let mut alarm = GroupTimerState::default();
-        alarms.set(&mut alarm, ElapsedMs(10), ());
-        alarms.set(&mut alarm, ElapsedMs(5), ());
-        assert_eq!(alarms.next(), Some(ElapsedMs(5)));
-        let (entry, ()) = alarms.pop(ElapsedMs(5)).expect("the entry is due");
-        assert!(alarms.is_due(&mut alarm, entry, ElapsedMs(5), ()));
-        alarms.set(&mut alarm, ElapsedMs(20), ());
+        let mut alarm = GroupTimerDeadline::default();
+        alarms.set(&mut alarm, CoordinatorMonotonicMs(10), ());
+        alarms.set(&mut alarm, CoordinatorMonotonicMs(5), ());
+        assert_eq!(alarms.next(), Some(CoordinatorMonotonicMs(5)));
+        let (entry, ()) = alarms
+            .pop(CoordinatorMonotonicMs(5))
+            .expect("the entry is due");
+        assert!(alarms.is_due(&mut alarm, entry, CoordinatorMonotonicMs(5), ()));
+        alarms.set(&mut alarm, CoordinatorMonotonicMs(20), ());
         alarm.clear();
-        while let Some((entry, ())) = alarms.pop(ElapsedMs(100)) {
-            assert!(!alarms.is_due(&mut alarm, entry, ElapsedMs(100), ()));
+        while let Some((entry, ())) = alarms.pop(CoordinatorMonotonicMs(100)) {
+            assert!(!alarms.is_due(&mut alarm, entry, CoordinatorMonotonicMs(100), ()));
         }
     }
 }

@@ -17,14 +17,18 @@ use protocol::messages::offset_delete::{
 use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
 use super::offsets::CommittedOffset;
-use super::pending_write::{AfterTombstoneWrite, PendingGroupWrite, TombstoneWrite, commit_error};
+use super::pending_write::{
+    ActionAfterOffsetTombstoneWrite, OffsetTombstoneWrite, PendingGroupWrite, commit_error,
+};
 use super::record::{self, group_key, offset_key};
-use super::request::GroupResponse;
+use super::request::GroupCoordinatorResponse;
 use super::retention_extension::extend;
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator, GroupsById};
 use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
-use crate::time::{CoordinatorTime, DurationPassed, ElapsedMs, PastEventTime};
+use crate::time::{
+    CoordinatorExpiryVerdict, CoordinatorMonotonicMs, CoordinatorPastEventTime, CoordinatorTime,
+};
 
 /// The position of the check for expired offsets.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,7 +61,7 @@ impl GroupCoordinator {
                 | GroupState::Stable => ErrorCode::NonEmptyGroup,
             },
         };
-        context.respond(token, GroupResponse::Delete(error));
+        context.respond(token, GroupCoordinatorResponse::Delete(error));
     }
 
     /// Handles OffsetDelete. Offsets of topics that members subscribe to are kept.
@@ -84,7 +88,7 @@ impl GroupCoordinator {
             ..Default::default()
         };
         let (Some((id, group)), ErrorCode::None) = (found, error) else {
-            return context.respond(token, GroupResponse::DeleteOffsets(response));
+            return context.respond(token, GroupCoordinatorResponse::DeleteOffsets(response));
         };
         let mut offsets = Vec::new();
         for topic in &request.topics {
@@ -113,9 +117,9 @@ impl GroupCoordinator {
             });
         }
         if offsets.is_empty() {
-            return context.respond(token, GroupResponse::DeleteOffsets(response));
+            return context.respond(token, GroupCoordinatorResponse::DeleteOffsets(response));
         }
-        let then = AfterTombstoneWrite::Respond(token, response);
+        let then = ActionAfterOffsetTombstoneWrite::Respond(token, response);
         write_tombstones(&id, offsets, None, then, &mut context);
     }
 
@@ -134,7 +138,7 @@ impl GroupCoordinator {
             });
             let offsets: Vec<_> = known.collect();
             if !offsets.is_empty() {
-                let then = AfterTombstoneWrite::Nothing;
+                let then = ActionAfterOffsetTombstoneWrite::Nothing;
                 write_tombstones(id, offsets, None, then, &mut context);
             }
         }
@@ -155,7 +159,7 @@ impl GroupCoordinator {
             let group = groups.get_mut(&id).expect("just seen");
             let scan = scan_offsets(group, (&topic, partition), left, (now, retention_ms));
             extend(&id, group, scan.doubtful, &mut context);
-            let then = AfterTombstoneWrite::Nothing;
+            let then = ActionAfterOffsetTombstoneWrite::Nothing;
             match scan.expired.is_empty() {
                 true => self.remove_if_idle(now, &id, out),
                 false => write_tombstones(&id, scan.expired, None, then, &mut context),
@@ -171,7 +175,7 @@ impl GroupCoordinator {
         self.check_retention_at(now.elapsed + 1);
     }
 
-    pub(super) fn check_retention_at(&mut self, at: ElapsedMs) {
+    pub(super) fn check_retention_at(&mut self, at: CoordinatorMonotonicMs) {
         let timer = GroupTimerKey::Retention;
         self.alarms.set(&mut self.retention, at, timer);
     }
@@ -180,7 +184,7 @@ impl GroupCoordinator {
     pub(super) fn finish_removal(
         &mut self,
         now: CoordinatorTime,
-        removal: TombstoneWrite,
+        removal: OffsetTombstoneWrite,
         result: Result<Offset, ErrorCode>,
         out: &mut GroupActions,
     ) {
@@ -192,20 +196,20 @@ impl GroupCoordinator {
         }
         let (groups, mut context) = self.with_context(now, out);
         match removal.then {
-            AfterTombstoneWrite::Nothing => {}
-            AfterTombstoneWrite::Respond(token, mut response) => {
+            ActionAfterOffsetTombstoneWrite::Nothing => {}
+            ActionAfterOffsetTombstoneWrite::Respond(token, mut response) => {
                 let topics = response.topics.iter_mut();
                 for partition in topics.flat_map(|topic| &mut topic.partitions) {
                     if let (Err(error), 0) = (result, partition.error_code) {
                         partition.error_code = commit_error(error).code();
                     }
                 }
-                context.respond(token, GroupResponse::DeleteOffsets(response));
+                context.respond(token, GroupCoordinatorResponse::DeleteOffsets(response));
             }
-            AfterTombstoneWrite::RemoveGroup(token) => {
+            ActionAfterOffsetTombstoneWrite::RemoveGroup(token) => {
                 let error = result.err().map_or(ErrorCode::None, commit_error);
                 if let Some(token) = token {
-                    context.respond(token, GroupResponse::Delete(error));
+                    context.respond(token, GroupCoordinatorResponse::Delete(error));
                 }
                 match (result, groups.get_mut(&id)) {
                     (Ok(_), _) => self.drop_group(&id),
@@ -214,7 +218,7 @@ impl GroupCoordinator {
                 }
                 return;
             }
-            AfterTombstoneWrite::RemoveMore(token, next) => {
+            ActionAfterOffsetTombstoneWrite::RemoveMore(token, next) => {
                 let group = groups
                     .get_mut(&id)
                     .expect("a dead group exists until its offsets are removed");
@@ -223,7 +227,10 @@ impl GroupCoordinator {
                     Err(error) => {
                         group.become_state(GroupState::Empty, now);
                         if let Some(token) = token {
-                            context.respond(token, GroupResponse::Delete(commit_error(error)));
+                            context.respond(
+                                token,
+                                GroupCoordinatorResponse::Delete(commit_error(error)),
+                            );
                         }
                     }
                 }
@@ -284,13 +291,13 @@ fn remove_from(
     let count_max = context.settings.steps_max;
     let (offsets, next) = group.offsets.known_from(&topic, partition, count_max);
     if let Some(next) = next {
-        let then = AfterTombstoneWrite::RemoveMore(token, next);
+        let then = ActionAfterOffsetTombstoneWrite::RemoveMore(token, next);
         return write_tombstones(id, offsets, None, then, context);
     }
     // A group without generations has no record in the log. A tombstone is appended anyway, since
     // the group is removed when an append has finished.
     let last = (group.generation > 0 || offsets.is_empty()).then(|| group_key(id));
-    let then = AfterTombstoneWrite::RemoveGroup(token);
+    let then = ActionAfterOffsetTombstoneWrite::RemoveGroup(token);
     write_tombstones(id, offsets, last, then, context);
 }
 
@@ -299,7 +306,7 @@ fn write_tombstones(
     id: &Rc<str>,
     offsets: Vec<(String, i32)>,
     last: Option<Vec<u8>>,
-    then: AfterTombstoneWrite,
+    then: ActionAfterOffsetTombstoneWrite,
     context: &mut GroupEventContext<'_>,
 ) {
     let mut records: Vec<CoordinatorRecord> = Vec::new();
@@ -308,10 +315,10 @@ fn write_tombstones(
     for (topic, partition) in offsets {
         let key = offset_key(id, &topic, partition);
         if bytes > 0 && bytes + key.len() > BATCH_BYTES_MAX {
-            let removal = TombstoneWrite {
+            let removal = OffsetTombstoneWrite {
                 group: id.clone(),
                 offsets: std::mem::take(&mut batch),
-                then: AfterTombstoneWrite::Nothing,
+                then: ActionAfterOffsetTombstoneWrite::Nothing,
             };
             let full = std::mem::take(&mut records);
             context.append_plain(full, PendingGroupWrite::Removal(removal));
@@ -322,7 +329,7 @@ fn write_tombstones(
         records.push(record::tombstone(key));
     }
     records.extend(last.map(record::tombstone));
-    let removal = TombstoneWrite {
+    let removal = OffsetTombstoneWrite {
         group: id.clone(),
         offsets: batch,
         then,
@@ -385,9 +392,11 @@ fn scan_offsets(
             continue;
         }
         match is_old(committed, since_empty, retention_ms, now) {
-            DurationPassed::No => {}
-            DurationPassed::ByWallClock => scan.doubtful.push((topic.to_owned(), partition)),
-            DurationPassed::Yes => scan.expired.push((topic.to_owned(), partition)),
+            CoordinatorExpiryVerdict::No => {}
+            CoordinatorExpiryVerdict::ByWallClock => {
+                scan.doubtful.push((topic.to_owned(), partition))
+            }
+            CoordinatorExpiryVerdict::Yes => scan.expired.push((topic.to_owned(), partition)),
         }
     }
     scan
@@ -396,27 +405,29 @@ fn scan_offsets(
 /// Whether an offset's retention time has passed.
 fn is_old(
     committed: &CommittedOffset,
-    since_empty: Option<PastEventTime>,
+    since_empty: Option<CoordinatorPastEventTime>,
     retention_ms: i64,
     now: CoordinatorTime,
-) -> DurationPassed {
+) -> CoordinatorExpiryVerdict {
     let since = committed.commit_timestamp;
     let retained = since_empty.unwrap_or(since).passed(retention_ms, now);
     let Some(at) = committed.expire_timestamp else {
         return retained;
     };
     let own_ms = at.0.saturating_sub(since.wall.0);
-    if since.passed(own_ms, now) == DurationPassed::No {
-        return DurationPassed::No;
+    if since.passed(own_ms, now) == CoordinatorExpiryVerdict::No {
+        return CoordinatorExpiryVerdict::No;
     }
     if own_ms <= retention_ms {
-        return DurationPassed::Yes;
+        return CoordinatorExpiryVerdict::Yes;
     }
     // It was extended, and its group may have been in use since then.
     let given_at = at.0.saturating_sub(retention_ms);
     match retained {
-        DurationPassed::ByWallClock if since_empty.is_none_or(|since| since.wall.0 < given_at) => {
-            DurationPassed::Yes
+        CoordinatorExpiryVerdict::ByWallClock
+            if since_empty.is_none_or(|since| since.wall.0 < given_at) =>
+        {
+            CoordinatorExpiryVerdict::Yes
         }
         retained => retained,
     }

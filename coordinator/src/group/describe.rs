@@ -9,7 +9,7 @@ use protocol::messages::list_groups::ListedGroup;
 use super::GroupCoordinator;
 use super::request::ListGroupsFilter;
 use super::state::GroupState;
-use crate::page::{ListingPage, page_of};
+use crate::page::{GroupOrTxnListingPage, page_of};
 
 /// The type of all groups of this protocol (KIP-848).
 const CLASSIC: &str = "classic";
@@ -22,7 +22,7 @@ impl GroupCoordinator {
         &self,
         filter: &ListGroupsFilter,
         after: Option<&str>,
-    ) -> ListingPage<ListedGroup<'static>> {
+    ) -> GroupOrTxnListingPage<ListedGroup<'static>> {
         let wanted = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
         };

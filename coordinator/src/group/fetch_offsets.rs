@@ -9,7 +9,7 @@ use protocol::messages::offset_fetch::{
 
 use super::GroupCoordinator;
 use super::offsets::{CommittedOffset, GroupOffsets};
-use super::request::OffsetFetchInput;
+use super::request::SingleGroupOffsetFetchRequest;
 use super::state::GroupState;
 
 const NO_OFFSET: i64 = -1;
@@ -17,7 +17,7 @@ const NO_OFFSET: i64 = -1;
 impl GroupCoordinator {
     pub(super) fn fetch_offsets(
         &self,
-        request: &OffsetFetchInput,
+        request: &SingleGroupOffsetFetchRequest,
     ) -> OffsetFetchResponseGroup<'static> {
         let group = self.groups.get(&*request.group);
         let group = group.filter(|group| group.state() != GroupState::Dead);

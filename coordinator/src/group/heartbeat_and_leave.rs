@@ -13,7 +13,7 @@ use super::context::GroupEventContext;
 use super::join::{validate_generation, validate_member};
 use super::logged_events::RebalanceCauseKind;
 use super::rebalance::{complete_if_all_joined, leave};
-use super::request::GroupResponse;
+use super::request::GroupCoordinatorResponse;
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::CoordinatorRequestId;
@@ -58,7 +58,7 @@ impl GroupCoordinator {
                 error_code: ErrorCode::CoordinatorNotAvailable.code(),
                 ..Default::default()
             };
-            return context.respond(token, GroupResponse::Leave(response));
+            return context.respond(token, GroupCoordinatorResponse::Leave(response));
         }
         let mut members = Vec::with_capacity(request.members.len());
         for leaving in request.members {
@@ -76,7 +76,7 @@ impl GroupCoordinator {
             members,
             ..Default::default()
         };
-        context.respond(token, GroupResponse::Leave(response));
+        context.respond(token, GroupCoordinatorResponse::Leave(response));
     }
 }
 

@@ -11,12 +11,12 @@ use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
 use super::logged_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
 use super::member::GroupMember;
-use super::pending_write::{PendingGroupWrite, StaticMemberWrite, generation_error};
+use super::pending_write::{PendingGroupWrite, StaticMemberRejoinWrite, generation_error};
 use super::rebalance::{
     complete_if_all_joined, generation_record, join_response, prepare, prepare_if_possible,
     remove_member,
 };
-use super::request::{GroupResponse, JoinGroupInput};
+use super::request::{GroupCoordinatorResponse, JoinGroupRequestWithClient};
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::CoordinatorRequestId;
@@ -31,7 +31,7 @@ const MEMBER_ID_PREFIX_BYTES_MAX: usize = 32_000;
 /// A valid JoinGroup request.
 struct ValidatedJoinRequest {
     token: CoordinatorRequestId,
-    request: JoinGroupInput,
+    request: JoinGroupRequestWithClient,
     protocols: Vec<(String, Vec<u8>)>,
 }
 
@@ -54,7 +54,7 @@ impl GroupCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        mut join: JoinGroupInput,
+        mut join: JoinGroupRequestWithClient,
         out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
@@ -96,7 +96,7 @@ impl GroupCoordinator {
     pub(super) fn finish_static_member(
         &mut self,
         now: CoordinatorTime,
-        change: StaticMemberWrite,
+        change: StaticMemberRejoinWrite,
         result: Result<(), ErrorCode>,
         out: &mut GroupActions,
     ) {
@@ -131,7 +131,7 @@ impl GroupCoordinator {
                 return prepare_if_possible(&change.group, group, cause, &mut context);
             }
         }
-        context.respond(change.token, GroupResponse::Join(response));
+        context.respond(change.token, GroupCoordinatorResponse::Join(response));
     }
 }
 
@@ -234,7 +234,7 @@ fn join_with_id(
     if group.state() == GroupState::Stable {
         response.members.clear();
     }
-    context.respond(joiner.token, GroupResponse::Join(response));
+    context.respond(joiner.token, GroupCoordinatorResponse::Join(response));
 }
 
 fn is_acceptable(group: &ClassicGroup, joiner: &ValidatedJoinRequest) -> Result<(), ErrorCode> {
@@ -284,7 +284,7 @@ pub fn validate_generation(
     }
 }
 
-fn new_member_id(join: &JoinGroupInput) -> Rc<str> {
+fn new_member_id(join: &JoinGroupRequestWithClient) -> Rc<str> {
     let prefix = join.request.group_instance_id.as_deref();
     let prefix = prefix.unwrap_or(&join.client_id);
     let end = prefix.floor_char_boundary(MEMBER_ID_PREFIX_BYTES_MAX);
@@ -383,7 +383,7 @@ fn replace_static(
             group.renew_subscribed();
             let assignment = |member: &str| &*group.member(member).expect("a member").assignment;
             let record = generation_record(id, group, assignment);
-            let change = StaticMemberWrite {
+            let change = StaticMemberRejoinWrite {
                 token,
                 group: id.clone(),
                 generation: group.generation,

@@ -19,10 +19,12 @@ use protocol::messages::offset_commit::{
 
 use super::commit::{NOT_SET, fail, is_longer, response_topics, topics_of};
 use super::context::GroupTimerKey;
-use super::deadlines::GroupTimerState;
-use super::pending_write::{LargeCommitDecision, TopicToCommit, WholeOrPartialCommit};
+use super::deadlines::GroupTimerDeadline;
+use super::pending_write::{
+    LargeOffsetCommitAcceptance, TopicToCommit, WholeOrPartialOffsetCommit,
+};
 use super::record::{BATCH_OVERHEAD_BYTES, offset_record_bytes};
-use super::request::{GroupResponse, OffsetCommitInput};
+use super::request::{GroupCoordinatorResponse, OffsetCommitWithSizeLimit};
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId};
 use crate::time::CoordinatorTime;
@@ -30,16 +32,16 @@ use crate::time::CoordinatorTime;
 /// The large commits in progress.
 #[derive(Default)]
 pub struct LargeOffsetCommits {
-    open: HashMap<CoordinatorRequestId, LargeCommit>,
+    open: HashMap<CoordinatorRequestId, PendingLargeOffsetCommit>,
     coming: VecDeque<CoordinatorRequestId>,
     /// Deadline of the next portion.
-    pub alarm: GroupTimerState,
+    pub alarm: GroupTimerDeadline,
 }
 
-struct LargeCommit {
+struct PendingLargeOffsetCommit {
     request: Rc<OffsetCommitRequest<'static>>,
-    decision: LargeCommitDecision,
-    at: CommitPartitionCursor,
+    decision: LargeOffsetCommitAcceptance,
+    at: OffsetCommitPartitionCursor,
     /// Number of started portions.
     begun: usize,
     /// Responses of the finished portions, by number.
@@ -48,7 +50,7 @@ struct LargeCommit {
 
 /// The next partition of a request.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct CommitPartitionCursor {
+pub struct OffsetCommitPartitionCursor {
     /// Index of the topic in the request.
     pub topic: usize,
     /// Index of the partition in the topic.
@@ -74,10 +76,14 @@ impl LargeOffsetCommits {
     }
 
     /// Takes the next portion.
-    fn next(&mut self, now: CoordinatorTime, partitions_max: usize) -> Option<LargeCommitPortion> {
+    fn next(
+        &mut self,
+        now: CoordinatorTime,
+        partitions_max: usize,
+    ) -> Option<LargeOffsetCommitPortion> {
         let token = *self.coming.front()?;
         let large = self.open.get_mut(&token).expect("coming commits are open");
-        let portion = LargeCommitPortion {
+        let portion = LargeOffsetCommitPortion {
             token,
             number: large.begun,
             decision: large.decision,
@@ -93,10 +99,10 @@ impl LargeOffsetCommits {
 }
 
 /// A part of a large commit.
-struct LargeCommitPortion {
+struct LargeOffsetCommitPortion {
     token: CoordinatorRequestId,
     number: usize,
-    decision: LargeCommitDecision,
+    decision: LargeOffsetCommitAcceptance,
     topics: Vec<TopicToCommit>,
     request: Rc<OffsetCommitRequest<'static>>,
 }
@@ -107,7 +113,7 @@ impl GroupCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        commit: OffsetCommitInput,
+        commit: OffsetCommitWithSizeLimit,
         out: &mut GroupActions,
     ) {
         let request = &commit.request;
@@ -123,14 +129,14 @@ impl GroupCoordinator {
         if may_commit.is_ok() && !is_too_large && commit.batch_bytes_max.is_some() {
             return self.commit_whole(now, token, &commit.request, out);
         }
-        let large = LargeCommit {
+        let large = PendingLargeOffsetCommit {
             decision: match may_commit {
-                Err(error) => LargeCommitDecision::Rejected(error),
-                Ok(()) if is_too_large => LargeCommitDecision::TooLarge,
-                Ok(()) => LargeCommitDecision::Accepted,
+                Err(error) => LargeOffsetCommitAcceptance::Rejected(error),
+                Ok(()) if is_too_large => LargeOffsetCommitAcceptance::TooLarge,
+                Ok(()) => LargeOffsetCommitAcceptance::Accepted,
             },
             request: Rc::new(commit.request),
-            at: CommitPartitionCursor::default(),
+            at: OffsetCommitPartitionCursor::default(),
             begun: 0,
             finished_portions: BTreeMap::new(),
         };
@@ -145,7 +151,7 @@ impl GroupCoordinator {
         let Some(portion) = self.large_commits.next(now, self.settings.steps_max) else {
             return;
         };
-        let part = WholeOrPartialCommit::Portion {
+        let part = WholeOrPartialOffsetCommit::Portion {
             number: portion.number,
             decision: portion.decision,
         };
@@ -153,8 +159,11 @@ impl GroupCoordinator {
         self.commit_topics(now, (portion.token, part), request, topics, out);
         if !self.large_commits.coming.is_empty() {
             let alarm = &mut self.large_commits.alarm;
-            self.alarms
-                .set(alarm, now.elapsed + 1, GroupTimerKey::LargeCommit);
+            self.alarms.set(
+                alarm,
+                now.elapsed + 1,
+                GroupTimerKey::PendingLargeOffsetCommit,
+            );
         }
     }
 
@@ -170,7 +179,7 @@ impl GroupCoordinator {
                     topics,
                     ..Default::default()
                 };
-                let response = GroupResponse::Commit(response);
+                let response = GroupCoordinatorResponse::Commit(response);
                 out.push(CoordinatorAction::Response(token, response));
             }
         }

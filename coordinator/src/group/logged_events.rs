@@ -6,7 +6,7 @@ use protocol::error::ErrorCode;
 
 /// Something that happened to a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupLogEvent {
+pub struct GroupRebalanceLogMessage {
     /// The id of the group.
     pub group: Rc<str>,
     /// The group's generation at that time.

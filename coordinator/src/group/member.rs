@@ -2,7 +2,7 @@
 
 use crate::state_machine::CoordinatorRequestId;
 
-use super::deadlines::GroupTimerState;
+use super::deadlines::GroupTimerDeadline;
 
 #[derive(Clone, Debug, Default)]
 pub struct GroupMember {
@@ -26,7 +26,7 @@ pub struct GroupMember {
     /// It has not completed a rebalance, so it sends no heartbeats yet.
     pub is_new: bool,
     /// The end of its session.
-    pub session: GroupTimerState,
+    pub session: GroupTimerDeadline,
 }
 
 impl GroupMember {

@@ -11,7 +11,7 @@ use protocol::ids::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
 use super::partition_map::TopicPartitionMap;
 use crate::state_machine::CoordinatorWriteId;
-use crate::time::PastEventTime;
+use crate::time::CoordinatorPastEventTime;
 
 type OwnedTopicPartition = (String, i32);
 
@@ -23,13 +23,13 @@ pub struct CommittedOffset {
     pub leader_epoch: LeaderEpoch,
     /// The client's metadata.
     pub metadata: Box<str>,
-    pub commit_timestamp: PastEventTime,
+    pub commit_timestamp: CoordinatorPastEventTime,
     /// When it expires, if set by the client (OffsetCommit versions 2 to 4).
     pub expire_timestamp: Option<TimestampMs>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct AppendedOffset {
+struct CommittedOffsetWithLogPosition {
     at: Offset,
     value: CommittedOffset,
 }
@@ -38,7 +38,7 @@ struct AppendedOffset {
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 struct PendingTxnOffset {
     /// The value in the log.
-    stored: Option<AppendedOffset>,
+    stored: Option<CommittedOffsetWithLogPosition>,
     /// The latest append in flight.
     pending: Option<CoordinatorWriteId>,
 }
@@ -51,7 +51,7 @@ impl PendingTxnOffset {
 
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct GroupOffsets {
-    committed: TopicPartitionMap<AppendedOffset>,
+    committed: TopicPartitionMap<CommittedOffsetWithLogPosition>,
     /// The latest append in flight for each partition.
     pending: TopicPartitionMap<CoordinatorWriteId>,
     transactions: BTreeMap<ProducerId, TopicPartitionMap<PendingTxnOffset>>,
@@ -85,8 +85,11 @@ impl GroupOffsets {
     pub fn put(&mut self, topic: &str, partition: i32, at: Offset, value: CommittedOffset) {
         let newer = self.committed.get(topic, partition);
         if newer.is_none_or(|known| known.at <= at) {
-            self.committed
-                .insert(topic, partition, AppendedOffset { at, value });
+            self.committed.insert(
+                topic,
+                partition,
+                CommittedOffsetWithLogPosition { at, value },
+            );
         }
     }
 
@@ -134,7 +137,7 @@ impl GroupOffsets {
                 open.pending = None;
             }
             if let Some((at, value)) = stored {
-                open.stored = Some(AppendedOffset { at, value });
+                open.stored = Some(CommittedOffsetWithLogPosition { at, value });
             }
         };
         self.change_in_transaction(producer, topic, partition, change);
@@ -149,7 +152,7 @@ impl GroupOffsets {
         at: Offset,
         value: Option<CommittedOffset>,
     ) {
-        let stored = value.map(|value| AppendedOffset { at, value });
+        let stored = value.map(|value| CommittedOffsetWithLogPosition { at, value });
         let change = |open: &mut PendingTxnOffset| open.stored = stored;
         self.change_in_transaction(producer, topic, partition, change);
     }

@@ -20,17 +20,17 @@ pub enum PendingGroupWrite {
     /// the previous generation, whose members then expire.
     EmptyGeneration,
     /// A static member's new id.
-    StaticMember(Box<StaticMemberWrite>),
-    Removal(TombstoneWrite),
+    StaticMember(Box<StaticMemberRejoinWrite>),
+    Removal(OffsetTombstoneWrite),
     /// Extended retention of offsets.
-    Extension(RetentionExtensionWrite),
+    Extension(OffsetRetentionExtensionWrite),
 }
 
 /// Offsets being appended.
 pub struct OffsetCommitWrite {
     /// The waiting request.
     pub token: CoordinatorRequestId,
-    pub part: WholeOrPartialCommit,
+    pub part: WholeOrPartialOffsetCommit,
     pub group: Rc<str>,
     /// The producer, if the commit is transactional.
     pub producer: Option<ProducerId>,
@@ -40,19 +40,19 @@ pub struct OffsetCommitWrite {
 
 /// The part of a request that a commit covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum WholeOrPartialCommit {
+pub enum WholeOrPartialOffsetCommit {
     Whole,
     /// Some of its partitions.
     Portion {
         number: usize,
         /// The decision on the whole request.
-        decision: LargeCommitDecision,
+        decision: LargeOffsetCommitAcceptance,
     },
 }
 
 /// The decision on a large commit, made when it arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum LargeCommitDecision {
+pub enum LargeOffsetCommitAcceptance {
     /// Each portion is appended if it is still allowed.
     Accepted,
     Rejected(ErrorCode),
@@ -81,7 +81,7 @@ pub struct GroupAssignmentWrite {
 }
 
 /// A restarted static member with a new id, in a group that does not rebalance.
-pub struct StaticMemberWrite {
+pub struct StaticMemberRejoinWrite {
     /// Its waiting JoinGroup request.
     pub token: CoordinatorRequestId,
     pub group: Rc<str>,
@@ -94,22 +94,22 @@ pub struct StaticMemberWrite {
 }
 
 /// Tombstones for offsets, and possibly for the group itself.
-pub struct TombstoneWrite {
+pub struct OffsetTombstoneWrite {
     pub group: Rc<str>,
     /// Topics and partitions.
     pub offsets: Vec<(String, i32)>,
-    pub then: AfterTombstoneWrite,
+    pub then: ActionAfterOffsetTombstoneWrite,
 }
 
 /// Offsets with extended retention.
-pub struct RetentionExtensionWrite {
+pub struct OffsetRetentionExtensionWrite {
     pub group: Rc<str>,
     /// Topics and partitions with the recorded values.
     pub offsets: Vec<(String, i32, CommittedOffset)>,
 }
 
 /// The next step after appending tombstones.
-pub enum AfterTombstoneWrite {
+pub enum ActionAfterOffsetTombstoneWrite {
     /// No request waits for the tombstones.
     Nothing,
     Respond(CoordinatorRequestId, OffsetDeleteResponse<'static>),

@@ -14,7 +14,7 @@ use super::context::{GroupEventContext, GroupTimerKey, millis};
 use super::logged_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
 use super::pending_write::PendingGroupWrite;
 use super::record;
-use super::request::GroupResponse;
+use super::request::GroupCoordinatorResponse;
 use super::state::GroupState;
 use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
 
@@ -138,7 +138,7 @@ fn complete(id: &Rc<str>, group: &mut ClassicGroup, context: &mut GroupEventCont
     for member in group.member_ids() {
         if let Some(token) = group.set_join_request(&member, None) {
             let response = join_response(group, &member);
-            context.respond(token, GroupResponse::Join(response));
+            context.respond(token, GroupCoordinatorResponse::Join(response));
         }
         let state = group.existing_mut(&member);
         state.is_new = false;
@@ -205,7 +205,7 @@ pub fn send_assignment(
         assignment: Cow::Owned(group.existing_mut(member).assignment.clone()),
         ..Default::default()
     };
-    context.respond(token, GroupResponse::Sync(response));
+    context.respond(token, GroupCoordinatorResponse::Sync(response));
     context.renew_session(id, member, group.existing_mut(member));
 }
 

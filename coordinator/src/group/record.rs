@@ -9,11 +9,11 @@ use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::group::{
     GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
-use protocol::wire::{DecodeError, Decoder};
+use protocol::wire::{DecodeError, WireDecoder};
 
 use super::offsets::CommittedOffset;
 use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError, encoded};
-use crate::time::PastEventTime;
+use crate::time::CoordinatorPastEventTime;
 
 const OFFSET_KEY_VERSION: i16 = OffsetCommitKey::VERSION_MAX;
 const GROUP_KEY_VERSION: i16 = GroupMetadataKey::VERSION_MAX;
@@ -33,7 +33,7 @@ pub enum GroupRecordKey<'a> {
 
 impl<'a> GroupRecordKey<'a> {
     pub fn decode(bytes: &'a [u8]) -> Result<GroupRecordKey<'a>, CoordinatorReplayError> {
-        let mut decoder = Decoder::new(bytes);
+        let mut decoder = WireDecoder::new(bytes);
         let version = version_of(&mut decoder)?;
         Ok(match version {
             OffsetCommitKey::VERSION_MIN..=OffsetCommitKey::VERSION_MAX => {
@@ -123,27 +123,27 @@ pub fn tombstone(key: Vec<u8>) -> CoordinatorRecord {
 
 /// Decodes a group's generation, and returns the version of its layout.
 pub fn decode_group(bytes: &[u8]) -> Result<(GroupMetadataValue<'_>, i16), CoordinatorReplayError> {
-    let mut decoder = Decoder::new(bytes);
+    let mut decoder = WireDecoder::new(bytes);
     let version = version_of(&mut decoder)?;
     let value = GroupMetadataValue::decode(&mut decoder, version).map_err(known_version)?;
     Ok((value, version))
 }
 
 pub fn decode_offset(bytes: &[u8]) -> Result<CommittedOffset, CoordinatorReplayError> {
-    let mut decoder = Decoder::new(bytes);
+    let mut decoder = WireDecoder::new(bytes);
     let version = version_of(&mut decoder)?;
     let value = OffsetCommitValue::decode(&mut decoder, version).map_err(known_version)?;
     Ok(CommittedOffset {
         offset: Offset(value.offset),
         leader_epoch: LeaderEpoch(value.leader_epoch),
         metadata: value.metadata.into(),
-        commit_timestamp: PastEventTime::recorded(TimestampMs(value.commit_timestamp)),
+        commit_timestamp: CoordinatorPastEventTime::recorded(TimestampMs(value.commit_timestamp)),
         expire_timestamp: (value.expire_timestamp != -1)
             .then_some(TimestampMs(value.expire_timestamp)),
     })
 }
 
-fn version_of(decoder: &mut Decoder<'_>) -> Result<i16, DecodeError> {
+fn version_of(decoder: &mut WireDecoder<'_>) -> Result<i16, DecodeError> {
     let version = decoder.i16();
     decoder.finish(version)
 }
@@ -172,7 +172,9 @@ mod tests {
                 offset: Offset(7),
                 leader_epoch: LeaderEpoch(3),
                 metadata: metadata.into(),
-                commit_timestamp: PastEventTime::recorded(TimestampMs(1_700_000_000_000)),
+                commit_timestamp: CoordinatorPastEventTime::recorded(TimestampMs(
+                    1_700_000_000_000,
+                )),
                 expire_timestamp,
             };
             let (group, topic) = ("readers", "a-topic-with-a-name");

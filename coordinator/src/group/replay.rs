@@ -14,7 +14,7 @@ use super::rebalance::prepare;
 use super::record::{self, GroupRecordKey};
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
-use crate::state_machine::{CoordinatorReplayError, ReplayedBatchInfo};
+use crate::state_machine::{CoordinatorReplayBatchMetadata, CoordinatorReplayError};
 use crate::time::CoordinatorTime;
 
 /// Records of groups from this version on have a rebalance timeout.
@@ -23,7 +23,7 @@ const REBALANCE_TIMEOUT_SINCE: i16 = 1;
 impl GroupCoordinator {
     pub(super) fn replay_record(
         &mut self,
-        origin: &ReplayedBatchInfo,
+        origin: &CoordinatorReplayBatchMetadata,
         at: Offset,
         key: &[u8],
         value: Option<&[u8]>,

@@ -15,14 +15,14 @@ use protocol::messages::offset_fetch::{OffsetFetchRequestTopics, OffsetFetchResp
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
-use crate::page::ListingPage;
+use crate::page::GroupOrTxnListingPage;
 
 /// A request for one group, or for all groups of this partition. The caller has checked
-/// [`GroupRequest::rejection`].
+/// [`GroupCoordinatorRequest::rejection`].
 #[derive(Clone, PartialEq, Debug)]
-pub enum GroupRequest {
+pub enum GroupCoordinatorRequest {
     /// JoinGroup.
-    Join(Box<JoinGroupInput>),
+    Join(Box<JoinGroupRequestWithClient>),
     /// SyncGroup.
     Sync(Box<SyncGroupRequest<'static>>),
     /// Heartbeat.
@@ -30,11 +30,11 @@ pub enum GroupRequest {
     /// LeaveGroup. In versions before 3, the member is also in `members`.
     Leave(Box<LeaveGroupRequest<'static>>),
     /// OffsetCommit for existing partitions.
-    Commit(Box<OffsetCommitInput>),
+    Commit(Box<OffsetCommitWithSizeLimit>),
     /// TxnOffsetCommit for existing partitions.
-    TxnCommit(Box<TxnOffsetCommitInput>),
+    TxnCommit(Box<TxnOffsetCommitWithSizeLimit>),
     /// OffsetFetch.
-    Fetch(OffsetFetchInput),
+    Fetch(SingleGroupOffsetFetchRequest),
     /// ListGroups: one page, ordered by id, starting after this one.
     List(ListGroupsFilter, Option<String>),
     /// DescribeGroups for one group.
@@ -47,24 +47,24 @@ pub enum GroupRequest {
     TopicsDeleted(Vec<String>),
 }
 
-impl GroupRequest {
+impl GroupCoordinatorRequest {
     /// The error for requests that are invalid in any state, also while the partition is being
     /// loaded: an empty group id is allowed only for offsets, as old clients use it.
     #[must_use]
     pub fn rejection(&self) -> Option<ErrorCode> {
         let group = match self {
-            GroupRequest::Join(join) => &join.request.group_id,
-            GroupRequest::Sync(body) => &body.group_id,
-            GroupRequest::Heartbeat(body) => &body.group_id,
-            GroupRequest::Leave(body) => &body.group_id,
-            GroupRequest::TxnCommit(body) => &body.request.group_id,
-            GroupRequest::DeleteOffsets(body) => &body.group_id,
-            GroupRequest::Commit(_)
-            | GroupRequest::Fetch(_)
-            | GroupRequest::List(..)
-            | GroupRequest::Describe(_)
-            | GroupRequest::Delete(_)
-            | GroupRequest::TopicsDeleted(_) => return None,
+            GroupCoordinatorRequest::Join(join) => &join.request.group_id,
+            GroupCoordinatorRequest::Sync(body) => &body.group_id,
+            GroupCoordinatorRequest::Heartbeat(body) => &body.group_id,
+            GroupCoordinatorRequest::Leave(body) => &body.group_id,
+            GroupCoordinatorRequest::TxnCommit(body) => &body.request.group_id,
+            GroupCoordinatorRequest::DeleteOffsets(body) => &body.group_id,
+            GroupCoordinatorRequest::Commit(_)
+            | GroupCoordinatorRequest::Fetch(_)
+            | GroupCoordinatorRequest::List(..)
+            | GroupCoordinatorRequest::Describe(_)
+            | GroupCoordinatorRequest::Delete(_)
+            | GroupCoordinatorRequest::TopicsDeleted(_) => return None,
         };
         group.is_empty().then_some(ErrorCode::InvalidGroupId)
     }
@@ -72,7 +72,7 @@ impl GroupRequest {
 
 /// The response to the request of the same name.
 #[derive(Clone, PartialEq, Debug)]
-pub enum GroupResponse {
+pub enum GroupCoordinatorResponse {
     /// The generation, or an error. Before version 7, a missing protocol name is sent as an empty
     /// one.
     Join(JoinGroupResponse<'static>),
@@ -89,7 +89,7 @@ pub enum GroupResponse {
     /// The committed offsets.
     Fetch(OffsetFetchResponseGroup<'static>),
     /// One page of groups.
-    List(ListingPage<ListedGroup<'static>>),
+    List(GroupOrTxnListingPage<ListedGroup<'static>>),
     /// The group; in state `Dead` if it does not exist.
     Describe(DescribedGroup<'static>),
     /// NONE, or an error.
@@ -103,7 +103,7 @@ pub enum GroupResponse {
 /// A JoinGroup request and its sender. In version 0, the rebalance timeout equals the session
 /// timeout.
 #[derive(Clone, PartialEq, Debug)]
-pub struct JoinGroupInput {
+pub struct JoinGroupRequestWithClient {
     /// As the client sent it.
     pub request: JoinGroupRequest<'static>,
     /// The client's `client.id`.
@@ -122,16 +122,16 @@ pub struct JoinGroupInput {
 /// An OffsetCommit request with the maximum size of its batch; the log would reject a larger one.
 /// No limit if the log compresses batches.
 #[derive(Clone, PartialEq, Debug)]
-pub struct OffsetCommitInput {
+pub struct OffsetCommitWithSizeLimit {
     /// As the client sent it.
     pub request: OffsetCommitRequest<'static>,
     /// Maximum size of the batch, in bytes.
     pub batch_bytes_max: Option<usize>,
 }
 
-/// A TxnOffsetCommit, with the same limit as [`OffsetCommitInput`].
+/// A TxnOffsetCommit, with the same limit as [`OffsetCommitWithSizeLimit`].
 #[derive(Clone, PartialEq, Debug)]
-pub struct TxnOffsetCommitInput {
+pub struct TxnOffsetCommitWithSizeLimit {
     /// As the client sent it.
     pub request: TxnOffsetCommitRequest<'static>,
     /// Maximum size of the batch, in bytes.
@@ -140,7 +140,7 @@ pub struct TxnOffsetCommitInput {
 
 /// One group's part of an OffsetFetch request.
 #[derive(Clone, PartialEq, Debug)]
-pub struct OffsetFetchInput {
+pub struct SingleGroupOffsetFetchRequest {
     /// Id of the group.
     pub group: String,
     /// The requested partitions; `None` for all with an offset.

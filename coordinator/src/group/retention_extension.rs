@@ -14,10 +14,10 @@ use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, millis};
 use super::delete_and_expire::BATCH_BYTES_MAX;
 use super::offsets::CommittedOffset;
-use super::pending_write::{PendingGroupWrite, RetentionExtensionWrite};
+use super::pending_write::{OffsetRetentionExtensionWrite, PendingGroupWrite};
 use super::record;
 use crate::state_machine::CoordinatorWriteId;
-use crate::time::PastEventTime;
+use crate::time::CoordinatorPastEventTime;
 
 /// Records a new expiry time for these offsets of a group. Excludes offsets that an open
 /// transaction may replace: its value is before this record in the log, and would be lost.
@@ -43,7 +43,7 @@ pub(super) fn extend(
             let offset = CommittedOffset {
                 // Earlier than now by any clock, so that the time to the expiry exceeds the
                 // retention time. This marks extended offsets.
-                commit_timestamp: PastEventTime::recorded(committed.min(now - 1)),
+                commit_timestamp: CoordinatorPastEventTime::recorded(committed.min(now - 1)),
                 expire_timestamp,
                 // Records with an expiry time have no field for it.
                 leader_epoch: LeaderEpoch::NONE,
@@ -57,7 +57,7 @@ pub(super) fn extend(
         }
         let is_full = bytes >= BATCH_BYTES_MAX || left.peek().is_none();
         if is_full && !records.is_empty() {
-            let extension = RetentionExtensionWrite {
+            let extension = OffsetRetentionExtensionWrite {
                 group: id.clone(),
                 offsets: std::mem::take(&mut extended),
             };
@@ -73,7 +73,7 @@ impl GroupCoordinator {
     pub(super) fn finish_extension(
         &mut self,
         write: CoordinatorWriteId,
-        extension: RetentionExtensionWrite,
+        extension: OffsetRetentionExtensionWrite,
         result: Result<Offset, ErrorCode>,
     ) {
         let Some(group) = self.groups.get_mut(&extension.group) else {

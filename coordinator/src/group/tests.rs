@@ -13,18 +13,19 @@ use protocol::messages::offset_commit::{
 };
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use super::logged_events::RebalanceEvent;
 use super::request::{
-    GroupRequest, GroupResponse, JoinGroupInput, OffsetCommitInput, OffsetFetchInput,
+    GroupCoordinatorRequest, GroupCoordinatorResponse, JoinGroupRequestWithClient,
+    OffsetCommitWithSizeLimit, SingleGroupOffsetFetchRequest,
 };
 use super::{GroupCoordinator, GroupCoordinatorSettings};
 use crate::state_machine::{
-    CoordinatorAction, CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId,
-    ReplayedBatchInfo,
+    CoordinatorAction, CoordinatorReplayBatchMetadata, CoordinatorRequestId,
+    CoordinatorStateMachine, CoordinatorWriteId,
 };
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 mod commit;
 mod expiry;
@@ -42,7 +43,7 @@ struct Harness {
     log: Vec<(Vec<u8>, Vec<u8>)>,
     /// Number of records in each append.
     appends: Vec<usize>,
-    responses: BTreeMap<CoordinatorRequestId, GroupResponse>,
+    responses: BTreeMap<CoordinatorRequestId, GroupCoordinatorResponse>,
     reports: Vec<RebalanceEvent>,
     /// If set, appends are collected here, and the test finishes them.
     held: Option<Vec<CoordinatorWriteId>>,
@@ -69,7 +70,7 @@ impl Harness {
             groups: GroupCoordinator::new(settings),
             now: CoordinatorTime {
                 wall: TimestampMs(1_000_000),
-                elapsed: ElapsedMs(0),
+                elapsed: CoordinatorMonotonicMs(0),
             },
             last: 0,
             end: 0,
@@ -79,7 +80,7 @@ impl Harness {
             reports: Vec::new(),
             held: None,
         };
-        let origin = ReplayedBatchInfo {
+        let origin = CoordinatorReplayBatchMetadata {
             producer: None,
             timestamp: harness.now.wall,
         };
@@ -125,7 +126,7 @@ impl Harness {
         }
     }
 
-    fn ask(&mut self, request: GroupRequest) -> CoordinatorRequestId {
+    fn ask(&mut self, request: GroupCoordinatorRequest) -> CoordinatorRequestId {
         self.last += 1;
         let token = CoordinatorRequestId(self.last);
         let mut out = Vec::new();
@@ -153,19 +154,21 @@ impl Harness {
     }
 
     fn join(&mut self, request: JoinGroupRequest<'static>, version: i16) -> CoordinatorRequestId {
-        self.ask(GroupRequest::Join(Box::new(JoinGroupInput {
-            requires_known_id: version >= 4 && request.group_instance_id.is_none(),
-            may_skip_assignment: version >= 9,
-            client_id: "client".to_owned(),
-            client_host: "/127.0.0.1".to_owned(),
-            random_id: Uuid([self.last as u8; 16]),
-            request,
-        })))
+        self.ask(GroupCoordinatorRequest::Join(Box::new(
+            JoinGroupRequestWithClient {
+                requires_known_id: version >= 4 && request.group_instance_id.is_none(),
+                may_skip_assignment: version >= 9,
+                client_id: "client".to_owned(),
+                client_host: "/127.0.0.1".to_owned(),
+                random_id: Uuid([self.last as u8; 16]),
+                request,
+            },
+        )))
     }
 
     fn joined(&self, token: CoordinatorRequestId) -> Option<&JoinGroupResponse<'static>> {
         match self.responses.get(&token)? {
-            GroupResponse::Join(response) => Some(response),
+            GroupCoordinatorResponse::Join(response) => Some(response),
             other => panic!("{other:?}"),
         }
     }
@@ -200,15 +203,17 @@ impl Harness {
             }],
             ..Default::default()
         };
-        self.ask(GroupRequest::Commit(Box::new(OffsetCommitInput {
-            request,
-            batch_bytes_max,
-        })))
+        self.ask(GroupCoordinatorRequest::Commit(Box::new(
+            OffsetCommitWithSizeLimit {
+                request,
+                batch_bytes_max,
+            },
+        )))
     }
 
     /// The partitions and error codes of a commit's response, if available.
     fn codes(&self, token: CoordinatorRequestId) -> Option<Vec<(i32, i16)>> {
-        let GroupResponse::Commit(response) = self.responses.get(&token)? else {
+        let GroupCoordinatorResponse::Commit(response) = self.responses.get(&token)? else {
             panic!("a commit gets the response of a commit");
         };
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -222,13 +227,15 @@ impl Harness {
     fn commit(&mut self, member: &str, generation: i32, topic: &str) -> i16 {
         let token = self.begin_commit(member, generation, (topic, 1), None);
         match &self.responses[&token] {
-            GroupResponse::Commit(response) => response.topics[0].partitions[0].error_code,
+            GroupCoordinatorResponse::Commit(response) => {
+                response.topics[0].partitions[0].error_code
+            }
             other => panic!("{other:?}"),
         }
     }
 
     fn committed(&self) -> Vec<String> {
-        let fetch = OffsetFetchInput {
+        let fetch = SingleGroupOffsetFetchRequest {
             group: "g".to_owned(),
             topics: None,
             require_stable: false,
@@ -265,9 +272,9 @@ impl Harness {
             }],
             ..Default::default()
         };
-        let token = self.ask(GroupRequest::Sync(Box::new(sync)));
+        let token = self.ask(GroupCoordinatorRequest::Sync(Box::new(sync)));
         assert!(
-            matches!(&self.responses[&token], GroupResponse::Sync(response_topics) if *response_topics.assignment == [1])
+            matches!(&self.responses[&token], GroupCoordinatorResponse::Sync(response_topics) if *response_topics.assignment == [1])
         );
         id
     }
@@ -279,7 +286,7 @@ fn of_consumer(protocols: &[(&'static str, &'static str)]) -> JoinGroupRequest<'
             topics: vec![(*topic).into()],
             ..Default::default()
         };
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         encoder.i16(1);
         subscription
             .encode(&mut encoder, 1)

@@ -8,12 +8,12 @@ use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 use protocol::messages::{describe_transactions, list_transactions};
 
-use super::TxnResponse;
+use super::TxnCoordinatorResponse;
 use super::metadata::TransactionMetadata;
 use super::state::TransactionState;
 use super::transactional_ids::TransactionCoordinator;
-use crate::page::{ListingPage, page_of};
-use crate::time::{CoordinatorTime, DurationPassed};
+use crate::page::{GroupOrTxnListingPage, page_of};
+use crate::time::{CoordinatorExpiryVerdict, CoordinatorTime};
 
 /// A filter for transactional ids; all parts must match.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,16 +56,16 @@ impl ListTransactionsFilter {
         let states = self.states.as_ref();
         let by_state = states.is_none_or(|states| states.contains(&metadata.state));
         let longer_ms = self.duration_ms.saturating_add(1);
-        let by_age =
-            self.duration_ms < 0 || metadata.started.passed(longer_ms, now) != DurationPassed::No;
+        let by_age = self.duration_ms < 0
+            || metadata.started.passed(longer_ms, now) != CoordinatorExpiryVerdict::No;
         by_producer && by_state && by_age
     }
 }
 
 impl TransactionCoordinator {
-    pub(super) fn describe(&self, id: &str) -> TxnResponse {
+    pub(super) fn describe(&self, id: &str) -> TxnCoordinatorResponse {
         let Some(transaction) = self.transactions.get(id) else {
-            return TxnResponse::Rejected(ErrorCode::TransactionalIdNotFound);
+            return TxnCoordinatorResponse::Rejected(ErrorCode::TransactionalIdNotFound);
         };
         let metadata = &transaction.metadata;
         let mut topics: Vec<describe_transactions::TopicData<'static>> = Vec::new();
@@ -79,7 +79,7 @@ impl TransactionCoordinator {
             let topic = topics.last_mut().expect("a topic was just added");
             topic.partitions.push(partition.partition.0);
         }
-        TxnResponse::Described(describe_transactions::TransactionState {
+        TxnCoordinatorResponse::Described(describe_transactions::TransactionState {
             error_code: ErrorCode::None.code(),
             transactional_id: Cow::Owned(id.to_owned()),
             transaction_state: Cow::Borrowed(metadata.state.name()),
@@ -96,7 +96,7 @@ impl TransactionCoordinator {
         now: CoordinatorTime,
         filter: &ListTransactionsFilter,
         after: Option<&str>,
-    ) -> ListingPage<list_transactions::TransactionState<'static>> {
+    ) -> GroupOrTxnListingPage<list_transactions::TransactionState<'static>> {
         page_of(&self.transactions, after, |id, transaction| {
             let metadata = &transaction.metadata;
             let listed = || list_transactions::TransactionState {

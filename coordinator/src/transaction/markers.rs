@@ -5,8 +5,8 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 
 use super::metadata::PendingTxnOperationKind;
-use super::transactional_ids::{AfterTxnTransition, TransactionCoordinator, TxnActions};
-use super::{TxnCoordinatorEffect, TxnMarkers, TxnMarkersId, TxnTopicPartition};
+use super::transactional_ids::{ActionAfterTxnTransition, TransactionCoordinator, TxnActions};
+use super::{TxnCoordinatorEffect, TxnMarkerWriteAttemptId, TxnMarkers, TxnTopicPartition};
 use crate::state_machine::CoordinatorAction;
 use crate::time::CoordinatorTime;
 
@@ -28,13 +28,13 @@ impl TransactionCoordinator {
         id: &Arc<str>,
         out: &mut TxnActions,
     ) {
-        let markers = TxnMarkersId(self.next_id());
+        let markers = TxnMarkerWriteAttemptId(self.next_id());
         let transaction = self.transactions.get_mut(id).expect("an existing id");
         let metadata = &transaction.metadata;
         let result = metadata.result().expect("a decided transaction");
         if metadata.partitions.is_empty() {
             let to = metadata.completed(now);
-            return self.record(id.clone(), to, AfterTxnTransition::Completed, out);
+            return self.record(id.clone(), to, ActionAfterTxnTransition::Completed, out);
         }
         transaction.pending = Some(PendingTxnOperationKind::Markers);
         self.marking.insert(markers, id.clone());
@@ -54,7 +54,7 @@ impl TransactionCoordinator {
     pub fn on_markers(
         &mut self,
         now: CoordinatorTime,
-        markers: TxnMarkersId,
+        markers: TxnMarkerWriteAttemptId,
         results: Vec<(TxnTopicPartition, ErrorCode)>,
         out: &mut TxnActions,
     ) {

@@ -13,7 +13,7 @@ use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
 use super::TxnTopicPartition;
 use super::state::TransactionState;
 use crate::state_machine::ProducerIdAndEpoch;
-use crate::time::{CoordinatorTime, DurationPassed, PastEventTime};
+use crate::time::{CoordinatorExpiryVerdict, CoordinatorPastEventTime, CoordinatorTime};
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
 const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
@@ -33,8 +33,8 @@ pub(super) struct TransactionMetadata {
     pub(super) partitions: BTreeSet<TxnTopicPartition>,
     /// When the latest transaction got its first partition. Not recorded for an id in state
     /// `Empty`, so lost by a reload.
-    pub(super) started: PastEventTime,
-    pub(super) updated: PastEventTime,
+    pub(super) started: CoordinatorPastEventTime,
+    pub(super) updated: CoordinatorPastEventTime,
 }
 
 /// A transactional id: its metadata and the pending change.
@@ -64,7 +64,7 @@ pub(super) enum PendingTxnOperationKind {
 
 /// The result of InitProducerId.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum InitProducerIdOutcome {
+pub(super) enum InitProducerIdDecision {
     /// The metadata to record, with the assigned producer.
     Next(TransactionMetadata),
     /// The epochs of the producer id are exhausted: a new producer id is needed.
@@ -95,7 +95,7 @@ impl TransactionalIdEntry {
             timeout_ms,
             state: TransactionState::Empty,
             partitions: BTreeSet::new(),
-            started: PastEventTime::recorded(TimestampMs::NONE),
+            started: CoordinatorPastEventTime::recorded(TimestampMs::NONE),
             updated: now.stamp(),
         })
     }
@@ -122,7 +122,7 @@ impl TransactionMetadata {
         timeout_ms: i32,
         fresh: Option<ProducerId>,
         now: CoordinatorTime,
-    ) -> Result<InitProducerIdOutcome, ErrorCode> {
+    ) -> Result<InitProducerIdDecision, ErrorCode> {
         if expected.is_some_and(|expected| !self.could_be(expected)) {
             return Err(ErrorCode::ProducerFenced);
         }
@@ -130,7 +130,7 @@ impl TransactionMetadata {
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
                 return Err(ErrorCode::ConcurrentTransactions);
             }
-            TransactionState::Ongoing => return Ok(InitProducerIdOutcome::Fences),
+            TransactionState::Ongoing => return Ok(InitProducerIdDecision::Fences),
             TransactionState::Empty
             | TransactionState::CompleteCommit
             | TransactionState::CompleteAbort => {}
@@ -143,14 +143,14 @@ impl TransactionMetadata {
         let uses_epoch = expected_epoch.is_none_or(|expected| expected == epoch);
         let (id, (epoch, last_epoch)) = if uses_epoch && is_exhausted(epoch) {
             let Some(id) = fresh else {
-                return Ok(InitProducerIdOutcome::NeedsProducerId);
+                return Ok(InitProducerIdDecision::NeedsProducerId);
             };
             let last_epoch = expected_epoch.unwrap_or(ProducerEpoch::NONE);
             (id, (ProducerEpoch(0), last_epoch))
         } else {
             (self.producer.id, self.next_epoch(expected_epoch)?)
         };
-        Ok(InitProducerIdOutcome::Next(TransactionMetadata {
+        Ok(InitProducerIdDecision::Next(TransactionMetadata {
             producer: ProducerIdAndEpoch { id, epoch },
             last_producer_id: self.producer.id,
             last_epoch,
@@ -217,12 +217,13 @@ impl TransactionMetadata {
     pub(super) fn has_timed_out(&self, now: CoordinatorTime) -> bool {
         let timeout_ms = i64::from(self.timeout_ms);
         self.state == TransactionState::Ongoing
-            && self.started.passed(timeout_ms + 1, now) != DurationPassed::No
+            && self.started.passed(timeout_ms + 1, now) != CoordinatorExpiryVerdict::No
     }
 
     /// Whether the id has expired.
     pub(super) fn is_expired(&self, now: CoordinatorTime, expiration_ms: i64) -> bool {
-        self.state.may_expire() && self.updated.passed(expiration_ms, now) != DurationPassed::No
+        self.state.may_expire()
+            && self.updated.passed(expiration_ms, now) != CoordinatorExpiryVerdict::No
     }
 
     /// Whether a producer with id and epoch `expected` may use this id: the current producer; the

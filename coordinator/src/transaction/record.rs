@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::records::transaction::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
-use protocol::wire::{DecodeError, Decoder};
+use protocol::wire::{DecodeError, WireDecoder};
 
 use super::TxnTopicPartition;
 use super::metadata::{TransactionMetadata, TransactionalIdEntry};
@@ -17,7 +17,7 @@ use super::state::TransactionState;
 use crate::state_machine::{
     CoordinatorRecord, CoordinatorReplayError, ProducerIdAndEpoch, encoded,
 };
-use crate::time::PastEventTime;
+use crate::time::CoordinatorPastEventTime;
 
 const KEY_VERSION: i16 = 0;
 const VALUE_VERSION: i16 = 0;
@@ -78,7 +78,7 @@ pub(super) fn decode(
     if version != KEY_VERSION {
         return Err(CoordinatorReplayError::UnknownVersion(version));
     }
-    let key = TransactionLogKey::decode(&mut Decoder::new(key), version)?;
+    let key = TransactionLogKey::decode(&mut WireDecoder::new(key), version)?;
     let transaction = value.map(decode_value).transpose()?;
     Ok((key.transactional_id.as_ref().into(), transaction))
 }
@@ -88,7 +88,7 @@ fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayE
     if !(TransactionLogValue::VERSION_MIN..=TransactionLogValue::VERSION_MAX).contains(&version) {
         return Err(CoordinatorReplayError::UnknownVersion(version));
     }
-    let value = TransactionLogValue::decode(&mut Decoder::from_peer(value), version)?;
+    let value = TransactionLogValue::decode(&mut WireDecoder::from_peer(value), version)?;
     let state = match TransactionState::of_id(value.transaction_status) {
         None | Some(TransactionState::Dead | TransactionState::PrepareEpochFence) => {
             let reason = "the state is never recorded";
@@ -119,13 +119,17 @@ fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayE
         timeout_ms: value.transaction_timeout_ms,
         state,
         partitions,
-        started: PastEventTime::recorded(TimestampMs(value.transaction_start_timestamp_ms)),
-        updated: PastEventTime::recorded(TimestampMs(value.transaction_last_update_timestamp_ms)),
+        started: CoordinatorPastEventTime::recorded(TimestampMs(
+            value.transaction_start_timestamp_ms,
+        )),
+        updated: CoordinatorPastEventTime::recorded(TimestampMs(
+            value.transaction_last_update_timestamp_ms,
+        )),
     }))
 }
 
 fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), DecodeError> {
-    let mut decoder = Decoder::new(bytes);
+    let mut decoder = WireDecoder::new(bytes);
     let version = decoder.i16();
     decoder.status()?;
     Ok((version, &bytes[size_of::<i16>()..]))
@@ -150,8 +154,8 @@ mod tests {
             timeout_ms: 60_000,
             state,
             partitions: [partition("b", 2), partition("a", 1), partition("b", 0)].into(),
-            started: PastEventTime::recorded(TimestampMs(40)),
-            updated: PastEventTime::recorded(TimestampMs(50)),
+            started: CoordinatorPastEventTime::recorded(TimestampMs(40)),
+            updated: CoordinatorPastEventTime::recorded(TimestampMs(50)),
         }
     }
 
@@ -181,7 +185,7 @@ mod tests {
             }
             let record = of("an id", &metadata);
             if state == TransactionState::Empty {
-                metadata.started = PastEventTime::recorded(TimestampMs::NONE);
+                metadata.started = CoordinatorPastEventTime::recorded(TimestampMs::NONE);
             }
             let (id, read) = decode(&record.key, record.value.as_deref()).unwrap();
             assert_eq!(&*id, "an id");

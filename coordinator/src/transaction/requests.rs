@@ -7,12 +7,14 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use super::metadata::{InitProducerIdOutcome, PendingTxnOperationKind, TransactionalIdEntry};
+use super::metadata::{InitProducerIdDecision, PendingTxnOperationKind, TransactionalIdEntry};
 use super::state::TransactionState;
 use super::transactional_ids::{
-    AfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, reject, respond,
+    ActionAfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, reject, respond,
 };
-use super::{TxnCoordinatorEffect, TxnRequest, TxnResponse, TxnTopicPartition};
+use super::{
+    TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition,
+};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, ProducerIdAndEpoch};
 use crate::time::CoordinatorTime;
 
@@ -29,14 +31,14 @@ impl TransactionCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        request: TxnRequest,
+        request: TxnCoordinatorRequest,
         out: &mut TxnActions,
     ) {
         if let Some(rejection) = request.rejection(self.settings.timeout_ms_max) {
             return reject(token, rejection, out);
         }
         match request {
-            TxnRequest::InitProducerId {
+            TxnCoordinatorRequest::InitProducerId {
                 transactional_id,
                 timeout_ms,
                 expected,
@@ -48,31 +50,31 @@ impl TransactionCoordinator {
                 };
                 self.initialise(now, token, pending_init, None, out);
             }
-            TxnRequest::AddPartitions {
+            TxnCoordinatorRequest::AddPartitions {
                 transactional_id,
                 producer,
                 partitions,
             } => self.add_partitions(now, token, (transactional_id, producer), partitions, out),
-            TxnRequest::VerifyPartitions {
+            TxnCoordinatorRequest::VerifyPartitions {
                 transactional_id,
                 producer,
                 partitions,
             } => {
                 let response = match self.verify(&transactional_id, producer, partitions) {
-                    Ok(verified) => TxnResponse::Verified(verified),
-                    Err(error) => TxnResponse::Rejected(error),
+                    Ok(verified) => TxnCoordinatorResponse::Verified(verified),
+                    Err(error) => TxnCoordinatorResponse::Rejected(error),
                 };
                 respond(token, response, out);
             }
-            TxnRequest::EndTransaction {
+            TxnCoordinatorRequest::EndTransaction {
                 transactional_id,
                 producer,
                 result,
             } => self.end(now, token, (transactional_id, producer), result, out),
-            TxnRequest::Describe(id) => respond(token, self.describe(&id), out),
-            TxnRequest::List(filter, after) => {
+            TxnCoordinatorRequest::Describe(id) => respond(token, self.describe(&id), out),
+            TxnCoordinatorRequest::List(filter, after) => {
                 let page = self.list(now, &filter, after.as_deref());
-                respond(token, TxnResponse::Listed(page), out);
+                respond(token, TxnCoordinatorResponse::Listed(page), out);
             }
         }
     }
@@ -117,13 +119,18 @@ impl TransactionCoordinator {
         let metadata = &transaction.metadata;
         let (to, then) = match metadata.initialised(pending_init.expected, timeout_ms, fresh, now) {
             Err(error) => return reject(token, error, out),
-            Ok(InitProducerIdOutcome::NeedsProducerId) => {
+            Ok(InitProducerIdDecision::NeedsProducerId) => {
                 return self.request_producer_id(token, pending_init, out);
             }
-            Ok(InitProducerIdOutcome::Next(to)) => (to, AfterTxnTransition::Initialised(token)),
-            Ok(InitProducerIdOutcome::Fences) => {
+            Ok(InitProducerIdDecision::Next(to)) => {
+                (to, ActionAfterTxnTransition::Initialised(token))
+            }
+            Ok(InitProducerIdDecision::Fences) => {
                 let cause = TxnEndCause::Successor(token);
-                (transaction.fence(now), AfterTxnTransition::Decided(cause))
+                (
+                    transaction.fence(now),
+                    ActionAfterTxnTransition::Decided(cause),
+                )
             }
         };
         self.record(id, to, then, out);
@@ -158,10 +165,10 @@ impl TransactionCoordinator {
         }
         if metadata.state == TransactionState::Ongoing && partitions.is_subset(&metadata.partitions)
         {
-            return respond(token, TxnResponse::Done, out);
+            return respond(token, TxnCoordinatorResponse::Done, out);
         }
         let to = metadata.with_partitions(partitions, now);
-        self.record(id, to, AfterTxnTransition::Added(token), out);
+        self.record(id, to, ActionAfterTxnTransition::Added(token), out);
     }
 
     /// Ignores a pending change, since the partition's log checks again.
@@ -201,18 +208,18 @@ impl TransactionCoordinator {
             return reject(token, ErrorCode::ConcurrentTransactions, out);
         }
         let same = |done: TransactionResult| match done == result {
-            true => TxnResponse::Done,
-            false => TxnResponse::Rejected(ErrorCode::InvalidTxnState),
+            true => TxnCoordinatorResponse::Done,
+            false => TxnCoordinatorResponse::Rejected(ErrorCode::InvalidTxnState),
         };
         let response = match transaction.metadata.state {
             TransactionState::Ongoing => {
                 let to = transaction.metadata.decided(result, now);
-                let then = AfterTxnTransition::Decided(TxnEndCause::Producer(token));
+                let then = ActionAfterTxnTransition::Decided(TxnEndCause::Producer(token));
                 return self.record(id, to, then, out);
             }
             TransactionState::CompleteCommit => same(TransactionResult::Commit),
             TransactionState::CompleteAbort => same(TransactionResult::Abort),
-            TransactionState::Empty => TxnResponse::Rejected(ErrorCode::InvalidTxnState),
+            TransactionState::Empty => TxnCoordinatorResponse::Rejected(ErrorCode::InvalidTxnState),
             TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
                 unreachable!("decided transactions have pending markers")
             }
@@ -251,7 +258,7 @@ impl TransactionCoordinator {
         let to = transaction.fence(now);
         let effect = TxnCoordinatorEffect::TimedOut(id.clone());
         out.push(CoordinatorAction::Effect(effect));
-        let then = AfterTxnTransition::Decided(TxnEndCause::Timeout);
+        let then = ActionAfterTxnTransition::Decided(TxnEndCause::Timeout);
         self.record(id.clone(), to, then, out);
     }
 }

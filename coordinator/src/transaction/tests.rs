@@ -10,13 +10,14 @@ use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, Producer
 
 use super::{
     ListTransactionsFilter, TransactionCoordinator, TransactionState, TxnCoordinatorEffect,
-    TxnCoordinatorSettings, TxnMarkers, TxnRequest, TxnResponse, TxnTopicPartition,
+    TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkers,
+    TxnTopicPartition,
 };
 use crate::state_machine::{
-    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
-    CoordinatorStateMachine, ProducerIdAndEpoch, ReplayedBatchInfo,
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayBatchMetadata,
+    CoordinatorRequestId, CoordinatorStateMachine, ProducerIdAndEpoch,
 };
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 const TIMEOUT_MS: i32 = 60_000;
 const CHECK_MS: i64 = 10_000;
@@ -39,7 +40,7 @@ struct Harness {
     now: CoordinatorTime,
     next_token: u64,
     next_producer_id: i64,
-    responses: Vec<(CoordinatorRequestId, TxnResponse)>,
+    responses: Vec<(CoordinatorRequestId, TxnCoordinatorResponse)>,
     appends: Vec<CoordinatorAppend>,
     markers: Vec<TxnMarkers>,
     log: Vec<CoordinatorRecord>,
@@ -55,7 +56,7 @@ impl Harness {
             machine: TransactionCoordinator::new(settings()),
             now: CoordinatorTime {
                 wall: TimestampMs(1_000_000_000),
-                elapsed: ElapsedMs(0),
+                elapsed: CoordinatorMonotonicMs(0),
             },
             next_token: 0,
             next_producer_id: 1_000,
@@ -64,7 +65,7 @@ impl Harness {
             markers: Vec::new(),
             log,
         };
-        let origin = ReplayedBatchInfo {
+        let origin = CoordinatorReplayBatchMetadata {
             producer: None,
             timestamp: harness.now.wall,
         };
@@ -116,14 +117,14 @@ impl Harness {
     }
 
     /// Sends a request, whose response may come later.
-    fn ask(&mut self, request: TxnRequest) -> CoordinatorRequestId {
+    fn ask(&mut self, request: TxnCoordinatorRequest) -> CoordinatorRequestId {
         let (now, token) = (self.now, CoordinatorRequestId(self.next_token));
         self.next_token += 1;
         self.call(|machine, out| machine.on_request(now, token, request, out));
         token
     }
 
-    fn response_to(&mut self, token: CoordinatorRequestId) -> Option<TxnResponse> {
+    fn response_to(&mut self, token: CoordinatorRequestId) -> Option<TxnCoordinatorResponse> {
         let at = self.responses.iter().position(|(of, _)| *of == token)?;
         Some(self.responses.swap_remove(at).1)
     }
@@ -150,7 +151,7 @@ impl Harness {
     }
 
     /// Sends a request, and lets all appends and markers succeed.
-    fn done(&mut self, request: TxnRequest) -> TxnResponse {
+    fn done(&mut self, request: TxnCoordinatorRequest) -> TxnCoordinatorResponse {
         let token = self.ask(request);
         self.settle();
         self.response_to(token).expect("completed")
@@ -173,14 +174,14 @@ impl Harness {
         self.call(|machine, out| machine.on_time(now, out));
     }
 
-    fn init(&mut self, expected: Option<ProducerIdAndEpoch>) -> TxnResponse {
+    fn init(&mut self, expected: Option<ProducerIdAndEpoch>) -> TxnCoordinatorResponse {
         self.done(init(expected))
     }
 
     /// A producer of "id", of a new coordinator or the next one.
     fn producer(&mut self) -> ProducerIdAndEpoch {
         match self.init(None) {
-            TxnResponse::Producer(producer) => producer,
+            TxnCoordinatorResponse::Producer(producer) => producer,
             other => panic!("{other:?}"),
         }
     }
@@ -188,13 +189,15 @@ impl Harness {
     /// A producer with a transaction.
     fn ongoing(&mut self) -> ProducerIdAndEpoch {
         let producer = self.producer();
-        assert_eq!(self.done(add(producer, &[0])), TxnResponse::Done);
+        assert_eq!(self.done(add(producer, &[0])), TxnCoordinatorResponse::Done);
         producer
     }
 
     fn state(&mut self) -> TransactionState {
-        match self.done(TxnRequest::Describe("id".into())) {
-            TxnResponse::Described(of) => TransactionState::of_name(&of.transaction_state).unwrap(),
+        match self.done(TxnCoordinatorRequest::Describe("id".into())) {
+            TxnCoordinatorResponse::Described(of) => {
+                TransactionState::of_name(&of.transaction_state).unwrap()
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -217,16 +220,16 @@ impl Harness {
     }
 }
 
-fn rejected(error: ErrorCode) -> TxnResponse {
-    TxnResponse::Rejected(error)
+fn rejected(error: ErrorCode) -> TxnCoordinatorResponse {
+    TxnCoordinatorResponse::Rejected(error)
 }
 
-fn init(expected: Option<ProducerIdAndEpoch>) -> TxnRequest {
+fn init(expected: Option<ProducerIdAndEpoch>) -> TxnCoordinatorRequest {
     init_with(expected, TIMEOUT_MS)
 }
 
-fn init_with(expected: Option<ProducerIdAndEpoch>, timeout_ms: i32) -> TxnRequest {
-    TxnRequest::InitProducerId {
+fn init_with(expected: Option<ProducerIdAndEpoch>, timeout_ms: i32) -> TxnCoordinatorRequest {
+    TxnCoordinatorRequest::InitProducerId {
         transactional_id: "id".into(),
         timeout_ms,
         expected,
@@ -242,24 +245,24 @@ fn partitions(indexes: &[i32]) -> BTreeSet<TxnTopicPartition> {
     named.collect()
 }
 
-fn add(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnRequest {
-    TxnRequest::AddPartitions {
+fn add(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnCoordinatorRequest {
+    TxnCoordinatorRequest::AddPartitions {
         transactional_id: "id".into(),
         producer,
         partitions: partitions(indexes),
     }
 }
 
-fn verify(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnRequest {
-    TxnRequest::VerifyPartitions {
+fn verify(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnCoordinatorRequest {
+    TxnCoordinatorRequest::VerifyPartitions {
         transactional_id: "id".into(),
         producer,
         partitions: partitions(indexes),
     }
 }
 
-fn end(producer: ProducerIdAndEpoch, result: TransactionResult) -> TxnRequest {
-    TxnRequest::EndTransaction {
+fn end(producer: ProducerIdAndEpoch, result: TransactionResult) -> TxnCoordinatorRequest {
+    TxnCoordinatorRequest::EndTransaction {
         transactional_id: "id".into(),
         producer,
         result,

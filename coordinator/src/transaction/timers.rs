@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::TxnCoordinatorSettings;
 use super::metadata::PendingTxnOperationKind;
 use super::transactional_ids::{PendingTxnWrite, TransactionCoordinator, TxnActions};
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 /// How long to wait after a failed append or marker.
 const RETRY_BACKOFF_MS: i64 = 100;
@@ -15,47 +15,47 @@ const OVERHEAD_BYTES_MAX: usize = 64;
 
 /// The deadlines of the coordinator.
 #[derive(Debug, Default)]
-pub(super) struct TxnTimers {
-    timed_out_check: Option<ElapsedMs>,
-    expired_check: Option<ElapsedMs>,
+pub(super) struct TxnCoordinatorTimers {
+    timed_out_check: Option<CoordinatorMonotonicMs>,
+    expired_check: Option<CoordinatorMonotonicMs>,
     /// Ordered by time, since all delays are equal.
-    retries: VecDeque<(ElapsedMs, TxnRetry)>,
+    retries: VecDeque<(CoordinatorMonotonicMs, TxnLogOrMarkerWriteRetry)>,
 }
 
 #[derive(Debug)]
-enum TxnRetry {
+enum TxnLogOrMarkerWriteRetry {
     Write(Box<PendingTxnWrite>),
     Markers(Arc<str>),
 }
 
-impl TxnTimers {
+impl TxnCoordinatorTimers {
     pub(super) fn start(&mut self, now: CoordinatorTime, settings: &TxnCoordinatorSettings) {
         self.timed_out_check = Some(now.elapsed + settings.timed_out_check_interval_ms);
         self.expired_check = Some(now.elapsed + settings.expired_check_interval_ms);
     }
 
     pub(super) fn write_later(&mut self, now: CoordinatorTime, failed: PendingTxnWrite) {
-        self.later(now, TxnRetry::Write(Box::new(failed)));
+        self.later(now, TxnLogOrMarkerWriteRetry::Write(Box::new(failed)));
     }
 
     pub(super) fn send_later(&mut self, now: CoordinatorTime, id: Arc<str>) {
-        self.later(now, TxnRetry::Markers(id));
+        self.later(now, TxnLogOrMarkerWriteRetry::Markers(id));
     }
 
     /// The next deadline. `checks` is false if there is nothing to check.
-    pub(super) fn next_deadline(&self, checks: bool) -> Option<ElapsedMs> {
+    pub(super) fn next_deadline(&self, checks: bool) -> Option<CoordinatorMonotonicMs> {
         let checks_at = [self.timed_out_check, self.expired_check];
         let check = checks_at.into_iter().flatten().filter(|_| checks).min();
         let retry = self.retries.front().map(|(at, _)| *at);
         check.into_iter().chain(retry).min()
     }
 
-    fn later(&mut self, now: CoordinatorTime, retry: TxnRetry) {
+    fn later(&mut self, now: CoordinatorTime, retry: TxnLogOrMarkerWriteRetry) {
         let at = now.elapsed + RETRY_BACKOFF_MS;
         self.retries.push_back((at, retry));
     }
 
-    fn take_retry(&mut self, now: CoordinatorTime) -> Option<TxnRetry> {
+    fn take_retry(&mut self, now: CoordinatorTime) -> Option<TxnLogOrMarkerWriteRetry> {
         self.retries.front().filter(|(at, _)| *at <= now.elapsed)?;
         self.retries.pop_front().map(|(_, retry)| retry)
     }
@@ -65,11 +65,11 @@ impl TransactionCoordinator {
     pub(super) fn on_timers(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         while let Some(retry) = self.timers.take_retry(now) {
             match retry {
-                TxnRetry::Write(failed) => self.append(*failed, out),
-                TxnRetry::Markers(id) => self.send_markers(now, &id, out),
+                TxnLogOrMarkerWriteRetry::Write(failed) => self.append(*failed, out),
+                TxnLogOrMarkerWriteRetry::Markers(id) => self.send_markers(now, &id, out),
             }
         }
-        let is_due = |at: ElapsedMs| at <= now.elapsed;
+        let is_due = |at: CoordinatorMonotonicMs| at <= now.elapsed;
         if self.timers.timed_out_check.is_some_and(is_due) {
             let next = now.elapsed + self.settings.timed_out_check_interval_ms;
             self.timers.timed_out_check = Some(next);

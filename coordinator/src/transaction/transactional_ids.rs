@@ -15,14 +15,17 @@ use protocol::ids::Offset;
 use super::metadata::{PendingTxnOperationKind, TransactionMetadata, TransactionalIdEntry};
 use super::requests::InitAwaitingProducerId;
 use super::state::TransactionState;
-use super::timers::TxnTimers;
-use super::{TxnCoordinatorSettings, TxnMarkersId, TxnRequest, TxnResponse, record};
-use crate::state_machine::{
-    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayError,
-    CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId, ProducerIdAndEpoch,
-    ReplayedBatchInfo,
+use super::timers::TxnCoordinatorTimers;
+use super::{
+    TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkerWriteAttemptId,
+    record,
 };
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayBatchMetadata,
+    CoordinatorReplayError, CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId,
+    ProducerIdAndEpoch,
+};
+use crate::time::{CoordinatorMonotonicMs, CoordinatorTime};
 
 pub(super) type TxnActions = Vec<CoordinatorAction<TransactionCoordinator>>;
 
@@ -39,8 +42,8 @@ pub struct TransactionCoordinator {
     /// Requests that wait for a producer id.
     pub(super) initialising: HashMap<CoordinatorRequestId, InitAwaitingProducerId>,
     /// Markers being written, with the id of their transaction.
-    pub(super) marking: HashMap<TxnMarkersId, Arc<str>>,
-    pub(super) timers: TxnTimers,
+    pub(super) marking: HashMap<TxnMarkerWriteAttemptId, Arc<str>>,
+    pub(super) timers: TxnCoordinatorTimers,
     next_id: u64,
 }
 
@@ -60,12 +63,12 @@ pub(super) enum PendingTxnWrite {
 pub(super) struct TxnTransition {
     pub(super) transactional_id: Arc<str>,
     pub(super) to: TransactionMetadata,
-    pub(super) then: AfterTxnTransition,
+    pub(super) then: ActionAfterTxnTransition,
 }
 
 /// The next step after a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum AfterTxnTransition {
+pub(super) enum ActionAfterTxnTransition {
     /// Respond to InitProducerId.
     Initialised(CoordinatorRequestId),
     /// Respond to AddPartitionsToTxn or AddOffsetsToTxn.
@@ -102,7 +105,7 @@ impl TransactionCoordinator {
             writes: HashMap::new(),
             initialising: HashMap::new(),
             marking: HashMap::new(),
-            timers: TxnTimers::default(),
+            timers: TxnCoordinatorTimers::default(),
             next_id: 0,
         }
     }
@@ -112,7 +115,7 @@ impl TransactionCoordinator {
         &mut self,
         transactional_id: Arc<str>,
         to: TransactionMetadata,
-        then: AfterTxnTransition,
+        then: ActionAfterTxnTransition,
         out: &mut TxnActions,
     ) {
         self.existing(&transactional_id).pending = Some(PendingTxnOperationKind::Write);
@@ -155,15 +158,19 @@ impl TransactionCoordinator {
         transaction.metadata = made.to;
         transaction.pending = None;
         match made.then {
-            AfterTxnTransition::Initialised(token) => {
-                respond(token, TxnResponse::Producer(producer), out)
+            ActionAfterTxnTransition::Initialised(token) => {
+                respond(token, TxnCoordinatorResponse::Producer(producer), out)
             }
-            AfterTxnTransition::Added(token) => respond(token, TxnResponse::Done, out),
-            AfterTxnTransition::Completed => transaction.failed_fence = false,
-            AfterTxnTransition::Nothing => {}
-            AfterTxnTransition::Decided(by) => {
+            ActionAfterTxnTransition::Added(token) => {
+                respond(token, TxnCoordinatorResponse::Done, out)
+            }
+            ActionAfterTxnTransition::Completed => transaction.failed_fence = false,
+            ActionAfterTxnTransition::Nothing => {}
+            ActionAfterTxnTransition::Decided(by) => {
                 match by {
-                    TxnEndCause::Producer(token) => respond(token, TxnResponse::Done, out),
+                    TxnEndCause::Producer(token) => {
+                        respond(token, TxnCoordinatorResponse::Done, out)
+                    }
                     TxnEndCause::Successor(token) => {
                         reject(token, ErrorCode::ConcurrentTransactions, out);
                     }
@@ -186,18 +193,20 @@ impl TransactionCoordinator {
         }
         if failed.then.is_certain() || may_be_stored(error) {
             failed.then = match failed.then {
-                AfterTxnTransition::Initialised(_)
-                | AfterTxnTransition::Added(_)
-                | AfterTxnTransition::Nothing => AfterTxnTransition::Nothing,
-                AfterTxnTransition::Decided(_) => AfterTxnTransition::Decided(TxnEndCause::Retry),
-                AfterTxnTransition::Completed => AfterTxnTransition::Completed,
+                ActionAfterTxnTransition::Initialised(_)
+                | ActionAfterTxnTransition::Added(_)
+                | ActionAfterTxnTransition::Nothing => ActionAfterTxnTransition::Nothing,
+                ActionAfterTxnTransition::Decided(_) => {
+                    ActionAfterTxnTransition::Decided(TxnEndCause::Retry)
+                }
+                ActionAfterTxnTransition::Completed => ActionAfterTxnTransition::Completed,
             };
             let write = PendingTxnWrite::TransactionMetadata(failed);
             return self.timers.write_later(now, write);
         }
         let transaction = self.existing(&failed.transactional_id);
         transaction.pending = None;
-        if let AfterTxnTransition::Decided(by) = failed.then {
+        if let ActionAfterTxnTransition::Decided(by) = failed.then {
             transaction.failed_fence |= by.fences();
         }
     }
@@ -214,13 +223,13 @@ impl TransactionCoordinator {
 }
 
 impl CoordinatorStateMachine for TransactionCoordinator {
-    type Request = TxnRequest;
-    type Response = TxnResponse;
+    type Request = TxnCoordinatorRequest;
+    type Response = TxnCoordinatorResponse;
     type Effect = super::TxnCoordinatorEffect;
 
     fn replay(
         &mut self,
-        _origin: &ReplayedBatchInfo,
+        _origin: &CoordinatorReplayBatchMetadata,
         _offset: Offset,
         key: &[u8],
         value: Option<&[u8]>,
@@ -253,7 +262,7 @@ impl CoordinatorStateMachine for TransactionCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        request: TxnRequest,
+        request: TxnCoordinatorRequest,
         out: &mut TxnActions,
     ) {
         self.serve(now, token, request, out);
@@ -283,7 +292,7 @@ impl CoordinatorStateMachine for TransactionCoordinator {
         self.on_timers(now, out);
     }
 
-    fn next_deadline(&self) -> Option<ElapsedMs> {
+    fn next_deadline(&self) -> Option<CoordinatorMonotonicMs> {
         self.timers.next_deadline(!self.transactions.is_empty())
     }
 
@@ -314,7 +323,7 @@ impl PendingTxnWrite {
     }
 }
 
-impl AfterTxnTransition {
+impl ActionAfterTxnTransition {
     /// The waiting request.
     fn token(self) -> Option<CoordinatorRequestId> {
         match self {
@@ -347,10 +356,14 @@ impl TxnEndCause {
 }
 
 pub(super) fn reject(token: CoordinatorRequestId, error: ErrorCode, out: &mut TxnActions) {
-    respond(token, TxnResponse::Rejected(error), out);
+    respond(token, TxnCoordinatorResponse::Rejected(error), out);
 }
 
-pub(super) fn respond(token: CoordinatorRequestId, response: TxnResponse, out: &mut TxnActions) {
+pub(super) fn respond(
+    token: CoordinatorRequestId,
+    response: TxnCoordinatorResponse,
+    out: &mut TxnActions,
+) {
     out.push(CoordinatorAction::Response(token, response));
 }
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use coordinator::group::GroupCoordinator;
 use coordinator::state_machine::{
-    CoordinatorAppend, CoordinatorRecord, CoordinatorStateMachine, ProducerIdAndEpoch,
-    ReplayedBatchInfo,
+    CoordinatorAppend, CoordinatorRecord, CoordinatorReplayBatchMetadata, CoordinatorStateMachine,
+    ProducerIdAndEpoch,
 };
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::records::group::{GroupMetadataKey, OffsetCommitKey, OffsetCommitValue};
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
 /// Group, topic and partition.
 pub type GroupTopicPartition = (String, String, i32);
@@ -41,13 +41,13 @@ pub enum OffsetsLogRecord {
 
 /// Parses a record.
 pub fn parse(record: &CoordinatorRecord) -> OffsetsLogRecord {
-    let mut key = Decoder::new(&record.key);
+    let mut key = WireDecoder::new(&record.key);
     match key.i16() {
         1 => {
             let key = OffsetCommitKey::decode(&mut key, 1).expect("a sound key");
             let place = (key.group.into(), key.topic.into(), key.partition);
             let value = record.value.as_ref().map(|bytes| {
-                let mut value = Decoder::new(bytes);
+                let mut value = WireDecoder::new(bytes);
                 let version = value.i16();
                 assert!(version == 3 || version == 1, "as Kafka 3.9 writes");
                 let value = OffsetCommitValue::decode(&mut value, version).expect("a sound value");
@@ -87,7 +87,7 @@ impl OffsetsLog {
         for batch in &self.batches {
             match batch {
                 OffsetsLogBatch::Records(at, append) => {
-                    let origin = ReplayedBatchInfo {
+                    let origin = CoordinatorReplayBatchMetadata {
                         producer: append.producer,
                         timestamp: TimestampMs(0),
                     };

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use coordinator::group::request::{
-    GroupRequest, JoinGroupInput, ListGroupsFilter, OffsetCommitInput, TxnOffsetCommitInput,
+    GroupCoordinatorRequest, JoinGroupRequestWithClient, ListGroupsFilter,
+    OffsetCommitWithSizeLimit, TxnOffsetCommitWithSizeLimit,
 };
 use coordinator::state_machine::ProducerIdAndEpoch;
 use protocol::batch::control::TransactionResult;
@@ -100,7 +101,7 @@ impl GroupSimulation {
             protocols: protocols.collect(),
             reason: None,
         };
-        let join = JoinGroupInput {
+        let join = JoinGroupRequestWithClient {
             requires_known_id: client.join_version >= 4 && client.instance.is_none(),
             may_skip_assignment: client.join_version >= 9,
             client_id: format!("client-{n}"),
@@ -108,7 +109,11 @@ impl GroupSimulation {
             random_id: random_id(bits),
             request,
         };
-        self.send(n, RequestKind::Join, GroupRequest::Join(Box::new(join)));
+        self.send(
+            n,
+            RequestKind::Join,
+            GroupCoordinatorRequest::Join(Box::new(join)),
+        );
     }
 
     fn sync(&mut self, n: usize) {
@@ -142,7 +147,7 @@ impl GroupSimulation {
         self.send(
             n,
             RequestKind::Sync(generation),
-            GroupRequest::Sync(Box::new(request)),
+            GroupCoordinatorRequest::Sync(Box::new(request)),
         );
     }
 
@@ -166,7 +171,11 @@ impl GroupSimulation {
             group_instance_id: client.instance.clone().map(Into::into),
         };
         let kind = RequestKind::Heartbeat(generation);
-        self.send(n, kind, GroupRequest::Heartbeat(Box::new(request)));
+        self.send(
+            n,
+            kind,
+            GroupCoordinatorRequest::Heartbeat(Box::new(request)),
+        );
     }
 
     fn leave(&mut self, n: usize) {
@@ -188,7 +197,7 @@ impl GroupSimulation {
         self.send(
             n,
             RequestKind::Leave,
-            GroupRequest::Leave(Box::new(request)),
+            GroupCoordinatorRequest::Leave(Box::new(request)),
         );
     }
 
@@ -263,11 +272,11 @@ impl GroupSimulation {
                 .collect(),
         };
         let kind = RequestKind::Commit(generation, values);
-        let commit = OffsetCommitInput {
+        let commit = OffsetCommitWithSizeLimit {
             request,
             batch_bytes_max: None,
         };
-        self.send(n, kind, GroupRequest::Commit(Box::new(commit)));
+        self.send(n, kind, GroupCoordinatorRequest::Commit(Box::new(commit)));
     }
 
     fn producer(&mut self) -> ProducerIdAndEpoch {
@@ -315,7 +324,7 @@ impl GroupSimulation {
         self.send(
             n,
             kind,
-            GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
+            GroupCoordinatorRequest::TxnCommit(Box::new(TxnOffsetCommitWithSizeLimit {
                 request,
                 batch_bytes_max: None,
             })),
@@ -336,7 +345,7 @@ impl GroupSimulation {
         let group = (*self.rng.of(&GROUPS)).to_owned();
         let topic = (*self.rng.of(&TOPICS)).to_owned();
         let (event, request) = match self.rng.below(5) {
-            0 => ("group deleted", GroupRequest::Delete(group)),
+            0 => ("group deleted", GroupCoordinatorRequest::Delete(group)),
             1 => {
                 let partition_index = self.rng.below(PARTITIONS) as i32;
                 let request = OffsetDeleteRequest {
@@ -348,23 +357,23 @@ impl GroupSimulation {
                 };
                 (
                     "offsets deleted",
-                    GroupRequest::DeleteOffsets(Box::new(request)),
+                    GroupCoordinatorRequest::DeleteOffsets(Box::new(request)),
                 )
             }
             2 => {
                 self.send(
                     0,
                     RequestKind::Other("topic deleted"),
-                    GroupRequest::TopicsDeleted(vec![topic.clone()]),
+                    GroupCoordinatorRequest::TopicsDeleted(vec![topic.clone()]),
                 );
                 self.responses.clear();
                 return self.require_that_offsets_go(&topic);
             }
             3 => (
                 "listed",
-                GroupRequest::List(ListGroupsFilter::default(), None),
+                GroupCoordinatorRequest::List(ListGroupsFilter::default(), None),
             ),
-            _ => ("described", GroupRequest::Describe(group)),
+            _ => ("described", GroupCoordinatorRequest::Describe(group)),
         };
         self.send(0, RequestKind::Other(event), request);
         self.responses.clear();

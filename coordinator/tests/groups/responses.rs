@@ -1,6 +1,6 @@
 //! Checks the responses, and updates the clients.
 
-use coordinator::group::request::GroupResponse;
+use coordinator::group::request::GroupCoordinatorResponse;
 use coordinator::state_machine::CoordinatorRequestId;
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::JoinGroupResponse;
@@ -14,20 +14,22 @@ use super::step_checker::GroupSnapshot;
 
 impl GroupSimulation {
     /// Handles a response.
-    pub fn responded(&mut self, token: CoordinatorRequestId, received: GroupResponse) {
+    pub fn responded(&mut self, token: CoordinatorRequestId, received: GroupCoordinatorResponse) {
         self.invariants.responded_exactly_once(token);
         let sent = self.in_flight.remove(&token).expect("a sent request");
         let n = sent.client;
         let hears = self.clients[n].life == sent.life;
         match (sent.kind, received) {
-            (RequestKind::Join, GroupResponse::Join(response)) => self.joined(n, hears, response),
-            (RequestKind::Sync(generation), GroupResponse::Sync(response)) => {
+            (RequestKind::Join, GroupCoordinatorResponse::Join(response)) => {
+                self.joined(n, hears, response)
+            }
+            (RequestKind::Sync(generation), GroupCoordinatorResponse::Sync(response)) => {
                 self.synced(n, hears, (generation, sent.reported_then), &response);
             }
-            (RequestKind::Heartbeat(generation), GroupResponse::Heartbeat(error)) => {
+            (RequestKind::Heartbeat(generation), GroupCoordinatorResponse::Heartbeat(error)) => {
                 self.heartbeat_completed(n, hears, (generation, sent.reported_then), error);
             }
-            (RequestKind::Leave, GroupResponse::Leave(response)) => {
+            (RequestKind::Leave, GroupCoordinatorResponse::Leave(response)) => {
                 if response
                     .members
                     .first()
@@ -46,15 +48,15 @@ impl GroupSimulation {
                 );
             }
             (RequestKind::Other(event), received) => {
-                if let GroupResponse::DeleteOffsets(response) = &received {
+                if let GroupCoordinatorResponse::DeleteOffsets(response) = &received {
                     require_not_in_use(&sent.snapshot_then, response);
                 }
-                if matches!(received, GroupResponse::Delete(ErrorCode::None)) {
+                if matches!(received, GroupCoordinatorResponse::Delete(ErrorCode::None)) {
                     self.checker.group_gone(sent.group);
                 }
                 let succeeded = match &received {
-                    GroupResponse::Delete(error) => *error == ErrorCode::None,
-                    GroupResponse::DeleteOffsets(response) => response
+                    GroupCoordinatorResponse::Delete(error) => *error == ErrorCode::None,
+                    GroupCoordinatorResponse::DeleteOffsets(response) => response
                         .topics
                         .iter()
                         .any(|topic| topic.partitions.iter().any(|p| p.error_code == 0)),
@@ -199,10 +201,10 @@ impl GroupSimulation {
         snapshot_then: &GroupSnapshot,
         (generation, reported_then): (i32, i32),
         values: &[(GroupTopicPartition, OffsetAndMetadata)],
-        received: &GroupResponse,
+        received: &GroupCoordinatorResponse,
     ) {
         let (codes, event): (Vec<i16>, _) = match received {
-            GroupResponse::Commit(response) => {
+            GroupCoordinatorResponse::Commit(response) => {
                 let topics = response.topics.iter();
                 let event = match generation < 0 {
                     true => "committed without membership",
@@ -213,7 +215,7 @@ impl GroupSimulation {
                     event,
                 )
             }
-            GroupResponse::TxnCommit(response) => {
+            GroupCoordinatorResponse::TxnCommit(response) => {
                 let topics = response.topics.iter();
                 let codes = topics.map(|topic| topic.partitions[0].error_code);
                 (codes.collect(), "committed in a transaction")

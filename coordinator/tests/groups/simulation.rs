@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
-use coordinator::group::request::{GroupRequest, GroupResponse, OffsetFetchInput};
+use coordinator::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, SingleGroupOffsetFetchRequest,
+};
 use coordinator::group::{GroupCoordinator, GroupCoordinatorSettings};
 use coordinator::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorStateMachine,
     CoordinatorWriteId, ProducerIdAndEpoch,
 };
-use coordinator::time::{CoordinatorTime, ElapsedMs};
+use coordinator::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, TimestampMs};
@@ -143,7 +145,7 @@ pub struct GroupSimulation {
     /// Number of deletions of each group.
     pub lives: BTreeMap<&'static str, u32>,
     pub reported: BTreeMap<&'static str, i32>,
-    pub responses: Vec<(CoordinatorRequestId, GroupResponse)>,
+    pub responses: Vec<(CoordinatorRequestId, GroupCoordinatorResponse)>,
     pub seen: EventCoverage,
     pub checker: StepChecker,
     pub members_max: usize,
@@ -269,19 +271,21 @@ impl GroupSimulation {
         }
     }
 
-    pub fn send(&mut self, client: usize, kind: RequestKind, request: GroupRequest) {
+    pub fn send(&mut self, client: usize, kind: RequestKind, request: GroupCoordinatorRequest) {
         self.next_token += 1;
         let token = CoordinatorRequestId(self.next_token);
         self.invariants.requested(token);
         let group = self.clients[client].group;
         let cause = match &request {
-            GroupRequest::Join(join) => StepCause::Join(group, join.request.member_id.to_string()),
+            GroupCoordinatorRequest::Join(join) => {
+                StepCause::Join(group, join.request.member_id.to_string())
+            }
             _ => StepCause::Other,
         };
         // Administrators are not members, and may use any group.
         let of = match &request {
-            GroupRequest::DeleteOffsets(request) => request.group_id.to_string(),
-            GroupRequest::Delete(group) => group.clone(),
+            GroupCoordinatorRequest::DeleteOffsets(request) => request.group_id.to_string(),
+            GroupCoordinatorRequest::Delete(group) => group.clone(),
             _ => group.to_owned(),
         };
         let sent = PendingRequest {
@@ -300,15 +304,15 @@ impl GroupSimulation {
     }
 
     /// Sends a request whose response comes at once.
-    fn send_and_receive(&mut self, request: GroupRequest) -> GroupResponse {
+    fn send_and_receive(&mut self, request: GroupCoordinatorRequest) -> GroupCoordinatorResponse {
         self.send(0, RequestKind::Other("now"), request);
         let (_, response) = self.responses.pop().expect("an immediate response");
         response
     }
 
     fn describe(&mut self, group: &str) -> DescribedGroup<'static> {
-        match self.send_and_receive(GroupRequest::Describe(group.to_owned())) {
-            GroupResponse::Describe(described) => described,
+        match self.send_and_receive(GroupCoordinatorRequest::Describe(group.to_owned())) {
+            GroupCoordinatorResponse::Describe(described) => described,
             other => panic!("{other:?}"),
         }
     }
@@ -317,7 +321,7 @@ impl GroupSimulation {
     pub fn clock(&self) -> CoordinatorTime {
         CoordinatorTime {
             wall: self.now + self.wall_ahead_ms,
-            elapsed: ElapsedMs(self.now - self.loaded_at),
+            elapsed: CoordinatorMonotonicMs(self.now - self.loaded_at),
         }
     }
 
@@ -504,12 +508,13 @@ impl GroupSimulation {
     ) -> BTreeMap<GroupTopicPartition, (i16, OffsetAndMetadata)> {
         let mut said = BTreeMap::new();
         for group in GROUPS {
-            let fetch = OffsetFetchInput {
+            let fetch = SingleGroupOffsetFetchRequest {
                 group: group.to_owned(),
                 topics: None,
                 require_stable,
             };
-            let GroupResponse::Fetch(reported) = self.send_and_receive(GroupRequest::Fetch(fetch))
+            let GroupCoordinatorResponse::Fetch(reported) =
+                self.send_and_receive(GroupCoordinatorRequest::Fetch(fetch))
             else {
                 panic!("not the response to a fetch");
             };

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use coordinator::group::GroupCoordinator;
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use coordinator::state_machine::{
     CoordinatorAction, CoordinatorRequestId, CoordinatorStateMachine,
 };
@@ -95,11 +95,12 @@ impl GroupSimulation {
 
     fn take_snapshot(&mut self, group: &str) -> GroupSnapshot {
         let mut out = Vec::new();
-        let request = GroupRequest::Describe(group.to_owned());
+        let request = GroupCoordinatorRequest::Describe(group.to_owned());
         let unused_token = CoordinatorRequestId(u64::MAX);
         self.machine
             .on_request(self.clock(), unused_token, request, &mut out);
-        let Some(CoordinatorAction::Response(_, GroupResponse::Describe(described))) = out.pop()
+        let Some(CoordinatorAction::Response(_, GroupCoordinatorResponse::Describe(described))) =
+            out.pop()
         else {
             panic!("a description is returned at once");
         };
@@ -158,7 +159,7 @@ impl GroupSimulation {
         let responses: Vec<&JoinGroupResponse<'_>> = out
             .iter()
             .filter_map(|action| match action {
-                CoordinatorAction::Response(token, GroupResponse::Join(response)) => {
+                CoordinatorAction::Response(token, GroupCoordinatorResponse::Join(response)) => {
                     let sent = self.in_flight.get(token)?;
                     (self.clients[sent.client].group == group).then_some(response)
                 }

@@ -10,19 +10,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use coordinator::state_machine::{
-    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
-    CoordinatorStateMachine, ProducerIdAndEpoch, ReplayedBatchInfo,
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayBatchMetadata,
+    CoordinatorRequestId, CoordinatorStateMachine, ProducerIdAndEpoch,
 };
-use coordinator::time::{CoordinatorTime, ElapsedMs};
+use coordinator::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use coordinator::transaction::{
-    TransactionCoordinator, TransactionState, TxnCoordinatorEffect, TxnCoordinatorSettings,
-    TxnMarkers, TxnRequest, TxnResponse, TxnTopicPartition,
+    TransactionCoordinator, TransactionState, TxnCoordinatorEffect, TxnCoordinatorRequest,
+    TxnCoordinatorResponse, TxnCoordinatorSettings, TxnMarkers, TxnTopicPartition,
 };
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::records::transaction::{TransactionLogKey, TransactionLogValue};
-use protocol::wire::{Decoder, Encoder};
+use protocol::wire::{WireDecoder, WireEncoder};
 use test_rng::Rng;
 
 use crate::partition::{DataPartition, TransactionTag};
@@ -306,7 +306,7 @@ impl TxnSimulation {
     fn clock(&self) -> CoordinatorTime {
         CoordinatorTime {
             wall: self.now + self.wall_ahead_ms,
-            elapsed: ElapsedMs(self.now - self.loaded_at),
+            elapsed: CoordinatorMonotonicMs(self.now - self.loaded_at),
         }
     }
 
@@ -334,7 +334,7 @@ impl TxnSimulation {
         self.loaded_at = self.now;
         self.machine =
             TransactionCoordinator::new(settings(self.coordinator_epoch, self.id_expiration_ms));
-        let origin = ReplayedBatchInfo {
+        let origin = CoordinatorReplayBatchMetadata {
             producer: None,
             timestamp: self.clock().wall,
         };
@@ -356,6 +356,6 @@ impl TxnSimulation {
 }
 
 fn key(bytes: &[u8]) -> Arc<str> {
-    let key = TransactionLogKey::decode(&mut Decoder::new(&bytes[2..]), 0).unwrap();
+    let key = TransactionLogKey::decode(&mut WireDecoder::new(&bytes[2..]), 0).unwrap();
     key.transactional_id.as_ref().into()
 }

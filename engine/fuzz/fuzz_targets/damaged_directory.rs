@@ -10,7 +10,7 @@ use engine::append::{AppendRequest, AppendOrigin};
 use engine::config::LogConfig;
 use engine::directory::{LogLoadOptions, LogDirectory};
 use engine::log::Log;
-use engine::{FlushScope, MetaProperties, MetaPropertiesVersion, ListOffsetsQuery, LogReadRange, TopicPartition};
+use engine::{LogFlushScope, MetaProperties, MetaPropertiesVersion, ListOffsetsQuery, LogReadRange, TopicPartition};
 use libfuzzer_sys::fuzz_target;
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::batch::{BatchBuilder, BatchOptions, BatchView, BatchIter, NewRecord};
@@ -293,7 +293,7 @@ fn use_directory(path: &Path, trusted: bool) {
             AppendOrigin::Client,
             9,
         ) {
-            let flush = log.start_flush(FlushScope::WholeLog).expect("something is new");
+            let flush = log.start_flush(LogFlushScope::WholeLog).expect("something is new");
             log.finish_flush(run(flush.run()))
                 .expect("the disk is sound");
             let from = LogReadRange {

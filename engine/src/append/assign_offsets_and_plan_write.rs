@@ -6,10 +6,10 @@
 //! the old one.
 
 use crate::append::check_batches_and_enqueue::{
-    QueuedAppend, QueuedBatch, RemainingTimestampCheck,
+    AppendTimestampCheckMode, QueuedAppend, QueuedLogAppendBatch,
 };
-use crate::append::write::LogWrite;
-use crate::append::write_buffers::WriteBuffers;
+use crate::append::write::PlannedLogWrite;
+use crate::append::write_buffers::LogWriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
 use crate::config::MessageTimestampType;
 use crate::index::entry::relative;
@@ -18,17 +18,19 @@ use crate::index::transactions;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
-use crate::producers::entry::{ProducerDataBatch, ProducerTxnMarker, ProducerValidation};
-use crate::segment::active::{RollTimer, StoredBatch};
+use crate::producers::entry::{
+    DataBatchForProducerState, ProducerEpochSequenceCheckMode, TxnMarkerForProducerState,
+};
+use crate::segment::active::{SegmentRollAgeState, WrittenBatchMetadata};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
 
 /// What `finish` needs to know of the write in flight.
 #[derive(Debug, Default)]
-pub(crate) struct InFlightWrite {
+pub(crate) struct InFlightLogWriteState {
     /// The result of each append if the write succeeds.
     pub(crate) outcomes: Vec<(u64, Result<LogAppendInfo, AppendError>)>,
-    pub(crate) batches: Vec<StoredBatch>,
+    pub(crate) batches: Vec<WrittenBatchMetadata>,
     /// The log end when the write was started.
     pub(crate) first_offset: Offset,
     /// The log end after the write.
@@ -43,18 +45,18 @@ pub(crate) struct InFlightWrite {
 }
 
 /// The write under construction.
-struct WriteAssembler<'a> {
+struct LogWriteBuilder<'a> {
     log: &'a mut Log,
-    in_flight: InFlightWrite,
-    pieces: WriteBuffers,
-    target: ProjectedSegmentEnd,
+    in_flight: InFlightLogWriteState,
+    pieces: LogWriteBuffers,
+    target: SegmentEndAfterPlannedWrite,
 }
 
 /// The end of the segment after all batches assembled so far.
-struct ProjectedSegmentEnd {
+struct SegmentEndAfterPlannedWrite {
     base_offset: Offset,
     end: Position,
-    age: RollTimer,
+    age: SegmentRollAgeState,
     rule: SegmentIndexer,
     offset_entries: usize,
     time_entries: usize,
@@ -66,16 +68,16 @@ impl Log {
     ///
     /// The caller must run the write and pass it to [`Log::finish_write`], even if it writes
     /// nothing: that call also returns the rejected appends.
-    pub fn start_write(&mut self, now: TimestampMs) -> Option<LogWrite> {
+    pub fn start_write(&mut self, now: TimestampMs) -> Option<PlannedLogWrite> {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;
         }
         let mut in_flight = std::mem::take(&mut self.spare);
         in_flight.reset(self.log_end, now);
-        let target = ProjectedSegmentEnd::of(self);
+        let target = SegmentEndAfterPlannedWrite::of(self);
         let copied = self.queue.copied_bytes();
-        let mut assembly = WriteAssembler {
-            pieces: WriteBuffers::with_capacity(copied.min(self.config.write_bytes_max)),
+        let mut assembly = LogWriteBuilder {
+            pieces: LogWriteBuffers::with_capacity(copied.min(self.config.write_bytes_max)),
             log: self,
             in_flight,
             target,
@@ -83,13 +85,13 @@ impl Log {
         assembly.take_all();
         let (mut in_flight, pieces) = (assembly.in_flight, assembly.pieces);
         let position = Position(assembly.target.end.0 - in_flight.bytes());
-        let write = LogWrite::new(self, &mut in_flight, pieces.finish(), position);
+        let write = PlannedLogWrite::new(self, &mut in_flight, pieces.finish(), position);
         self.in_flight = Some(in_flight);
         Some(write)
     }
 }
 
-impl InFlightWrite {
+impl InFlightLogWriteState {
     pub(crate) fn reset(&mut self, log_end: Offset, now: TimestampMs) {
         debug_assert!(self.outcomes.is_empty());
         self.batches.clear();
@@ -122,7 +124,7 @@ impl InFlightWrite {
     }
 }
 
-impl ProjectedSegmentEnd {
+impl SegmentEndAfterPlannedWrite {
     fn of(log: &Log) -> Self {
         let active = &log.segments.active;
         Self {
@@ -135,7 +137,7 @@ impl ProjectedSegmentEnd {
         }
     }
 
-    fn add_batch(&mut self, batch: &StoredBatch) {
+    fn add_batch(&mut self, batch: &WrittenBatchMetadata) {
         if self.end == Position::ZERO {
             self.age.first_timestamp = Some(batch.max_timestamp);
         }
@@ -146,7 +148,7 @@ impl ProjectedSegmentEnd {
     }
 }
 
-impl WriteAssembler<'_> {
+impl LogWriteBuilder<'_> {
     fn take_all(&mut self) {
         let mut bytes = 0;
         while let Some(append) = self.log.queue.front() {
@@ -207,9 +209,9 @@ impl WriteAssembler<'_> {
         let batch = &append.first;
         let max = batch.header.max_timestamp;
         let (min, max) = match batch.times {
-            RemainingTimestampCheck::Header => (max, max),
-            RemainingTimestampCheck::Seen(times) => (times.min, times.max),
-            RemainingTimestampCheck::Done => return Ok(()),
+            AppendTimestampCheckMode::Header => (max, max),
+            AppendTimestampCheckMode::Seen(times) => (times.min, times.max),
+            AppendTimestampCheckMode::Done => return Ok(()),
         };
         if config.timestamp_type == MessageTimestampType::LogAppendTime || max == TimestampMs::NONE
         {
@@ -269,25 +271,25 @@ impl WriteAssembler<'_> {
 
     fn stage_producer(
         &mut self,
-        batch: &QueuedBatch,
+        batch: &QueuedLogAppendBatch,
         origin: AppendOrigin,
         offset: Offset,
     ) -> Result<(), AppendError> {
         let header = &batch.header;
         let rules = match origin {
             AppendOrigin::Client | AppendOrigin::VerifiedClient | AppendOrigin::Guarded(_) => {
-                ProducerValidation::Client
+                ProducerEpochSequenceCheckMode::Client
             }
             AppendOrigin::Coordinator
             | AppendOrigin::GuardedCoordinator(_)
-            | AppendOrigin::Raft => ProducerValidation::Coordinator,
-            AppendOrigin::Leader => ProducerValidation::Replica,
+            | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Coordinator,
+            AppendOrigin::Leader => ProducerEpochSequenceCheckMode::Replica,
         };
         let max_timestamp = self.timestamp_of(batch, origin);
         let producers = &mut self.log.producers;
         if header.attributes.is_control() {
             let Some(end) = batch.end else { return Ok(()) };
-            let marker = ProducerTxnMarker {
+            let marker = TxnMarkerForProducerState {
                 producer: header.producer_id,
                 epoch: header.producer_epoch,
                 coordinator_epoch: end.coordinator_epoch,
@@ -303,7 +305,10 @@ impl WriteAssembler<'_> {
                 "record was not part of an ongoing transaction",
             ));
         }
-        producers.stage_data(&ProducerDataBatch::of(header, offset, max_timestamp), rules)
+        producers.stage_data(
+            &DataBatchForProducerState::of(header, offset, max_timestamp),
+            rules,
+        )
     }
 
     /// Assigns offsets and positions to the append's batches.
@@ -321,7 +326,7 @@ impl WriteAssembler<'_> {
                 epoch = append.leader_epoch;
                 self.cut_stamped(append, batch, base_offset, append_time);
             }
-            let stored = StoredBatch {
+            let stored = WrittenBatchMetadata {
                 base_offset,
                 last_offset: base_offset + i64::from(header.last_offset_delta),
                 position: self.target.end,
@@ -353,7 +358,7 @@ impl WriteAssembler<'_> {
     fn cut_stamped(
         &mut self,
         append: &QueuedAppend,
-        batch: &QueuedBatch,
+        batch: &QueuedLogAppendBatch,
         base_offset: Offset,
         append_time: Option<TimestampMs>,
     ) {
@@ -398,7 +403,7 @@ impl WriteAssembler<'_> {
         self.log.config.timestamp_type == MessageTimestampType::LogAppendTime && !kept
     }
 
-    fn timestamp_of(&self, batch: &QueuedBatch, origin: AppendOrigin) -> TimestampMs {
+    fn timestamp_of(&self, batch: &QueuedLogAppendBatch, origin: AppendOrigin) -> TimestampMs {
         if self.sets_append_time(origin) {
             self.in_flight.now
         } else {
@@ -435,7 +440,7 @@ impl WriteAssembler<'_> {
             let last = append.rest.last().unwrap_or(&append.first);
             return last.header.last_offset();
         }
-        let records = |b: &QueuedBatch| i64::from(b.header.last_offset_delta) + 1;
+        let records = |b: &QueuedLogAppendBatch| i64::from(b.header.last_offset_delta) + 1;
         self.in_flight.next_offset + append.batches().map(records).sum::<i64>() - 1
     }
 
@@ -452,10 +457,10 @@ impl WriteAssembler<'_> {
     fn roll_to(&mut self, base_offset: Offset) {
         let config = &self.log.config;
         self.in_flight.rolls_to = Some(base_offset);
-        self.target = ProjectedSegmentEnd {
+        self.target = SegmentEndAfterPlannedWrite {
             base_offset,
             end: Position::ZERO,
-            age: RollTimer::new(self.in_flight.now, config),
+            age: SegmentRollAgeState::new(self.in_flight.now, config),
             rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
             offset_entries: 0,
             time_entries: 0,

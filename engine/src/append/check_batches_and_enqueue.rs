@@ -16,13 +16,13 @@ use bytes::Bytes;
 use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::ids::LeaderEpoch;
-use protocol::log_entry::{LegacyMessageView, LogEntry};
+use protocol::log_entry::{BatchOrLegacyMessage, LegacyMessageView};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// How an append's timestamps are checked when the write is assembled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RemainingTimestampCheck {
+pub(crate) enum AppendTimestampCheckMode {
     /// By the maximum timestamp in the header.
     Header,
     /// By the earliest and the latest timestamp of all records.
@@ -42,11 +42,11 @@ pub enum AppendCheckOutcome {
 
 /// A batch that passed the checks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct QueuedBatch {
+pub(crate) struct QueuedLogAppendBatch {
     pub(crate) header: BatchHeader,
     /// Position of the batch in the append's bytes.
     pub(crate) start: u32,
-    pub(crate) times: RemainingTimestampCheck,
+    pub(crate) times: AppendTimestampCheckMode,
     /// The end of a transaction, if the batch is a transaction marker.
     pub(crate) end: Option<EndTransactionMarker>,
     /// It is a leader's message of format 0 or 1. Its header has its last offset only.
@@ -60,9 +60,9 @@ pub struct QueuedAppend {
     pub(crate) bytes: Bytes,
     pub(crate) leader_epoch: LeaderEpoch,
     pub(crate) origin: AppendOrigin,
-    pub(crate) first: QueuedBatch,
+    pub(crate) first: QueuedLogAppendBatch,
     /// Further batches: clients send none.
-    pub(crate) rest: Vec<QueuedBatch>,
+    pub(crate) rest: Vec<QueuedLogAppendBatch>,
 }
 
 /// The queued appends in order of arrival, limited in bytes.
@@ -94,14 +94,18 @@ impl QueuedAppend {
 
     fn check_batches(append: AppendRequest, config: &LogConfig) -> Result<Self, AppendError> {
         let (bytes, origin) = (append.batches, append.origin);
-        let mut batches = LogEntry::all(&bytes);
+        let mut batches = BatchOrLegacyMessage::all(&bytes);
         let mut start = 0;
         let mut next = || {
             let batch = batches.next()?;
             let checked = batch.map_err(to_append_error).and_then(|batch| {
                 let queued = match batch {
-                    LogEntry::Batch(batch) => check_batch(&batch, start, origin, config)?,
-                    LogEntry::Message(message) => check_message(&message, start, origin)?,
+                    BatchOrLegacyMessage::Batch(batch) => {
+                        check_batch(&batch, start, origin, config)?
+                    }
+                    BatchOrLegacyMessage::Message(message) => {
+                        check_message(&message, start, origin)?
+                    }
                 };
                 start += batch.bytes().len() as u32;
                 Ok(queued)
@@ -151,12 +155,12 @@ impl QueuedAppend {
         })
     }
 
-    pub(crate) fn batches(&self) -> impl Iterator<Item = &QueuedBatch> {
+    pub(crate) fn batches(&self) -> impl Iterator<Item = &QueuedLogAppendBatch> {
         std::iter::once(&self.first).chain(&self.rest)
     }
 
     /// The bytes of one of the append's batches.
-    pub(crate) fn view(&self, batch: &QueuedBatch) -> BatchView<'_> {
+    pub(crate) fn view(&self, batch: &QueuedLogAppendBatch) -> BatchView<'_> {
         let start = batch.start as usize;
         BatchView {
             header: batch.header,
@@ -213,7 +217,7 @@ fn check_batch(
     start: u32,
     origin: AppendOrigin,
     config: &LogConfig,
-) -> Result<QueuedBatch, AppendError> {
+) -> Result<QueuedLogAppendBatch, AppendError> {
     let header = batch.header;
     let from_client = origin.is_client();
     if from_client && header.base_offset.0 != 0 {
@@ -237,10 +241,10 @@ fn check_batch(
     } else {
         None
     };
-    Ok(QueuedBatch {
+    Ok(QueuedLogAppendBatch {
         header,
         start,
-        times: RemainingTimestampCheck::Header,
+        times: AppendTimestampCheckMode::Header,
         end,
         is_legacy: false,
     })
@@ -251,17 +255,17 @@ fn check_message(
     message: &LegacyMessageView<'_>,
     start: u32,
     origin: AppendOrigin,
-) -> Result<QueuedBatch, AppendError> {
+) -> Result<QueuedLogAppendBatch, AppendError> {
     if origin != AppendOrigin::Leader {
         return Err(AppendError::UnsupportedFormat(message.magic()));
     }
     message.check_crc().map_err(to_append_error)?;
     let header = message.header();
     require_offsets_in_range(&header)?;
-    Ok(QueuedBatch {
+    Ok(QueuedLogAppendBatch {
         header,
         start,
-        times: RemainingTimestampCheck::Done,
+        times: AppendTimestampCheckMode::Done,
         end: None,
         is_legacy: true,
     })

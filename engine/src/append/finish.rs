@@ -1,8 +1,8 @@
 //! The last step of an append: updates the log after a write and returns the result of each append.
 
-use crate::append::assign_offsets_and_plan_write::InFlightWrite;
-use crate::append::roll::SegmentRoll;
-use crate::append::write::{CompletedWrite, IndexWrites, LogWriteFailure};
+use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
+use crate::append::roll::PlannedSegmentRoll;
+use crate::append::write::{ActiveSegmentIndexWrites, LogWriteFailure, LogWriteResult};
 use crate::append::{AppendError, AppendRequest, LogAppendInfo};
 use crate::index::mapped::MappedIndex;
 use crate::log::Log;
@@ -22,7 +22,7 @@ impl Log {
     ///
     /// # Panics
     /// If no write was in flight.
-    pub fn finish_write(&mut self, written: CompletedWrite, done: &mut Vec<CompletedAppend>) {
+    pub fn finish_write(&mut self, written: LogWriteResult, done: &mut Vec<CompletedAppend>) {
         let mut in_flight = self.in_flight.take().expect("a write was in flight");
         assert_eq!(
             in_flight.first_offset, self.log_end,
@@ -73,7 +73,7 @@ impl Log {
         }
     }
 
-    fn accept(&mut self, in_flight: &mut InFlightWrite, epochs_stored: bool) {
+    fn accept(&mut self, in_flight: &mut InFlightLogWriteState, epochs_stored: bool) {
         for batch in &in_flight.batches {
             self.segments.active.add_batch(batch);
         }
@@ -89,7 +89,7 @@ impl Log {
 
     fn reject(
         &mut self,
-        in_flight: &mut InFlightWrite,
+        in_flight: &mut InFlightLogWriteState,
         failure: &LogWriteFailure,
         epochs_stored: bool,
     ) {
@@ -123,7 +123,7 @@ impl Log {
         }
     }
 
-    fn finish_roll(&mut self, roll: SegmentRoll, file: File, now: TimestampMs) {
+    fn finish_roll(&mut self, roll: PlannedSegmentRoll, file: File, now: TimestampMs) {
         let config = &self.config;
         let active = ActiveSegment::new(roll.to, file, now, config);
         let old = std::mem::replace(&mut self.segments.active, active);
@@ -151,7 +151,7 @@ impl Log {
         tracing::info!(partition = %self.topic_partition, base_offset = %roll.to, "created a new segment");
     }
 
-    fn finish_entries(&mut self, entries: &IndexWrites) {
+    fn finish_entries(&mut self, entries: &ActiveSegmentIndexWrites) {
         let active = &mut self.segments.active;
         debug_assert_eq!(active.base_offset, entries.base_offset);
         active.offset_index.mark_stored(&entries.offsets);

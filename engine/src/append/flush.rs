@@ -18,7 +18,7 @@ use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, open_files};
 use protocol::ids::Offset;
 use ring::file::File;
-use ring::{Disk, DiskCallKind};
+use ring::{DiskCallKind, FileSystemHandle};
 use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 /// Which part of a log is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FlushScope {
+pub enum LogFlushScope {
     /// All closed segments.
     SealedSegments,
     /// Everything that was acknowledged before the call.
@@ -36,8 +36,8 @@ pub enum FlushScope {
 /// A planned flush, which owns the files to sync. Its result must be passed to `finish_flush`.
 #[derive(Debug)]
 #[must_use = "a flush must be run and given to finish_flush"]
-pub struct LogFlush {
-    disk: Disk,
+pub struct PlannedLogFlush {
+    disk: FileSystemHandle,
     directory: Arc<Path>,
     sealed: Vec<Arc<SealedSegment>>,
     /// Base offset of the active segment, where the last snapshot was written.
@@ -51,9 +51,9 @@ pub struct LogFlush {
 /// The result of a flush.
 #[derive(Debug)]
 #[must_use = "what was flushed must be given to finish_flush"]
-pub struct CompletedFlush {
+pub struct LogFlushResult {
     recovery_point: Offset,
-    outcome: Result<(), FlushError>,
+    outcome: Result<(), LogFlushError>,
     /// To be flushed again if the flush did not begin.
     sealed: Vec<Arc<SealedSegment>>,
     names: bool,
@@ -61,7 +61,7 @@ pub struct CompletedFlush {
 
 /// Why a flush failed.
 #[derive(Debug)]
-pub(crate) enum FlushError {
+pub(crate) enum LogFlushError {
     /// A file could not be opened for lack of descriptors or memory. No sync has failed, so the
     /// next flush may succeed.
     NotBegun(io::Error),
@@ -69,7 +69,7 @@ pub(crate) enum FlushError {
     Failed(io::Error),
 }
 
-impl FlushError {
+impl LogFlushError {
     fn of_open(error: io::Error) -> Self {
         match is_transient(&error) {
             true => Self::NotBegun(error),
@@ -81,7 +81,7 @@ impl FlushError {
 impl Log {
     /// The flush that is due, now or when the one in flight has ended: after a segment was closed,
     /// or after `flush.messages` unflushed records.
-    pub fn flush_due(&self) -> Option<FlushScope> {
+    pub fn flush_due(&self) -> Option<LogFlushScope> {
         if self.is_offline() {
             return None;
         }
@@ -89,9 +89,9 @@ impl Log {
             to.max(self.recovery_point).min(self.log_end)
         });
         if self.log_end - reached >= self.config.flush_records {
-            return Some(FlushScope::WholeLog);
+            return Some(LogFlushScope::WholeLog);
         }
-        (!self.flush.unsynced.is_empty()).then_some(FlushScope::SealedSegments)
+        (!self.flush.unsynced.is_empty()).then_some(LogFlushScope::SealedSegments)
     }
 
     /// Whether a flush is in flight.
@@ -100,28 +100,28 @@ impl Log {
     }
 
     /// Plans a flush. `None` if everything is durable, or a flush is in flight.
-    pub fn start_flush(&mut self, to: FlushScope) -> Option<LogFlush> {
+    pub fn start_flush(&mut self, to: LogFlushScope) -> Option<PlannedLogFlush> {
         if self.flush_in_flight() || self.is_offline() {
             return None;
         }
         let active = &self.segments.active;
         let active_base = active.base_offset;
         let (recovery_point, active) = match to {
-            FlushScope::SealedSegments => (active_base, None),
-            FlushScope::WholeLog => (self.log_end, Some(active.file.clone())),
+            LogFlushScope::SealedSegments => (active_base, None),
+            LogFlushScope::WholeLog => (self.log_end, Some(active.file.clone())),
         };
         let sealed = std::mem::take(&mut self.flush.unsynced);
         if recovery_point <= self.recovery_point && sealed.is_empty() {
             return None;
         }
-        if to == FlushScope::WholeLog {
+        if to == LogFlushScope::WholeLog {
             let active = &mut self.segments.active;
             active.reserve.flushes(u64::from(active.end.0));
         }
         self.flush.in_flight = Some(recovery_point);
         let names = std::mem::take(&mut self.flush.new_names);
         let directory = self.directory.clone();
-        Some(LogFlush {
+        Some(PlannedLogFlush {
             disk: self.disk(),
             directory,
             sealed,
@@ -133,18 +133,18 @@ impl Log {
     }
 
     /// Takes back a flush that ran.
-    pub fn finish_flush(&mut self, flushed: CompletedFlush) -> Result<(), AppendError> {
+    pub fn finish_flush(&mut self, flushed: LogFlushResult) -> Result<(), AppendError> {
         self.flush.in_flight = None;
         match flushed.outcome {
             Ok(()) => {}
-            Err(FlushError::NotBegun(error)) => {
+            Err(LogFlushError::NotBegun(error)) => {
                 tracing::warn!(partition = %self.topic_partition, %error, "flush could not start; it will be retried");
                 let newer = std::mem::replace(&mut self.flush.unsynced, flushed.sealed);
                 self.flush.unsynced.extend(newer);
                 self.flush.new_names |= flushed.names;
                 return Err(AppendError::WriteFailed(error.to_string()));
             }
-            Err(FlushError::Failed(error)) => {
+            Err(LogFlushError::Failed(error)) => {
                 self.go_offline(&format!("flush failed: {error}"));
                 return Err(AppendError::Offline(error.to_string()));
             }
@@ -161,14 +161,14 @@ impl Log {
     }
 }
 
-impl LogFlush {
+impl PlannedLogFlush {
     /// The file system that is synced.
-    pub fn disk(&self) -> Disk {
+    pub fn disk(&self) -> FileSystemHandle {
         self.disk
     }
 
     /// Runs the flush.
-    pub async fn run(mut self) -> CompletedFlush {
+    pub async fn run(mut self) -> LogFlushResult {
         let active = self.active.take();
         let mut outcome = Ok(());
         if self.names || !self.sealed.is_empty() {
@@ -187,22 +187,22 @@ impl LogFlush {
         if let (Ok(()), Some(file)) = (&outcome, &active) {
             outcome = disk::sync_data_in_ring(file)
                 .await
-                .map_err(FlushError::Failed);
+                .map_err(LogFlushError::Failed);
         }
         self.ended(outcome)
     }
 
     /// Runs the flush on the calling thread.
-    pub(crate) fn run_blocking(self) -> CompletedFlush {
+    pub(crate) fn run_blocking(self) -> LogFlushResult {
         let outcome = self.sync_rest_blocking().and_then(|()| match &self.active {
-            Some(file) => disk::sync_data(file).map_err(FlushError::Failed),
+            Some(file) => disk::sync_data(file).map_err(LogFlushError::Failed),
             None => Ok(()),
         });
         self.ended(outcome)
     }
 
-    fn ended(self, outcome: Result<(), FlushError>) -> CompletedFlush {
-        CompletedFlush {
+    fn ended(self, outcome: Result<(), LogFlushError>) -> LogFlushResult {
+        LogFlushResult {
             recovery_point: self.recovery_point,
             outcome,
             sealed: self.sealed,
@@ -211,14 +211,14 @@ impl LogFlush {
     }
 
     /// Syncs everything but the active segment.
-    fn sync_rest_blocking(&self) -> Result<(), FlushError> {
+    fn sync_rest_blocking(&self) -> Result<(), LogFlushError> {
         // A segment that was deleted meanwhile need not be durable.
         let closed = self.sealed.iter().filter(|s| !s.is_durable());
         for segment in closed.filter(|s| s.file_state.is_in_use()) {
             match segment.file_blocking() {
                 Ok(file) => sync_segment(&self.directory, segment.base_offset, file)?,
                 Err(_) if !segment.file_state.is_in_use() => continue,
-                Err(error) => return Err(FlushError::of_open(error)),
+                Err(error) => return Err(LogFlushError::of_open(error)),
             }
             segment.set_durable();
         }
@@ -247,8 +247,8 @@ pub(crate) fn sync_segment(
     directory: &Path,
     base_offset: Offset,
     file: impl AsFd,
-) -> Result<(), FlushError> {
-    disk::sync_data(file).map_err(FlushError::Failed)?;
+) -> Result<(), LogFlushError> {
+    disk::sync_data(file).map_err(LogFlushError::Failed)?;
     for kind in [OffsetIndex, TimeIndex, TxnIndex] {
         sync_if_exists(&file_name::path(directory, base_offset, kind))?;
     }
@@ -256,10 +256,10 @@ pub(crate) fn sync_segment(
 }
 
 /// Syncs a file or a directory. A missing one was deleted and is skipped.
-fn sync_if_exists(path: &Path) -> Result<(), FlushError> {
+fn sync_if_exists(path: &Path) -> Result<(), LogFlushError> {
     match open_files::of_process().with_free_descriptor(|| disk::open_to_read(path)) {
-        Ok(file) => disk::sync_all(&file).map_err(FlushError::Failed),
+        Ok(file) => disk::sync_all(&file).map_err(LogFlushError::Failed),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(FlushError::of_open(error)),
+        Err(error) => Err(LogFlushError::of_open(error)),
     }
 }

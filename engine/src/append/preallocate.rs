@@ -36,7 +36,7 @@ pub(crate) enum PreallocationRange {
 
 /// How far the active segment is prepared.
 #[derive(Clone, Debug)]
-pub(crate) struct SegmentPreallocation {
+pub(crate) struct SegmentPreallocationProgress {
     opened_at: u64,
     reserved_to: u64,
     zeroed_to: u64,
@@ -45,7 +45,7 @@ pub(crate) struct SegmentPreallocation {
     flush_bytes: Option<u64>,
 }
 
-impl SegmentPreallocation {
+impl SegmentPreallocationProgress {
     /// For a segment whose next write is at `end`.
     pub(crate) fn new(end: u64) -> Self {
         Self {
@@ -95,7 +95,7 @@ impl SegmentPreallocation {
     }
 }
 
-/// The zeroes for a range returned by [`SegmentPreallocation::due`].
+/// The zeroes for a range returned by [`SegmentPreallocationProgress::due`].
 pub(crate) fn zeroes(range: &Range<u64>) -> Bytes {
     Bytes::from_static(&ZEROES[..(range.end - range.start) as usize])
 }
@@ -106,8 +106,11 @@ mod tests {
 
     #[test]
     fn reserved_blocks_are_limited_and_never_overlap() {
-        let (mut reserve, opened_at, end_max) =
-            (SegmentPreallocation::new(5_000_000), 5_000_000, 200_000_000);
+        let (mut reserve, opened_at, end_max) = (
+            SegmentPreallocationProgress::new(5_000_000),
+            5_000_000,
+            200_000_000,
+        );
         let (mut reserved_to, mut times) = (opened_at, 0);
         for end in (opened_at..=end_max).step_by(70_001) {
             let written = end - opened_at;
@@ -131,7 +134,7 @@ mod tests {
     #[test]
     fn zeroes_ahead_of_small_flushes_are_limited() {
         let (opened_at, end_max) = (5_000, 20_000_000);
-        let mut reserve = SegmentPreallocation::new(opened_at);
+        let mut reserve = SegmentPreallocationProgress::new(opened_at);
         let (mut zeroed_to, mut times, mut changes_length) = (opened_at, 0, 0);
         for end in (opened_at + 1100..=end_max).step_by(1100) {
             changes_length += u32::from(end > zeroed_to);
@@ -155,7 +158,7 @@ mod tests {
 
     #[test]
     fn large_flushes_get_no_zeroes_and_a_cut_discards_them() {
-        let mut reserve = SegmentPreallocation::new(0);
+        let mut reserve = SegmentPreallocationProgress::new(0);
         reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1);
         assert_eq!(reserve.due(SMALL_FLUSH_BYTES_MAX + 1, 1 << 30), None);
         reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1001);
@@ -175,7 +178,7 @@ mod tests {
 
     #[test]
     fn a_segment_that_writes_little_reserves_nothing() {
-        let mut reserve = SegmentPreallocation::new(0);
+        let mut reserve = SegmentPreallocationProgress::new(0);
         assert_eq!(reserve.due(1_000_000, 1 << 30), None);
         assert!(reserve.due(2_000_000, 1 << 30).is_some());
         reserve.cut_back(2_000_000);

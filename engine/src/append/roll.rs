@@ -6,13 +6,13 @@
 //! (`open_files`), the old one is synced before the new one is created.
 
 use crate::append::flush;
-use crate::append::flush::FlushError;
-use crate::append::write::{LogWrite, LogWriteFailure};
+use crate::append::flush::LogFlushError;
+use crate::append::write::{LogWriteFailure, PlannedLogWrite};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::active::PendingIndexEntries;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
-use crate::index::repair::SegmentBatchReader;
+use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::log::Log;
 use crate::producers::snapshot;
 use crate::segment::active::ActiveSegment;
@@ -50,7 +50,7 @@ struct IndexRebuildSource {
 
 /// The switch from one active segment to the next.
 #[derive(Debug)]
-pub(crate) struct SegmentRoll {
+pub(crate) struct PlannedSegmentRoll {
     directory: Arc<Path>,
     pub(crate) to: Offset,
     pub(crate) old: FinalIndexEntries,
@@ -67,12 +67,16 @@ impl Log {
     /// Closes the active segment without an append. The write is run and passed to
     /// [`Log::finish_write`] like any other. `None` if the segment is empty or a write is in
     /// flight.
-    pub fn start_roll(&mut self, now: TimestampMs) -> Option<LogWrite> {
+    pub fn start_roll(&mut self, now: TimestampMs) -> Option<PlannedLogWrite> {
         self.start_roll_to(self.log_end, now)
     }
 
     /// Like [`Log::start_roll`], with `to` as the next offset of the log.
-    pub(crate) fn start_roll_to(&mut self, to: Offset, now: TimestampMs) -> Option<LogWrite> {
+    pub(crate) fn start_roll_to(
+        &mut self,
+        to: Offset,
+        now: TimestampMs,
+    ) -> Option<PlannedLogWrite> {
         let empty = self.segments.active.end == Position::ZERO;
         if self.in_flight.is_some() || self.is_offline() || empty {
             return None;
@@ -81,7 +85,7 @@ impl Log {
         in_flight.reset(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
-        let write = LogWrite::new(self, &mut in_flight, Vec::new(), Position::ZERO);
+        let write = PlannedLogWrite::new(self, &mut in_flight, Vec::new(), Position::ZERO);
         self.in_flight = Some(in_flight);
         Some(write)
     }
@@ -142,7 +146,7 @@ impl FinalIndexEntries {
     }
 
     fn rebuild(&mut self, rebuild_from: &IndexRebuildSource, directory: &Path) -> io::Result<()> {
-        let batches = SegmentBatchReader {
+        let batches = SegmentReaderForIndexValidation {
             file: &rebuild_from.file,
             base_offset: self.base_offset,
             end: self.lengths.log,
@@ -165,7 +169,7 @@ impl FinalIndexEntries {
     }
 }
 
-impl SegmentRoll {
+impl PlannedSegmentRoll {
     pub(crate) fn new(log: &Log, to: Offset) -> Self {
         let needs_snapshot = to > log.snapshots.covered;
         Self {
@@ -212,8 +216,10 @@ impl SegmentRoll {
     fn sync_old(&self) -> Result<(), LogWriteFailure> {
         let synced = flush::sync_segment(&self.directory, self.old.base_offset, &self.old_file);
         synced.map_err(|error| match error {
-            FlushError::NotBegun(error) => LogWriteFailure::before_a_byte(&error),
-            FlushError::Failed(error) => LogWriteFailure::InDoubt(format!("flush failed: {error}")),
+            LogFlushError::NotBegun(error) => LogWriteFailure::before_a_byte(&error),
+            LogFlushError::Failed(error) => {
+                LogWriteFailure::InDoubt(format!("flush failed: {error}"))
+            }
         })
     }
 

@@ -10,7 +10,9 @@ use bytes::Bytes;
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
 use protocol::compression::CodecAndLevel;
 use protocol::ids::TimestampMs;
-use protocol::legacy_record_set::{self, LegacyEntryIter, LegacyRecord, LegacyRecordError};
+use protocol::legacy_record_set::{
+    self, LegacyRecord, LegacyRecordError, LegacyRecordSetEntryIter,
+};
 
 /// A client's record set of format 0 or 1 whose messages are intact; compressed messages are not
 /// decompressed yet.
@@ -32,7 +34,7 @@ impl LegacyRecordSet {
         let Some(magic @ (0 | 1)) = legacy_record_set::magic_of(set) else {
             return Ok(None);
         };
-        let mut entries = LegacyEntryIter::new(set);
+        let mut entries = LegacyRecordSetEntryIter::new(set);
         let (mut count, mut bytes) = (0, 0);
         let mut compression = Compression::None;
         while let Some(entry) = entries.next() {

@@ -6,12 +6,14 @@
 //! the checks that depend on the log's state.
 
 use crate::append::check_batches_and_enqueue::{
-    QueuedAppend, QueuedBatch, RemainingTimestampCheck, require_size, to_append_error,
+    AppendTimestampCheckMode, QueuedAppend, QueuedLogAppendBatch, require_size, to_append_error,
 };
 use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
 use crate::append::{AppendError, AppendOrigin, record_rules};
-use crate::config::{BatchValidationLevel, LogConfig, MessageTimestampType, StoredCompression};
+use crate::config::{
+    BatchValidationLevel, LogConfig, MessageTimestampType, TopicCompressionConfig,
+};
 use bytes::Bytes;
 use protocol::batch::{self, BatchHeader, BatchView, Compression, encode_batch};
 use protocol::compression::CodecAndLevel;
@@ -140,8 +142,8 @@ impl UnvalidatedAppend {
 
     fn encoding_of_legacy(&self, set: &LegacyRecordSet) -> CodecAndLevel {
         match self.config.compression {
-            StoredCompression::Producer => set.compression.into(),
-            StoredCompression::Always(encoding) => encoding,
+            TopicCompressionConfig::Producer => set.compression.into(),
+            TopicCompressionConfig::Always(encoding) => encoding,
         }
     }
 
@@ -239,7 +241,7 @@ fn stored_otherwise(
     if header.attributes.is_control() {
         return None;
     }
-    if let StoredCompression::Always(encoding) = config.compression
+    if let TopicCompressionConfig::Always(encoding) = config.compression
         && encoding.compression != came
     {
         return Some(encoding);
@@ -257,16 +259,19 @@ fn claims_append_time(header: &BatchHeader, origin: AppendOrigin) -> bool {
     origin.is_client() && header.attributes.timestamp_type() == batch::TimestampType::LogAppendTime
 }
 
-fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> RemainingTimestampCheck {
+fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> AppendTimestampCheckMode {
     match now {
-        Some(_) => RemainingTimestampCheck::Done,
-        None => RemainingTimestampCheck::Seen(seen),
+        Some(_) => AppendTimestampCheckMode::Done,
+        None => AppendTimestampCheckMode::Seen(seen),
     }
 }
 
 /// The queue entry of a newly encoded batch.
-fn first_of(bytes: &[u8], times: RemainingTimestampCheck) -> Result<QueuedBatch, AppendError> {
-    Ok(QueuedBatch {
+fn first_of(
+    bytes: &[u8],
+    times: AppendTimestampCheckMode,
+) -> Result<QueuedLogAppendBatch, AppendError> {
+    Ok(QueuedLogAppendBatch {
         header: BatchHeader::parse(bytes).map_err(to_append_error)?,
         start: 0,
         times,

@@ -1,15 +1,15 @@
 //! The step after `assign_offsets_and_plan_write`: writes the bytes to the files.
 //!
-//! A [`LogWrite`] owns everything it needs and does not know the log's state; [`CompletedWrite`] is its
+//! A [`PlannedLogWrite`] owns everything it needs and does not know the log's state; [`LogWriteResult`] is its
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
 //! file to its old length. Space for later writes (`preallocate`) is prepared after the batches or in
 //! the background.
 
-use crate::append::assign_offsets_and_plan_write::InFlightWrite;
+use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::preallocate;
 use crate::append::preallocate::PreallocationRange;
-use crate::append::roll::SegmentRoll;
+use crate::append::roll::PlannedSegmentRoll;
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
@@ -31,30 +31,30 @@ use std::sync::Arc;
 /// One write to a log's end.
 #[derive(Debug)]
 #[must_use = "a write must be run and given to finish_write"]
-pub struct LogWrite {
+pub struct PlannedLogWrite {
     directory: Arc<Path>,
     epochs: Option<Vec<EpochStart>>,
-    roll: Option<Box<SegmentRoll>>,
+    roll: Option<Box<PlannedSegmentRoll>>,
     file: File,
     position: Position,
     pieces: Vec<Bytes>,
     aborted: Option<Box<PendingTxnIndexEntries>>,
-    entries: Option<Box<IndexWrites>>,
+    entries: Option<Box<ActiveSegmentIndexWrites>>,
     ahead: Option<PreallocationRange>,
 }
 
 /// The result of a write.
 #[derive(Debug)]
 #[must_use = "what was written must be given to finish_write"]
-pub struct CompletedWrite {
+pub struct LogWriteResult {
     /// Whether the checkpoint of the leader epochs was replaced.
     pub(crate) epochs_stored: bool,
     /// The new segment's file, and the final state of the old segment's indexes.
-    pub(crate) rolled: Option<(Box<SegmentRoll>, File)>,
+    pub(crate) rolled: Option<(Box<PlannedSegmentRoll>, File)>,
     /// Whether the batches were written.
     pub(crate) outcome: Result<(), LogWriteFailure>,
     /// The index entries that were written to their files.
-    pub(crate) entries: Option<Box<IndexWrites>>,
+    pub(crate) entries: Option<Box<ActiveSegmentIndexWrites>>,
 }
 
 /// Why a write failed, and whether the log can go on.
@@ -68,16 +68,16 @@ pub(crate) enum LogWriteFailure {
 
 /// Index entries that are written to the active segment's files.
 #[derive(Debug)]
-pub(crate) struct IndexWrites {
+pub(crate) struct ActiveSegmentIndexWrites {
     pub(crate) base_offset: Offset,
     pub(crate) offsets: PendingIndexEntries,
     pub(crate) times: PendingIndexEntries,
 }
 
-impl LogWrite {
+impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
-        in_flight: &mut InFlightWrite,
+        in_flight: &mut InFlightLogWriteState,
         pieces: Vec<Bytes>,
         position: Position,
     ) -> Self {
@@ -87,10 +87,10 @@ impl LogWrite {
         let active = &log.segments.active;
         let roll = in_flight
             .rolls_to
-            .map(|to| Box::new(SegmentRoll::new(log, to)));
+            .map(|to| Box::new(PlannedSegmentRoll::new(log, to)));
         let entries = match roll {
             Some(_) => None,
-            None => IndexWrites::due(log),
+            None => ActiveSegmentIndexWrites::due(log),
         };
         let epochs = changed.or(stale).filter(|_| any).map(<[_]>::to_vec);
         let (directory, file) = (log.directory.clone(), active.file.clone());
@@ -116,15 +116,15 @@ impl LogWrite {
     }
 
     /// The file system that is written to.
-    pub fn disk(&self) -> ring::Disk {
+    pub fn disk(&self) -> ring::FileSystemHandle {
         self.file.disk()
     }
 
     /// Runs the write.
-    pub async fn run(self) -> CompletedWrite {
+    pub async fn run(self) -> LogWriteResult {
         let (directory, mut file) = (self.directory, self.file);
         let position = u64::from(self.position.0);
-        let (mut written, on) = (CompletedWrite::nothing(), file.disk());
+        let (mut written, on) = (LogWriteResult::nothing(), file.disk());
         if let Some(epochs) = self.epochs {
             let directory = directory.clone();
             let store = move || store_epochs(&directory, &epochs);
@@ -171,10 +171,10 @@ impl LogWrite {
     }
 
     /// Runs the write on the calling thread: at start-up, and for rare appends.
-    pub(crate) fn run_blocking(self) -> CompletedWrite {
+    pub(crate) fn run_blocking(self) -> LogWriteResult {
         // Index entries are written by the next write on the ring, or when the segment is closed.
         let (directory, mut file, aborted) = (self.directory, self.file, self.aborted);
-        let mut written = CompletedWrite::nothing();
+        let mut written = LogWriteResult::nothing();
         if let Some(epochs) = self.epochs
             && written
                 .set_epochs_stored(store_epochs(&directory, &epochs))
@@ -194,7 +194,7 @@ impl LogWrite {
     }
 }
 
-impl CompletedWrite {
+impl LogWriteResult {
     fn nothing() -> Self {
         Self {
             epochs_stored: false,
@@ -211,7 +211,7 @@ impl CompletedWrite {
 
     fn set_rolled(
         &mut self,
-        rolled: Result<(Box<SegmentRoll>, File), LogWriteFailure>,
+        rolled: Result<(Box<PlannedSegmentRoll>, File), LogWriteFailure>,
     ) -> Option<File> {
         match rolled {
             Ok((roll, file)) => {
@@ -225,7 +225,7 @@ impl CompletedWrite {
         }
     }
 
-    fn set_entries_stored(&mut self, stored: io::Result<Box<IndexWrites>>) {
+    fn set_entries_stored(&mut self, stored: io::Result<Box<ActiveSegmentIndexWrites>>) {
         match stored {
             Ok(entries) => self.entries = Some(entries),
             // They stay in memory and are written later, at the latest when the segment is closed.
@@ -246,7 +246,7 @@ impl LogWriteFailure {
     }
 }
 
-impl IndexWrites {
+impl ActiveSegmentIndexWrites {
     fn due(log: &Log) -> Option<Box<Self>> {
         let active = &log.segments.active;
         let offsets = active.offset_index.pending_if_due()?;

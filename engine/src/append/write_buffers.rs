@@ -14,13 +14,13 @@ const COPY_BELOW_BYTES: usize = 4096;
 
 /// Collects the buffers of one write.
 #[derive(Debug)]
-pub(crate) struct WriteBuffers {
+pub(crate) struct LogWriteBuffers {
     copies: PooledBuffer,
-    cuts: Vec<WriteChunk>,
+    cuts: Vec<LogWriteBufferChunk>,
 }
 
 #[derive(Debug)]
-enum WriteChunk {
+enum LogWriteBufferChunk {
     /// This many of the copied bytes.
     Copied(usize),
     /// A part of the client's frame.
@@ -35,7 +35,7 @@ pub(crate) fn copied_bytes(batch_bytes: usize) -> usize {
     }
 }
 
-impl WriteBuffers {
+impl LogWriteBuffers {
     /// An empty list with capacity for `copied_bytes` copied bytes.
     pub(crate) fn with_capacity(copied_bytes: usize) -> Self {
         Self {
@@ -53,29 +53,29 @@ impl WriteBuffers {
             self.copied(place.len());
         } else {
             self.copied(head.len());
-            self.cuts.push(WriteChunk::Kept(frame.slice(body)));
+            self.cuts.push(LogWriteBufferChunk::Kept(frame.slice(body)));
         }
     }
 
     /// Adds batches that are stored as they are.
     pub(crate) fn unchanged(&mut self, batches: Bytes) {
-        self.cuts.push(WriteChunk::Kept(batches));
+        self.cuts.push(LogWriteBufferChunk::Kept(batches));
     }
 
     /// Returns the buffers in order.
     pub(crate) fn finish(self) -> Vec<Bytes> {
         let mut copies = self.copies.freeze();
         let piece = |cut| match cut {
-            WriteChunk::Copied(bytes) => copies.split_to(bytes),
-            WriteChunk::Kept(bytes) => bytes,
+            LogWriteBufferChunk::Copied(bytes) => copies.split_to(bytes),
+            LogWriteBufferChunk::Kept(bytes) => bytes,
         };
         self.cuts.into_iter().map(piece).collect()
     }
 
     fn copied(&mut self, bytes: usize) {
         match self.cuts.last_mut() {
-            Some(WriteChunk::Copied(before)) => *before += bytes,
-            _ => self.cuts.push(WriteChunk::Copied(bytes)),
+            Some(LogWriteBufferChunk::Copied(before)) => *before += bytes,
+            _ => self.cuts.push(LogWriteBufferChunk::Copied(bytes)),
         }
     }
 }
@@ -88,7 +88,7 @@ mod tests {
     fn small_batches_are_copied_together_and_large_ones_are_not() {
         let frame: Bytes = (0..20_000u32).map(|n| n as u8).collect();
         let places = [0..100, 100..300, 300..8_000, 8_000..8_100, 8_100..20_000];
-        let mut pieces = WriteBuffers::with_capacity(0);
+        let mut pieces = LogWriteBuffers::with_capacity(0);
         for (head, place) in [[1; 17], [2; 17], [3; 17], [4; 17], [5; 17]]
             .iter()
             .zip(places)

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// A planned check of a log's dirty part.
 #[derive(Debug)]
-pub struct DirtyRangeCheck {
+pub struct PlannedCompactionDirtyRangeCheck {
     sealed: Arc<Vec<Arc<SealedSegment>>>,
     active_base: Offset,
     log_start: Offset,
@@ -36,9 +36,9 @@ pub struct CleanableRange {
 
 impl Log {
     /// Plans a check; `None` if the log is not to be compacted.
-    pub fn check_dirty(&self, high_watermark: Offset) -> Option<DirtyRangeCheck> {
+    pub fn check_dirty(&self, high_watermark: Offset) -> Option<PlannedCompactionDirtyRangeCheck> {
         let wanted = self.config.cleanup.compact && !self.compaction.failed && !self.is_offline();
-        wanted.then(|| DirtyRangeCheck {
+        wanted.then(|| PlannedCompactionDirtyRangeCheck {
             sealed: self.segments.sealed.clone(),
             active_base: self.segments.active.base_offset,
             log_start: self.log_start,
@@ -50,7 +50,7 @@ impl Log {
     }
 }
 
-impl DirtyRangeCheck {
+impl PlannedCompactionDirtyRangeCheck {
     /// Runs the check; `None` if there is nothing to compact.
     pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<CleanableRange>> {
         let first_dirty = self.first_dirty();

@@ -28,7 +28,7 @@ pub(crate) struct ProducerLastRecord {
 
 /// The rules of one compaction.
 #[derive(Debug)]
-pub(crate) struct RecordRetentionRules {
+pub(crate) struct CompactionRecordRetentionRules {
     pub(crate) keys: KeyOffsetMap,
     pub(crate) producers: HashMap<ProducerId, ProducerLastRecord>,
     pub(crate) now: TimestampMs,
@@ -37,7 +37,7 @@ pub(crate) struct RecordRetentionRules {
 
 /// What to keep of a batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum BatchFilterOutcome {
+pub(crate) enum CompactionBatchFilterOutcome {
     Nothing,
     /// The unchanged batch.
     Whole,
@@ -46,7 +46,7 @@ pub(crate) enum BatchFilterOutcome {
 }
 
 /// The decision on a batch before its records are checked.
-struct BatchRetention {
+struct CompactionBatchRetention {
     /// All its records are removed.
     discard: bool,
     /// The batch stays even without records.
@@ -55,7 +55,7 @@ struct BatchRetention {
     is_removable_marker: bool,
 }
 
-impl RecordRetentionRules {
+impl CompactionRecordRetentionRules {
     /// Decides what to keep of the next batch. Adds its aborted transaction to `aborted` if that
     /// stays in the index.
     pub(crate) fn retain(
@@ -64,14 +64,14 @@ impl RecordRetentionRules {
         transactions: &mut CleanerTransactionTracker,
         aborted: &mut Vec<TxnIndexEntry>,
         scratch: &mut Vec<u8>,
-    ) -> io::Result<BatchFilterOutcome> {
+    ) -> io::Result<CompactionBatchFilterOutcome> {
         let header = &batch.header;
         let verdict = self.batch_retention(batch, transactions, aborted)?;
         if verdict.discard && !verdict.even_if_empty {
-            return Ok(BatchFilterOutcome::Nothing);
+            return Ok(CompactionBatchFilterOutcome::Nothing);
         }
         if verdict.discard {
-            return Ok(BatchFilterOutcome::Rewritten(emptied(header)));
+            return Ok(CompactionBatchFilterOutcome::Rewritten(emptied(header)));
         }
         let records = batch
             .records_in(scratch, DECOMPRESSED_BYTES_MAX)
@@ -85,18 +85,18 @@ impl RecordRetentionRules {
         }
         if !stay.contains(&true) {
             return Ok(match verdict.even_if_empty {
-                true => BatchFilterOutcome::Rewritten(emptied(header)),
-                false => BatchFilterOutcome::Nothing,
+                true => CompactionBatchFilterOutcome::Rewritten(emptied(header)),
+                false => CompactionBatchFilterOutcome::Nothing,
             });
         }
         let horizon = header.delete_horizon();
         let sets_horizon = horizon.is_none() && (tombstones || verdict.is_removable_marker);
         if !stay.contains(&false) && !sets_horizon {
-            return Ok(BatchFilterOutcome::Whole);
+            return Ok(CompactionBatchFilterOutcome::Whole);
         }
         let new_horizon = TimestampMs(self.now.0.saturating_add(self.delete_retention_ms));
         let horizon = horizon.or(sets_horizon.then_some(new_horizon));
-        rewritten(header, records, &stay, horizon).map(BatchFilterOutcome::Rewritten)
+        rewritten(header, records, &stay, horizon).map(CompactionBatchFilterOutcome::Rewritten)
     }
 
     fn batch_retention(
@@ -104,11 +104,11 @@ impl RecordRetentionRules {
         batch: &BatchView<'_>,
         transactions: &mut CleanerTransactionTracker,
         aborted: &mut Vec<TxnIndexEntry>,
-    ) -> io::Result<BatchRetention> {
+    ) -> io::Result<CompactionBatchRetention> {
         let header = &batch.header;
         let even_if_empty = header.has_producer() && self.is_last_of_producer(header);
         if !header.attributes.is_control() {
-            return Ok(BatchRetention {
+            return Ok(CompactionBatchRetention {
                 discard: transactions.on_data(batch),
                 even_if_empty,
                 is_removable_marker: false,
@@ -117,7 +117,7 @@ impl RecordRetentionRules {
         let marker = transactions.on_control(batch)?;
         aborted.extend(marker.aborted);
         let is_over = header.delete_horizon().is_some_and(|at| at <= self.now);
-        Ok(BatchRetention {
+        Ok(CompactionBatchRetention {
             discard: marker.is_removable && is_over,
             even_if_empty,
             is_removable_marker: marker.is_removable,

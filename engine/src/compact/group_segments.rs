@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// The sizes that limit a group.
 #[derive(Clone, Copy, Debug)]
-struct SegmentGroupSize {
+struct SegmentSizesForCompactionGrouping {
     base: Offset,
     bytes: u64,
     offset_index_bytes: u64,
@@ -23,11 +23,11 @@ pub(crate) fn groups(
     index_bytes_max: u32,
     end: Offset,
 ) -> Vec<Vec<Arc<SealedSegment>>> {
-    let sizes: Vec<SegmentGroupSize> = segments
+    let sizes: Vec<SegmentSizesForCompactionGrouping> = segments
         .iter()
         .map(|segment| {
             let (offset_index_bytes, time_index_bytes) = segment.index_bytes();
-            SegmentGroupSize {
+            SegmentSizesForCompactionGrouping {
                 base: segment.base_offset,
                 bytes: u64::from(segment.end.0),
                 offset_index_bytes: offset_index_bytes as u64,
@@ -48,17 +48,17 @@ pub(crate) fn groups(
 }
 
 fn lengths(
-    sizes: &[SegmentGroupSize],
+    sizes: &[SegmentSizesForCompactionGrouping],
     (bytes_max, index_bytes_max): (u64, u64),
     end: Offset,
 ) -> Vec<usize> {
     let mut lengths = Vec::new();
-    let mut group: Option<SegmentGroupSize> = None;
+    let mut group: Option<SegmentSizesForCompactionGrouping> = None;
     for (at, next) in sizes.iter().enumerate() {
         let last = sizes.get(at + 1).map_or(end, |after| after.base);
         if let Some(sum) = &mut group {
             let in_reach = next.bytes == 0 || last - sum.base <= i64::from(i32::MAX) + 1;
-            let grown = SegmentGroupSize {
+            let grown = SegmentSizesForCompactionGrouping {
                 base: sum.base,
                 bytes: sum.bytes + next.bytes,
                 offset_index_bytes: sum.offset_index_bytes + next.offset_index_bytes,
@@ -83,8 +83,8 @@ fn lengths(
 mod tests {
     use super::*;
 
-    fn sizes(segments: &[(i64, u64, u64)]) -> Vec<SegmentGroupSize> {
-        let size = |&(base, bytes, index)| SegmentGroupSize {
+    fn sizes(segments: &[(i64, u64, u64)]) -> Vec<SegmentSizesForCompactionGrouping> {
+        let size = |&(base, bytes, index)| SegmentSizesForCompactionGrouping {
             base: Offset(base),
             bytes,
             offset_index_bytes: index,

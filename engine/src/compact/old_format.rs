@@ -7,19 +7,20 @@
 //! last segment that an earlier compaction processed.
 
 use super::damaged;
-use super::filter_records::{BatchFilterOutcome, RecordRetentionRules};
+use super::filter_records::{CompactionBatchFilterOutcome, CompactionRecordRetentionRules};
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use protocol::batch::TimestampType;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{
-    LegacyEntry, LegacyEntryIter, LegacyMagic, LegacyRecord, LegacyRecordSetBuilder, read,
+    LegacyMagic, LegacyRecord, LegacyRecordSetBuilder, LegacyRecordSetEntry,
+    LegacyRecordSetEntryIter, read,
 };
 use std::io;
 
 /// Whether a segment's tombstones stay if they are the newest records of their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TombstoneRetention {
+pub(crate) enum CompactionKeepOrRemoveTombstones {
     Keep,
     Remove,
 }
@@ -42,13 +43,13 @@ pub(crate) fn read_key(
     Ok(!is_full)
 }
 
-impl RecordRetentionRules {
+impl CompactionRecordRetentionRules {
     /// Decides what to keep of a message.
     pub(crate) fn retain_legacy(
         &self,
         message: &[u8],
-        tombstones: TombstoneRetention,
-    ) -> io::Result<BatchFilterOutcome> {
+        tombstones: CompactionKeepOrRemoveTombstones,
+    ) -> io::Result<CompactionBatchFilterOutcome> {
         let (mut stay, mut go) = (0, 0);
         let mut count = |record: LegacyRecord<'_>| match self.legacy_stays(&record, tombstones) {
             true => stay += 1,
@@ -56,16 +57,21 @@ impl RecordRetentionRules {
         };
         read(message, DECOMPRESSED_BYTES_MAX, &mut count).map_err(damaged)?;
         match (stay, go) {
-            (0, _) => Ok(BatchFilterOutcome::Nothing),
-            (_, 0) => Ok(BatchFilterOutcome::Whole),
+            (0, _) => Ok(CompactionBatchFilterOutcome::Nothing),
+            (_, 0) => Ok(CompactionBatchFilterOutcome::Whole),
             _ => self.recompressed(message, tombstones),
         }
     }
 
-    fn legacy_stays(&self, record: &LegacyRecord<'_>, tombstones: TombstoneRetention) -> bool {
+    fn legacy_stays(
+        &self,
+        record: &LegacyRecord<'_>,
+        tombstones: CompactionKeepOrRemoveTombstones,
+    ) -> bool {
         self.is_beyond_map(record.offset)
             || record.key.is_some_and(|key| {
-                let has_value = record.value.is_some() || tombstones == TombstoneRetention::Keep;
+                let has_value =
+                    record.value.is_some() || tombstones == CompactionKeepOrRemoveTombstones::Keep;
                 has_value && self.is_newest(key, record.offset)
             })
     }
@@ -73,9 +79,9 @@ impl RecordRetentionRules {
     fn recompressed(
         &self,
         message: &[u8],
-        tombstones: TombstoneRetention,
-    ) -> io::Result<BatchFilterOutcome> {
-        let wrapper = LegacyEntryIter::new(message)
+        tombstones: CompactionKeepOrRemoveTombstones,
+    ) -> io::Result<CompactionBatchFilterOutcome> {
+        let wrapper = LegacyRecordSetEntryIter::new(message)
             .next()
             .expect("the message was parsed before");
         let mut builder = builder(&wrapper.map_err(damaged)?)?;
@@ -86,12 +92,12 @@ impl RecordRetentionRules {
             }
         };
         read(message, DECOMPRESSED_BYTES_MAX, &mut each).map_err(damaged)?;
-        Ok(BatchFilterOutcome::Rewritten(builder.finish()))
+        Ok(CompactionBatchFilterOutcome::Rewritten(builder.finish()))
     }
 }
 
 /// A builder with the format and codec of a compressed message.
-fn builder(wrapper: &LegacyEntry<'_>) -> io::Result<LegacyRecordSetBuilder> {
+fn builder(wrapper: &LegacyRecordSetEntry<'_>) -> io::Result<LegacyRecordSetBuilder> {
     let by_log = wrapper.timestamp_type() == TimestampType::LogAppendTime;
     let magic = match wrapper.magic {
         0 => LegacyMagic::V0,

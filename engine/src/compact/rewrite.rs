@@ -5,7 +5,7 @@
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::relative;
-use crate::index::repair::IndexBuilder;
+use crate::index::repair::OffsetAndTimeIndexBuilder;
 use crate::index::transactions::TxnIndexEntry;
 use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name::SegmentFileStage::Cleaned;
@@ -27,7 +27,7 @@ pub(crate) struct CleanedSegmentWriter {
     buffer: Vec<u8>,
     buffer_bytes: usize,
     end: Position,
-    indexes: IndexBuilder,
+    indexes: OffsetAndTimeIndexBuilder,
 }
 
 /// A compacted segment whose files are complete and durable, but not yet part of the log.
@@ -55,7 +55,7 @@ impl CleanedSegmentWriter {
             buffer: Vec::new(),
             buffer_bytes,
             end: Position::ZERO,
-            indexes: IndexBuilder::new(base_offset, index_interval_bytes),
+            indexes: OffsetAndTimeIndexBuilder::new(base_offset, index_interval_bytes),
         })
     }
 

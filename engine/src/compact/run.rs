@@ -6,10 +6,12 @@
 
 use super::damaged;
 use super::dirty_range::CleanableRange;
-use super::filter_records::{BatchFilterOutcome, ProducerLastRecord, RecordRetentionRules};
+use super::filter_records::{
+    CompactionBatchFilterOutcome, CompactionRecordRetentionRules, ProducerLastRecord,
+};
 use super::group_segments::groups;
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
-use super::old_format::{self, TombstoneRetention};
+use super::old_format::{self, CompactionKeepOrRemoveTombstones};
 use super::rewrite::{CleanedSegment, CleanedSegmentWriter, remove_unfinished};
 use super::throttle::{CompactionStopSignal, CompactionThrottler};
 use super::transactions::{CleanerTransactionTracker, LogAbortedTransactions};
@@ -21,7 +23,7 @@ use crate::log::Log;
 use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
-use crate::segment::scan::{ScannedLogEntry, SegmentScan, SegmentScanError};
+use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
 use crate::segment::sealed::{SealedSegment, modified};
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position, ProducerId, TimestampMs};
@@ -60,15 +62,15 @@ pub struct LogCompactionRun {
     producers: HashMap<ProducerId, ProducerLastRecord>,
     limits: CompactionResources,
     now: TimestampMs,
-    work: Option<SegmentRewriteState>,
+    work: Option<CompactionRewritePhaseState>,
     scratch: Vec<u8>,
     cleaned: CompactionStats,
 }
 
 /// The state after the keys were read.
 #[derive(Debug)]
-struct SegmentRewriteState {
-    rules: RecordRetentionRules,
+struct CompactionRewritePhaseState {
+    rules: CompactionRecordRetentionRules,
     aborted: LogAbortedTransactions,
     transactions: CleanerTransactionTracker,
     groups: VecDeque<Vec<Arc<SealedSegment>>>,
@@ -161,7 +163,7 @@ impl LogCompactionRun {
         Ok(step)
     }
 
-    fn prepare(&mut self) -> io::Result<SegmentRewriteState> {
+    fn prepare(&mut self) -> io::Result<CompactionRewritePhaseState> {
         let aborted = self.read_aborted()?;
         let keys = self.read_keys(&aborted)?;
         let end = keys.latest().map_or(Offset::ZERO, |latest| latest.next());
@@ -175,9 +177,9 @@ impl LogCompactionRun {
             config.index_bytes_max,
             self.cleanable.first_uncleanable,
         );
-        Ok(SegmentRewriteState {
+        Ok(CompactionRewritePhaseState {
             old_horizon: self.old_tombstone_horizon()?,
-            rules: RecordRetentionRules {
+            rules: CompactionRecordRetentionRules {
                 keys,
                 producers: std::mem::take(&mut self.producers),
                 now: self.now,
@@ -226,14 +228,14 @@ impl LogCompactionRun {
             let next = dirty.get(at + 1).map_or(end, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
             let whole = self.each_batch(segment, from, |found| match found {
-                ScannedLogEntry::Batch(batch) => read_batch_keys(
+                ScannedBatchOrLegacyMessage::Batch(batch) => read_batch_keys(
                     batch,
                     first_dirty,
                     &mut transactions,
                     &mut keys,
                     &mut scratch,
                 ),
-                ScannedLogEntry::Legacy(message) => {
+                ScannedBatchOrLegacyMessage::Legacy(message) => {
                     read_message_key(message, first_dirty, &mut keys)
                 }
             })?;
@@ -249,7 +251,7 @@ impl LogCompactionRun {
     fn clean_group(
         &mut self,
         group: Vec<Arc<SealedSegment>>,
-        work: &mut SegmentRewriteState,
+        work: &mut CompactionRewritePhaseState,
     ) -> io::Result<CleanedSegmentGroup> {
         let base = group[0].base_offset;
         let new = self
@@ -262,7 +264,7 @@ impl LogCompactionRun {
     fn rewrite_group(
         &mut self,
         group: &[Arc<SealedSegment>],
-        work: &mut SegmentRewriteState,
+        work: &mut CompactionRewritePhaseState,
     ) -> io::Result<CleanedSegment> {
         let mut out = CleanedSegmentWriter::begin(
             self.directory.clone(),
@@ -283,23 +285,23 @@ impl LogCompactionRun {
             let mut kept_bytes = 0;
             let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
             let tombstones = match changed > work.old_horizon {
-                true => TombstoneRetention::Keep,
-                false => TombstoneRetention::Remove,
+                true => CompactionKeepOrRemoveTombstones::Keep,
+                false => CompactionKeepOrRemoveTombstones::Remove,
             };
             self.each_batch(segment, Position::ZERO, |found| {
                 let (kept, bytes) = match found {
-                    ScannedLogEntry::Batch(batch) => (
+                    ScannedBatchOrLegacyMessage::Batch(batch) => (
                         rules.retain(batch, transactions, &mut stay_aborted, &mut scratch)?,
                         batch.bytes,
                     ),
-                    ScannedLogEntry::Legacy(message) => {
+                    ScannedBatchOrLegacyMessage::Legacy(message) => {
                         (rules.retain_legacy(message, tombstones)?, *message)
                     }
                 };
                 let bytes = match &kept {
-                    BatchFilterOutcome::Nothing => return Ok(true),
-                    BatchFilterOutcome::Whole => bytes,
-                    BatchFilterOutcome::Rewritten(bytes) => bytes,
+                    CompactionBatchFilterOutcome::Nothing => return Ok(true),
+                    CompactionBatchFilterOutcome::Whole => bytes,
+                    CompactionBatchFilterOutcome::Rewritten(bytes) => bytes,
                 };
                 kept_bytes += bytes.len();
                 out.append(bytes)?;
@@ -348,17 +350,18 @@ impl LogCompactionRun {
         &self,
         segment: &Arc<SealedSegment>,
         from: Position,
-        mut each: impl FnMut(&ScannedLogEntry<'_>) -> io::Result<bool>,
+        mut each: impl FnMut(&ScannedBatchOrLegacyMessage<'_>) -> io::Result<bool>,
     ) -> io::Result<bool> {
         let block_bytes = self.limits.io_buffer_bytes / 2;
         let file = segment.file_blocking()?;
-        let mut scan = SegmentScan::new(file, from, segment.end).with_block_bytes(block_bytes);
+        let mut scan =
+            SegmentBatchScanner::new(file, from, segment.end).with_block_bytes(block_bytes);
         let mut unthrottled_bytes = 0;
         let unreadable = |stopped| unreadable(segment, stopped);
         while let Some(found) = scan.next_of_any_format().map_err(unreadable)? {
             unthrottled_bytes += match &found {
-                ScannedLogEntry::Batch(batch) => batch.bytes.len(),
-                ScannedLogEntry::Legacy(message) => message.len(),
+                ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes.len(),
+                ScannedBatchOrLegacyMessage::Legacy(message) => message.len(),
             };
             if !each(&found)? {
                 return Ok(false);

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// A planned replacement, which renames the files.
 #[derive(Debug)]
 #[must_use = "a swap must be run"]
-pub struct SegmentSwap {
+pub struct PlannedCleanedSegmentSwap {
     old: Vec<Arc<SealedSegment>>,
     new: CleanedSegment,
     /// Producer snapshots at offsets where no segment will begin.
@@ -33,7 +33,7 @@ pub struct SegmentSwap {
 /// A replacement that is done on disk, but not yet in the log's memory.
 #[derive(Debug)]
 #[must_use = "a completed swap must be given to finish_swap"]
-pub struct SegmentsSwappedOnDisk {
+pub struct CompletedCleanedSegmentSwap {
     old: Vec<Arc<SealedSegment>>,
     new: Arc<SealedSegment>,
     snapshots: Vec<Offset>,
@@ -43,7 +43,7 @@ impl Log {
     /// Plans to replace a group. Returns `None` and removes the new files if the old segments are
     /// no longer part of the log. Until [`Log::finish_swap`], nothing may truncate the log or
     /// delete segments.
-    pub fn start_swap(&self, group: CleanedSegmentGroup) -> Option<SegmentSwap> {
+    pub fn start_swap(&self, group: CleanedSegmentGroup) -> Option<PlannedCleanedSegmentSwap> {
         let CleanedSegmentGroup { old, new } = group;
         let sealed = &self.segments.sealed;
         let is_current =
@@ -54,7 +54,7 @@ impl Log {
         }
         let bases = old.iter().skip(1).map(|s| s.base_offset);
         let snapshots = bases.filter(|base| self.snapshots.offsets.contains(base));
-        Some(SegmentSwap {
+        Some(PlannedCleanedSegmentSwap {
             snapshots: snapshots.collect(),
             old,
             new,
@@ -64,7 +64,7 @@ impl Log {
     }
 
     /// Installs the new segment in place of the old ones.
-    pub fn finish_swap(&mut self, swapped: SegmentsSwappedOnDisk) {
+    pub fn finish_swap(&mut self, swapped: CompletedCleanedSegmentSwap) {
         let old = swapped.old;
         let sealed = Arc::make_mut(&mut self.segments.sealed);
         let first = sealed.iter().position(|s| Arc::ptr_eq(s, &old[0]));
@@ -85,10 +85,10 @@ impl Log {
     }
 }
 
-impl SegmentSwap {
+impl PlannedCleanedSegmentSwap {
     /// Renames the files. If this is interrupted, the next start completes or reverts it. An error of
     /// kind `Other` means that some files are renamed.
-    pub fn run_blocking(self) -> io::Result<(SegmentsSwappedOnDisk, DelayedFileRemoval)> {
+    pub fn run_blocking(self) -> io::Result<(CompletedCleanedSegmentSwap, DelayedFileRemoval)> {
         self.run_with(&mut || Ok(()))
     }
 
@@ -96,7 +96,7 @@ impl SegmentSwap {
     pub(crate) fn run_with(
         self,
         before: &mut dyn FnMut() -> io::Result<()>,
-    ) -> io::Result<(SegmentsSwappedOnDisk, DelayedFileRemoval)> {
+    ) -> io::Result<(CompletedCleanedSegmentSwap, DelayedFileRemoval)> {
         let directory = &self.new.directory;
         // Opened before any file is renamed, since no descriptor may be left.
         let opened = disk::open_to_read(directory)
@@ -111,7 +111,7 @@ impl SegmentSwap {
         self,
         opened: &File,
         before: &mut dyn FnMut() -> io::Result<()>,
-    ) -> io::Result<(SegmentsSwappedOnDisk, DelayedFileRemoval)> {
+    ) -> io::Result<(CompletedCleanedSegmentSwap, DelayedFileRemoval)> {
         let directory = self.new.directory.clone();
         self.rename(SegmentFileStage::Cleaned, SegmentFileStage::Swap, before)?;
         disk::sync_all(opened)?;
@@ -132,7 +132,7 @@ impl SegmentSwap {
             self.new.lengths,
             self.index_interval_bytes,
         );
-        let swapped = SegmentsSwappedOnDisk {
+        let swapped = CompletedCleanedSegmentSwap {
             old: self.old,
             new: Arc::new(new),
             snapshots: self.snapshots,

@@ -23,11 +23,11 @@ pub struct CompactionStopSignal {
 /// Limits the bytes a second that all compactions together read and write.
 #[derive(Debug)]
 pub struct CompactionThrottler {
-    state: Mutex<ThrottlerState>,
+    state: Mutex<CompactionThrottlerState>,
 }
 
 #[derive(Debug)]
-struct ThrottlerState {
+struct CompactionThrottlerState {
     bytes_per_second: f64,
     limiter: RateLimiter,
 }
@@ -60,7 +60,7 @@ impl CompactionThrottler {
     /// A throttle with a rate in bytes a second. As in Kafka, 0 stops compaction, and a negative rate
     /// is no limit.
     pub fn new(bytes_per_second: f64) -> Self {
-        let state = ThrottlerState {
+        let state = CompactionThrottlerState {
             bytes_per_second,
             limiter: RateLimiter::default(),
         };
@@ -73,7 +73,7 @@ impl CompactionThrottler {
     pub fn set_rate(&self, bytes_per_second: f64) {
         let mut state = self.state.lock().expect("lock poisoned");
         if state.bytes_per_second != bytes_per_second {
-            *state = ThrottlerState {
+            *state = CompactionThrottlerState {
                 bytes_per_second,
                 limiter: RateLimiter::default(),
             };

@@ -23,12 +23,12 @@ pub(crate) struct LogAbortedTransactions {
 pub(crate) struct CleanerTransactionTracker {
     /// Aborted ones that begin later, by first offset.
     coming: BTreeMap<Offset, VecDeque<TxnIndexEntry>>,
-    aborted: HashMap<ProducerId, OngoingAbortedTransaction>,
+    aborted: HashMap<ProducerId, CleanerTrackedAbortedTransaction>,
     committed: HashSet<ProducerId>,
 }
 
 #[derive(Debug)]
-struct OngoingAbortedTransaction {
+struct CleanerTrackedAbortedTransaction {
     entry: TxnIndexEntry,
     /// A batch of it was processed.
     seen: bool,
@@ -36,7 +36,7 @@ struct OngoingAbortedTransaction {
 
 /// What a control batch means for its transaction.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MarkerRetention {
+pub(crate) struct CompactionTxnMarkerRetention {
     /// The transaction has no records left.
     pub(crate) is_removable: bool,
     /// Its entry, if it stays in the index of aborted transactions.
@@ -98,13 +98,16 @@ impl CleanerTransactionTracker {
     }
 
     /// Processes a control batch.
-    pub(crate) fn on_control(&mut self, batch: &BatchView<'_>) -> io::Result<MarkerRetention> {
+    pub(crate) fn on_control(
+        &mut self,
+        batch: &BatchView<'_>,
+    ) -> io::Result<CompactionTxnMarkerRetention> {
         self.begin_up_to(batch.header.last_offset());
-        let stays = MarkerRetention {
+        let stays = CompactionTxnMarkerRetention {
             is_removable: false,
             aborted: None,
         };
-        let removable = MarkerRetention {
+        let removable = CompactionTxnMarkerRetention {
             is_removable: true,
             ..stays
         };
@@ -116,7 +119,7 @@ impl CleanerTransactionTracker {
         let kind = ControlRecordType::from_key(record.key.unwrap_or(&[]));
         Ok(match kind {
             Some(ControlRecordType::Abort) => match self.aborted.remove(&producer) {
-                Some(ongoing) if ongoing.seen => MarkerRetention {
+                Some(ongoing) if ongoing.seen => CompactionTxnMarkerRetention {
                     aborted: Some(ongoing.entry),
                     ..stays
                 },
@@ -132,7 +135,7 @@ impl CleanerTransactionTracker {
             && *first.key() <= offset
         {
             for entry in first.remove() {
-                let new = OngoingAbortedTransaction { entry, seen: false };
+                let new = CleanerTrackedAbortedTransaction { entry, seen: false };
                 self.aborted.entry(entry.aborted.producer_id).or_insert(new);
             }
         }

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// The state of a metadata log's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MetadataLogStatus {
+pub enum MetadataLogPresenceOnDisk {
     /// Its directory does not exist.
     None,
     /// Its directory has no records.
@@ -25,7 +25,7 @@ pub enum MetadataLogStatus {
 
 /// What a log directory contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirectoryContents {
+pub struct LogDirectoryContentsSummary {
     /// The path with symbolic links resolved.
     pub real_path: PathBuf,
     /// The owner according to `meta.properties`, or the reason why that file is invalid; `None` if
@@ -34,12 +34,12 @@ pub struct DirectoryContents {
     /// It has a lock file: a node has used it.
     pub was_used: bool,
     /// The state of the metadata log.
-    pub metadata_log: MetadataLogStatus,
+    pub metadata_log: MetadataLogPresenceOnDisk,
     /// The names of partition directories with records, including stray and future ones.
     pub partitions: Vec<String>,
 }
 
-impl DirectoryContents {
+impl LogDirectoryContentsSummary {
     /// Inspects a path; `None` if it does not exist.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
         let entries = match disk::list(path) {
@@ -79,7 +79,7 @@ impl DirectoryContents {
     /// checkpoints without logs and foreign files do not count.
     pub fn is_empty(&self) -> bool {
         self.identity.is_none()
-            && self.metadata_log == MetadataLogStatus::None
+            && self.metadata_log == MetadataLogPresenceOnDisk::None
             && self.partitions.is_empty()
     }
 }
@@ -89,14 +89,14 @@ pub fn identity_file(directory: &Path) -> PathBuf {
     directory.join(meta_properties::FILE)
 }
 
-fn metadata_log_files(path: &Path) -> io::Result<MetadataLogStatus> {
+fn metadata_log_files(path: &Path) -> io::Result<MetadataLogPresenceOnDisk> {
     if !disk::is_directory(&path.join(format!("{METADATA_TOPIC}-0")))? {
-        return Ok(MetadataLogStatus::None);
+        return Ok(MetadataLogPresenceOnDisk::None);
     }
     Ok(match integrity::check(path)? {
-        MetadataLogIntegrity::Empty => MetadataLogStatus::Empty,
-        MetadataLogIntegrity::Complete => MetadataLogStatus::Used,
-        MetadataLogIntegrity::Damaged(reason) => MetadataLogStatus::Damaged(reason),
+        MetadataLogIntegrity::Empty => MetadataLogPresenceOnDisk::Empty,
+        MetadataLogIntegrity::Complete => MetadataLogPresenceOnDisk::Used,
+        MetadataLogIntegrity::Damaged(reason) => MetadataLogPresenceOnDisk::Damaged(reason),
     })
 }
 
@@ -108,7 +108,7 @@ mod tests {
     fn contents_are_reported_without_changes() {
         let place = tempfile::tempdir().unwrap();
         let at = |name: &str| place.path().join(name);
-        let read = || DirectoryContents::read(&at("data")).unwrap();
+        let read = || LogDirectoryContentsSummary::read(&at("data")).unwrap();
         assert_eq!(read(), None);
         for name in ["data", "data/lost+found", "data/t-0.9a-delete"] {
             std::fs::create_dir(at(name)).unwrap();
@@ -126,10 +126,16 @@ mod tests {
         let metadata = at("data/__cluster_metadata-0");
         std::fs::create_dir(&metadata).unwrap();
         std::fs::write(metadata.join("00000000000000000000.log"), "").unwrap();
-        assert_eq!(read().unwrap().metadata_log, MetadataLogStatus::Empty);
+        assert_eq!(
+            read().unwrap().metadata_log,
+            MetadataLogPresenceOnDisk::Empty
+        );
         let snapshot = metadata.join("00000000000000000007-0000000001.checkpoint");
         std::fs::write(snapshot, "").unwrap();
-        assert_eq!(read().unwrap().metadata_log, MetadataLogStatus::Used);
+        assert_eq!(
+            read().unwrap().metadata_log,
+            MetadataLogPresenceOnDisk::Used
+        );
         for name in ["data/t-1", "data/t-0.9a-stray", "data/u-0.9a-future"] {
             std::fs::create_dir(at(name)).unwrap();
         }

@@ -7,11 +7,11 @@ use std::sync::{Arc, OnceLock};
 
 /// The state of one log directory.
 #[derive(Debug, Default)]
-pub struct DirectoryHealth {
+pub struct LogDirectoryHealth {
     failure: OnceLock<Arc<str>>,
 }
 
-impl DirectoryHealth {
+impl LogDirectoryHealth {
     /// Marks the directory as failed; the first reason is kept. Returns whether this was the first.
     pub fn fail(&self, reason: &str) -> bool {
         self.failure.set(reason.into()).is_ok()
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn the_first_reason_is_kept() {
-        let health = DirectoryHealth::default();
+        let health = LogDirectoryHealth::default();
         assert_eq!(health.failure(), None);
         assert!(health.fail("first"));
         assert!(!health.fail("second"));

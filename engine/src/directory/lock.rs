@@ -27,46 +27,46 @@ static LOCKED: Mutex<BTreeMap<FileId, File>> = Mutex::new(BTreeMap::new());
 
 /// A locked directory. Dropping it unlocks.
 #[derive(Debug)]
-pub(crate) struct DirectoryLock {
+pub(crate) struct LogDirectoryLock {
     file: FileId,
 }
 
 /// Why a directory could not be locked.
 #[derive(Debug)]
-pub(crate) enum DirectoryLockError {
+pub(crate) enum LogDirectoryLockError {
     /// Another user has the lock: the process with this id, if known.
     Held(Option<i32>),
     /// The file could not be created or locked.
     Io(io::Error),
 }
 
-impl DirectoryLock {
+impl LogDirectoryLock {
     /// Locks a directory, or reports the current holder.
-    pub(crate) fn take(directory: &Path) -> Result<Self, DirectoryLockError> {
+    pub(crate) fn take(directory: &Path) -> Result<Self, LogDirectoryLockError> {
         let path = directory.join(FILE);
         let mut locked = locked();
         match id_of(&path) {
             Ok(id) if locked.contains_key(&id) => {
                 let own = i32::try_from(std::process::id()).ok();
-                return Err(DirectoryLockError::Held(own));
+                return Err(LogDirectoryLockError::Held(own));
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(DirectoryLockError::Io(error));
+                return Err(LogDirectoryLockError::Io(error));
             }
             _ => {}
         }
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = disk::open(&options, &path).map_err(DirectoryLockError::Io)?;
+        let file = disk::open(&options, &path).map_err(LogDirectoryLockError::Io)?;
         fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
             .map_err(|error| to_lock_error(&file, error))?;
-        let id = id_of(&path).map_err(DirectoryLockError::Io)?;
+        let id = id_of(&path).map_err(LogDirectoryLockError::Io)?;
         locked.insert(id, file);
         Ok(Self { file: id })
     }
 }
 
-impl Drop for DirectoryLock {
+impl Drop for LogDirectoryLock {
     fn drop(&mut self) {
         locked().remove(&self.file);
     }
@@ -81,15 +81,15 @@ fn id_of(path: &Path) -> io::Result<FileId> {
     Ok((found.dev(), found.ino()))
 }
 
-fn to_lock_error(file: &File, error: rustix::io::Errno) -> DirectoryLockError {
+fn to_lock_error(file: &File, error: rustix::io::Errno) -> LogDirectoryLockError {
     use rustix::io::Errno;
     if !matches!(error, Errno::WOULDBLOCK | Errno::ACCESS) {
-        return DirectoryLockError::Io(DiskError::of("lock", file)(error.into()));
+        return LogDirectoryLockError::Io(DiskError::of("lock", file)(error.into()));
     }
     let wanted = Flock::from(FlockType::WriteLock);
     let holder = fcntl_getlk(file, &wanted).ok().flatten();
     let pid = holder.and_then(|held| held.pid);
-    DirectoryLockError::Held(pid.map(|pid| pid.as_raw_nonzero().get()))
+    LogDirectoryLockError::Held(pid.map(|pid| pid.as_raw_nonzero().get()))
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
     #[test]
     fn a_second_process_is_refused_and_given_the_holders_id() {
         if let Some(directory) = std::env::var_os(SECOND) {
-            println!("{:?}", DirectoryLock::take(Path::new(&directory)));
+            println!("{:?}", LogDirectoryLock::take(Path::new(&directory)));
             return;
         }
         let directory = tempfile::tempdir().unwrap();
@@ -117,24 +117,24 @@ mod tests {
             String::from_utf8(second.output().unwrap().stdout).unwrap()
         };
         let rejected = format!("Err(Held(Some({})))", std::process::id());
-        let lock = DirectoryLock::take(directory.path()).unwrap();
+        let lock = LogDirectoryLock::take(directory.path()).unwrap();
         // A failed attempt must not release the lock.
         for _ in 0..2 {
-            let again = DirectoryLock::take(directory.path());
+            let again = LogDirectoryLock::take(directory.path());
             assert_eq!(format!("{again:?}"), rejected);
             let other = in_other_process();
             assert!(other.contains(&rejected), "{other}");
         }
         drop(lock);
         assert!(in_other_process().contains("Ok("));
-        DirectoryLock::take(directory.path()).unwrap();
+        LogDirectoryLock::take(directory.path()).unwrap();
     }
 
     /// NFS and SMB treat a `flock` as another owner's record lock on the whole file.
     #[test]
     fn no_flock_is_held_beside_the_record_lock() {
         let directory = tempfile::tempdir().unwrap();
-        let _lock = DirectoryLock::take(directory.path()).unwrap();
+        let _lock = LogDirectoryLock::take(directory.path()).unwrap();
         let mut flock = Command::new("flock");
         flock
             .arg("--nonblock")

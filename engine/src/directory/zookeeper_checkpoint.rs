@@ -11,7 +11,7 @@ use text::properties;
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ZooKeeperCheckpoint {
+pub struct ZkBrokerChangeCountCheckpoint {
     /// The id of the cluster.
     pub cluster_id: String,
     /// The id of the broker.
@@ -20,7 +20,7 @@ pub struct ZooKeeperCheckpoint {
     pub change_count: i64,
 }
 
-impl ZooKeeperCheckpoint {
+impl ZkBrokerChangeCountCheckpoint {
     /// The name of the file.
     pub const FILE: &str = "chiplog.zookeeper";
 
@@ -46,12 +46,15 @@ impl ZooKeeperCheckpoint {
 
 impl LogDirectory {
     /// Replaces the file, durably.
-    pub fn write_zookeeper_checkpoint(&self, checkpoint: &ZooKeeperCheckpoint) -> io::Result<()> {
+    pub fn write_zookeeper_checkpoint(
+        &self,
+        checkpoint: &ZkBrokerChangeCountCheckpoint,
+    ) -> io::Result<()> {
         let text = format!(
             "version=1\ncluster.id={}\nbroker.id={}\nchange.count={}\n",
             checkpoint.cluster_id, checkpoint.broker, checkpoint.change_count
         );
-        let path = self.path().join(ZooKeeperCheckpoint::FILE);
+        let path = self.path().join(ZkBrokerChangeCountCheckpoint::FILE);
         atomic_file::replace(&path, text.as_bytes())
     }
 }
@@ -63,9 +66,10 @@ mod tests {
     #[test]
     fn the_checkpoint_is_read_as_written() {
         let place = tempfile::tempdir().unwrap();
-        let read = || ZooKeeperCheckpoint::read(place.path()).map_err(|error| error.kind());
+        let read =
+            || ZkBrokerChangeCountCheckpoint::read(place.path()).map_err(|error| error.kind());
         assert_eq!(read(), Ok(None));
-        let checkpoint = ZooKeeperCheckpoint {
+        let checkpoint = ZkBrokerChangeCountCheckpoint {
             cluster_id: "a-b_c".into(),
             broker: BrokerId(3),
             change_count: 12,
@@ -73,7 +77,11 @@ mod tests {
         let directory = LogDirectory::open(place.path()).unwrap();
         directory.write_zookeeper_checkpoint(&checkpoint).unwrap();
         assert_eq!(read(), Ok(Some(checkpoint)));
-        std::fs::write(place.path().join(ZooKeeperCheckpoint::FILE), "version=1\n").unwrap();
+        std::fs::write(
+            place.path().join(ZkBrokerChangeCountCheckpoint::FILE),
+            "version=1\n",
+        )
+        .unwrap();
         assert_eq!(read(), Err(io::ErrorKind::InvalidData));
     }
 }

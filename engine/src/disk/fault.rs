@@ -17,7 +17,7 @@ use std::{fs, io};
 
 /// A failure of the next write.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct WriteFault {
+pub(crate) struct InjectedDiskWriteFault {
     /// Number of bytes that are still written.
     pub(crate) bytes_written: usize,
     /// The error number of the write.
@@ -28,7 +28,7 @@ pub(crate) struct WriteFault {
 
 /// The failure of one call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum InjectedFault {
+pub(crate) enum InjectedDiskCallFault {
     /// The call fails with this error number.
     Error(i32),
     /// The call and all later ones have no effect; a write may be done partially.
@@ -37,13 +37,13 @@ pub(crate) enum InjectedFault {
 
 /// The state of a watched disk.
 #[derive(Debug, Default)]
-struct WatchedDisk {
+struct DiskFaultInjectorState {
     calls: u64,
-    injected: Option<(u64, InjectedFault)>,
+    injected: Option<(u64, InjectedDiskCallFault)>,
     crashed: bool,
     sites: BTreeSet<DiskCallSite>,
     site: Option<DiskCallSite>,
-    durable: DurableDiskState,
+    durable: SimulatedDiskDurableState,
 }
 
 /// A place in the source that makes a call: file and line.
@@ -51,18 +51,18 @@ pub(crate) type DiskCallSite = (&'static str, u32);
 
 /// The result of a watch.
 #[derive(Debug)]
-pub(crate) struct DiskWatchReport {
+pub(crate) struct DiskFaultInjectorReport {
     /// Number of calls.
     pub(crate) calls: u64,
     /// The call sites of those calls.
     pub(crate) sites: BTreeSet<DiskCallSite>,
     /// What a power loss would leave.
-    pub(crate) durable: DurableDiskState,
+    pub(crate) durable: SimulatedDiskDurableState,
 }
 
 /// The durable state: contents of files and names in directories, by inode.
 #[derive(Debug, Default)]
-pub(crate) struct DurableDiskState {
+pub(crate) struct SimulatedDiskDurableState {
     contents: HashMap<u64, Vec<u8>>,
     names: HashMap<u64, DirectoryListing>,
 }
@@ -71,16 +71,16 @@ pub(crate) struct DurableDiskState {
 type DirectoryListing = BTreeMap<String, u64>;
 
 thread_local! {
-    static WRITE: Cell<Option<WriteFault>> = const { Cell::new(None) };
+    static WRITE: Cell<Option<InjectedDiskWriteFault>> = const { Cell::new(None) };
     static TRUNCATE: Cell<Option<i32>> = const { Cell::new(None) };
     static COLD: Cell<bool> = const { Cell::new(false) };
     static BEFORE_RENAME: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
     static UNFLUSHED_FULL: Cell<bool> = const { Cell::new(false) };
-    static WATCHED: RefCell<Option<WatchedDisk>> = const { RefCell::new(None) };
+    static WATCHED: RefCell<Option<DiskFaultInjectorState>> = const { RefCell::new(None) };
 }
 
 /// Makes the next write of this thread fail.
-pub(crate) fn inject(fault: WriteFault) {
+pub(crate) fn inject(fault: InjectedDiskWriteFault) {
     WRITE.set(Some(fault));
 }
 
@@ -115,10 +115,10 @@ pub(crate) fn clear() {
 }
 
 /// Counts this thread's calls from now on. The call with the given number fails.
-pub(crate) fn watch(injected: Option<(u64, InjectedFault)>) {
-    WATCHED.set(Some(WatchedDisk {
+pub(crate) fn watch(injected: Option<(u64, InjectedDiskCallFault)>) {
+    WATCHED.set(Some(DiskFaultInjectorState {
         injected,
-        ..WatchedDisk::default()
+        ..DiskFaultInjectorState::default()
     }));
 }
 
@@ -138,9 +138,9 @@ pub(crate) fn abort_watch() {
 }
 
 /// Ends the watch and returns its result.
-pub(crate) fn unwatch() -> DiskWatchReport {
+pub(crate) fn unwatch() -> DiskFaultInjectorReport {
     let watched = WATCHED.take().expect("the disk is watched");
-    DiskWatchReport {
+    DiskFaultInjectorReport {
         calls: watched.calls,
         sites: watched.sites,
         durable: watched.durable,
@@ -149,7 +149,7 @@ pub(crate) fn unwatch() -> DiskWatchReport {
 
 /// Runs a blocking call: on this thread while its disk is watched, since the watch is per thread.
 pub(crate) fn offload<T: Send + 'static>(
-    disk: ring::Disk,
+    disk: ring::FileSystemHandle,
     work: ring::DiskCallKind,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = T> {
@@ -284,7 +284,7 @@ fn names(directory: &Path) -> io::Result<DirectoryListing> {
     entries.map(entry).collect()
 }
 
-impl WatchedDisk {
+impl DiskFaultInjectorState {
     fn count(&mut self, site: DiskCallSite) -> io::Result<()> {
         let number = self.calls;
         self.calls += 1;
@@ -296,8 +296,10 @@ impl WatchedDisk {
         match injected {
             _ if self.crashed => Err(io::Error::other("after the crash")),
             None => Ok(()),
-            Some((_, InjectedFault::Error(errno))) => Err(io::Error::from_raw_os_error(errno)),
-            Some((_, InjectedFault::Crash)) => {
+            Some((_, InjectedDiskCallFault::Error(errno))) => {
+                Err(io::Error::from_raw_os_error(errno))
+            }
+            Some((_, InjectedDiskCallFault::Crash)) => {
                 self.crashed = true;
                 Err(io::Error::other("crash"))
             }
@@ -305,7 +307,7 @@ impl WatchedDisk {
     }
 }
 
-impl DurableDiskState {
+impl SimulatedDiskDurableState {
     fn all_below(&mut self, directory: &Path) -> io::Result<()> {
         self.names
             .insert(fs::metadata(directory)?.ino(), names(directory)?);
@@ -327,7 +329,7 @@ impl DurableDiskState {
         if !directory.exists() {
             return; // It was not created before the crash.
         }
-        let mut last = DurableDiskState::default();
+        let mut last = SimulatedDiskDurableState::default();
         last.all_below(directory).expect("a readable path");
         let inode = fs::metadata(directory).expect("a readable path").ino();
         for entry in fs::read_dir(directory).expect("a readable path") {
@@ -345,7 +347,7 @@ impl DurableDiskState {
         &self,
         inode: u64,
         directory: &Path,
-        last: &DurableDiskState,
+        last: &SimulatedDiskDurableState,
         below: &mut dyn FnMut(usize) -> usize,
     ) {
         let nothing = DirectoryListing::new();

@@ -28,7 +28,7 @@ pub(crate) struct PendingIndexEntries {
 
 /// The result of a look-up in memory.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum ActiveIndexLookup<E> {
+pub(crate) enum ActiveSegmentIndexLookupResult<E> {
     /// The entry, and the one before it if that is in memory.
     Entry(E, Option<E>),
     /// Every entry is greater than the target.
@@ -39,14 +39,14 @@ pub(crate) enum ActiveIndexLookup<E> {
 
 /// An index of the active segment, with its newest entries in memory.
 #[derive(Debug)]
-pub(crate) struct ActiveIndex<E> {
+pub(crate) struct ActiveSegmentIndex<E> {
     entries_max: usize,
     stored: usize,
     tail_from: usize,
     tail: Vec<E>,
 }
 
-impl<E: IndexEntry> ActiveIndex<E> {
+impl<E: IndexEntry> ActiveSegmentIndex<E> {
     /// An index without entries, and an empty file.
     pub(crate) fn new(index_bytes_max: u32) -> Self {
         Self {
@@ -143,13 +143,13 @@ impl<E: IndexEntry> ActiveIndex<E> {
     }
 
     /// The last entry that satisfies `below`. Entries must be partitioned by `below`.
-    pub(crate) fn floor(&self, below: impl Fn(&E) -> bool) -> ActiveIndexLookup<E> {
+    pub(crate) fn floor(&self, below: impl Fn(&E) -> bool) -> ActiveSegmentIndexLookupResult<E> {
         match self.tail.partition_point(below) {
-            0 if self.tail_from > 0 => ActiveIndexLookup::InFile,
-            0 => ActiveIndexLookup::None,
+            0 if self.tail_from > 0 => ActiveSegmentIndexLookupResult::InFile,
+            0 => ActiveSegmentIndexLookupResult::None,
             after => {
                 let before = after.checked_sub(2).map(|before| self.tail[before]);
-                ActiveIndexLookup::Entry(self.tail[after - 1], before)
+                ActiveSegmentIndexLookupResult::Entry(self.tail[after - 1], before)
             }
         }
     }
@@ -184,7 +184,7 @@ mod tests {
             steps in proptest::collection::vec((1..700u32, any::<bool>()), 1..12),
             target in 0..60_000u32,
         ) {
-            let mut index = ActiveIndex::<OffsetIndexEntry>::new(10 << 20);
+            let mut index = ActiveSegmentIndex::<OffsetIndexEntry>::new(10 << 20);
             let (mut file, mut count) = (Vec::new(), 0);
             for (added, store) in steps {
                 for _ in 0..added {
@@ -200,21 +200,21 @@ mod tests {
                 prop_assert_eq!(index.last(), Some(entry(count)));
                 let expected = (1..=count).rev().map(entry).find(|e| e.relative_offset <= target);
                 match index.floor(|e| e.relative_offset <= target) {
-                    ActiveIndexLookup::InFile => {
+                    ActiveSegmentIndexLookupResult::InFile => {
                         let in_file = &file[..index.bytes_only_in_file()];
                         let position = crate::index::entry::floor_position(in_file, target);
                         prop_assert_eq!(position, expected.map_or(Position(0), |e| e.position));
                     }
-                    ActiveIndexLookup::Entry(found, before) => {
+                    ActiveSegmentIndexLookupResult::Entry(found, before) => {
                         prop_assert_eq!(Some(found), expected);
                         let before_it = before.is_none_or(|before| found.may_follow(&before));
                         prop_assert!(before_it);
                     }
-                    ActiveIndexLookup::None => prop_assert_eq!(None, expected),
+                    ActiveSegmentIndexLookupResult::None => prop_assert_eq!(None, expected),
                 }
             }
             apply(&mut file, &index.pending());
-            let reloaded = ActiveIndex::<OffsetIndexEntry>::from_file(&file, 10 << 20).unwrap();
+            let reloaded = ActiveSegmentIndex::<OffsetIndexEntry>::from_file(&file, 10 << 20).unwrap();
             prop_assert_eq!(reloaded.len(), index.len());
             prop_assert_eq!(reloaded.last(), index.last());
             prop_assert!(reloaded.pending().bytes.is_empty());
@@ -223,10 +223,10 @@ mod tests {
 
     #[test]
     fn a_damaged_file_is_refused() {
-        assert!(ActiveIndex::<OffsetIndexEntry>::from_file(&[0; 7], 1024).is_none());
-        assert!(ActiveIndex::<OffsetIndexEntry>::from_file(&[0; 16], 1024).is_none());
+        assert!(ActiveSegmentIndex::<OffsetIndexEntry>::from_file(&[0; 7], 1024).is_none());
+        assert!(ActiveSegmentIndex::<OffsetIndexEntry>::from_file(&[0; 16], 1024).is_none());
         assert_eq!(
-            ActiveIndex::<OffsetIndexEntry>::from_file(&[], 1024)
+            ActiveSegmentIndex::<OffsetIndexEntry>::from_file(&[], 1024)
                 .unwrap()
                 .entries_max(),
             128

@@ -159,7 +159,7 @@ pub(crate) fn is_valid<E: IndexEntry>(bytes: &[u8]) -> bool {
 /// The start of a look-up, with the range that the index gives for the last offset of the batch
 /// there. Used to detect damage, since entries with a flipped bit may still be in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct PositionWithOffsetBounds {
+pub(crate) struct IndexedPositionWithOffsetBounds {
     pub(crate) position: Position,
     /// The batch ends after this relative offset, that of the previous entry.
     pub(crate) after: Option<u32>,
@@ -168,7 +168,7 @@ pub(crate) struct PositionWithOffsetBounds {
     pub(crate) up_to: Option<u32>,
 }
 
-impl PositionWithOffsetBounds {
+impl IndexedPositionWithOffsetBounds {
     /// The beginning of the segment, which has no index entry.
     pub(crate) const BEGINNING: Self = Self {
         position: Position::ZERO,
@@ -195,11 +195,11 @@ impl PositionWithOffsetBounds {
 
 /// Where to start looking for the batch with `target`: the last indexed batch that ends at or
 /// before it.
-pub(crate) fn floor(entries: &[u8], target: u32) -> PositionWithOffsetBounds {
+pub(crate) fn floor(entries: &[u8], target: u32) -> IndexedPositionWithOffsetBounds {
     let after = count_while::<OffsetIndexEntry>(entries, |e| e.relative_offset <= target);
     match after.checked_sub(1) {
-        None => PositionWithOffsetBounds::BEGINNING,
-        Some(at) => PositionWithOffsetBounds::of(
+        None => IndexedPositionWithOffsetBounds::BEGINNING,
+        Some(at) => IndexedPositionWithOffsetBounds::of(
             nth(entries, at),
             at.checked_sub(1).map(|before| nth(entries, before)),
         ),

@@ -24,15 +24,15 @@ use std::sync::{Arc, Mutex};
 pub(crate) struct MappedIndex {
     /// Changes only when the index is rebuilt.
     bytes: AtomicUsize,
-    content: Mutex<Option<Arc<IndexContent>>>,
+    content: Mutex<Option<Arc<MappedOrRebuiltIndexBytes>>>,
 }
 
 /// The mapped entries; valid as long as this value exists.
 #[derive(Clone, Debug)]
-pub(crate) struct MappedIndexEntries(Option<Arc<IndexContent>>);
+pub(crate) struct MappedIndexEntries(Option<Arc<MappedOrRebuiltIndexBytes>>);
 
 #[derive(Debug)]
-enum IndexContent {
+enum MappedOrRebuiltIndexBytes {
     Mapped(MappedFile),
     /// Rebuilt from the segment because the file was damaged.
     Rebuilt(Vec<u8>),
@@ -65,15 +65,15 @@ impl MappedIndex {
     /// Like [`MappedIndex::entries`], if reading them does not wait for the disk.
     pub(crate) fn loaded_entries(&self) -> Option<MappedIndexEntries> {
         self.entries().filter(|entries| match entries.0.as_deref() {
-            Some(IndexContent::Mapped(map)) => map.is_loaded(),
-            Some(IndexContent::Rebuilt(_)) | None => true,
+            Some(MappedOrRebuiltIndexBytes::Mapped(map)) => map.is_loaded(),
+            Some(MappedOrRebuiltIndexBytes::Rebuilt(_)) | None => true,
         })
     }
 
     /// Loads evicted pages of the map. Blocking. If that fails, the file must be mapped again.
     pub(crate) fn load(&self) {
         if let Some(MappedIndexEntries(Some(content))) = self.entries()
-            && let IndexContent::Mapped(map) = &*content
+            && let MappedOrRebuiltIndexBytes::Mapped(map) = &*content
         {
             let _ = map.load();
         }
@@ -113,23 +113,23 @@ impl MappedIndex {
         let is_valid = map
             .read(is_valid::<E>)
             .map_err(DiskError::of("read", file))?;
-        Ok(is_valid.then(|| self.set(IndexContent::Mapped(map))))
+        Ok(is_valid.then(|| self.set(MappedOrRebuiltIndexBytes::Mapped(map))))
     }
 
     /// Sets entries rebuilt from the segment, which replace a damaged file.
     pub(crate) fn set_rebuilt(&self, entries: Vec<u8>) -> MappedIndexEntries {
         self.bytes.store(entries.len(), Ordering::Relaxed);
-        self.set(IndexContent::Rebuilt(entries))
+        self.set(MappedOrRebuiltIndexBytes::Rebuilt(entries))
     }
 
-    fn set(&self, content: IndexContent) -> MappedIndexEntries {
+    fn set(&self, content: MappedOrRebuiltIndexBytes) -> MappedIndexEntries {
         let content = Arc::new(content);
         self.replace(Some(content.clone()));
         MappedIndexEntries(Some(content))
     }
 
     /// Unmapping may block, so the old content is dropped after the lock is released.
-    fn replace(&self, new: Option<Arc<IndexContent>>) {
+    fn replace(&self, new: Option<Arc<MappedOrRebuiltIndexBytes>>) {
         let old = std::mem::replace(&mut *self.content.lock().expect("lock poisoned"), new);
         drop(old);
     }
@@ -140,13 +140,13 @@ impl MappedIndexEntries {
     pub(crate) fn read<T>(&self, inspect: impl FnOnce(&[u8]) -> T) -> io::Result<T> {
         match self.0.as_deref() {
             None => Ok(inspect(&[])),
-            Some(IndexContent::Mapped(map)) => map.read(inspect),
-            Some(IndexContent::Rebuilt(entries)) => Ok(inspect(entries)),
+            Some(MappedOrRebuiltIndexBytes::Mapped(map)) => map.read(inspect),
+            Some(MappedOrRebuiltIndexBytes::Rebuilt(entries)) => Ok(inspect(entries)),
         }
     }
 }
 
-impl IndexContent {
+impl MappedOrRebuiltIndexBytes {
     fn is_broken(&self) -> bool {
         matches!(self, Self::Mapped(map) if map.is_broken())
     }

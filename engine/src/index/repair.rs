@@ -3,14 +3,15 @@
 //! An index has no checksum, and with a flipped bit its entries may still be in order. Therefore
 //! each look-up compares the batch it finds with the index entry that it used. On a mismatch it
 //! logs a warning and rebuilds the segment's indexes from the batch headers. Blocking, except for
-//! the comparison itself ([`crate::index::entry::PositionWithOffsetBounds`]).
+//! the comparison itself ([`crate::index::entry::IndexedPositionWithOffsetBounds`]).
 //!
 //! Invariant: look-ups are correct even if the index cannot be repaired: they then start at the
 //! beginning of the segment.
 
 use crate::disk;
 use crate::index::entry::{
-    IndexEntry, OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, is_valid, relative,
+    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, is_valid,
+    relative,
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndexEntries;
@@ -27,13 +28,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The content of both indexes of a segment.
 #[derive(Clone, Debug)]
-pub(crate) struct IndexBuilder {
+pub(crate) struct OffsetAndTimeIndexBuilder {
     pub(crate) rule: SegmentIndexer,
     pub(crate) offsets: Vec<u8>,
     pub(crate) times: Vec<u8>,
 }
 
-impl IndexBuilder {
+impl OffsetAndTimeIndexBuilder {
     pub(crate) fn new(base_offset: Offset, interval_bytes: u32) -> Self {
         Self {
             rule: SegmentIndexer::new(base_offset, interval_bytes),
@@ -67,16 +68,16 @@ impl IndexBuilder {
 
 /// A segment's batches, which index entries are compared with.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SegmentBatchReader<F> {
+pub(crate) struct SegmentReaderForIndexValidation<F> {
     pub(crate) file: F,
     pub(crate) base_offset: Offset,
     pub(crate) end: Position,
 }
 
-impl<F: AsFd> SegmentBatchReader<F> {
+impl<F: AsFd> SegmentReaderForIndexValidation<F> {
     /// Whether an offset entry leads to the expected batch.
-    pub(crate) fn confirms(&self, floor: &PositionWithOffsetBounds) -> io::Result<bool> {
-        if *floor == PositionWithOffsetBounds::BEGINNING {
+    pub(crate) fn confirms(&self, floor: &IndexedPositionWithOffsetBounds) -> io::Result<bool> {
+        if *floor == IndexedPositionWithOffsetBounds::BEGINNING {
             return Ok(true);
         }
         let mut first = None;
@@ -125,8 +126,8 @@ impl<F: AsFd> SegmentBatchReader<F> {
     }
 
     /// Builds the content of both indexes from the batch headers.
-    pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<IndexBuilder> {
-        let mut indexes = IndexBuilder::new(self.base_offset, index_interval_bytes);
+    pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<OffsetAndTimeIndexBuilder> {
+        let mut indexes = OffsetAndTimeIndexBuilder::new(self.base_offset, index_interval_bytes);
         let walk = BatchHeaderWalk::new(Position::ZERO, self.end);
         let misplaced = find_blocking(&self.file, walk, |batch| {
             if relative(batch.last_offset, self.base_offset).is_none() {
@@ -142,7 +143,7 @@ impl<F: AsFd> SegmentBatchReader<F> {
             return Err(disk::invalid(&self.file, what));
         }
         indexes.finish();
-        let IndexBuilder { offsets, times, .. } = &indexes;
+        let OffsetAndTimeIndexBuilder { offsets, times, .. } = &indexes;
         if !is_valid::<OffsetIndexEntry>(offsets) || !is_valid::<TimeIndexEntry>(times) {
             let what = "the batches' offsets do not increase";
             return Err(disk::invalid(&self.file, what));
@@ -181,8 +182,8 @@ impl SealedSegment {
     pub(crate) fn floor_after_repair_blocking(
         self: &Arc<Self>,
         offset: Offset,
-        wrong: &PositionWithOffsetBounds,
-    ) -> io::Result<PositionWithOffsetBounds> {
+        wrong: &IndexedPositionWithOffsetBounds,
+    ) -> io::Result<IndexedPositionWithOffsetBounds> {
         let up_to = wrong.up_to.unwrap_or_default();
         let what = format!(
             "the batch at position {} does not end at offset {}",
@@ -191,7 +192,7 @@ impl SealedSegment {
         );
         match self.repair_blocking(OffsetIndex, &what)? {
             true => self.floor_blocking(offset),
-            false => Ok(PositionWithOffsetBounds::BEGINNING),
+            false => Ok(IndexedPositionWithOffsetBounds::BEGINNING),
         }
     }
 
@@ -266,8 +267,10 @@ impl SealedSegment {
         Ok(self.set_rebuilt_indexes(indexes.offsets, indexes.times))
     }
 
-    fn batches_blocking(self: &Arc<Self>) -> io::Result<SegmentBatchReader<ring::file::File>> {
-        Ok(SegmentBatchReader {
+    fn batches_blocking(
+        self: &Arc<Self>,
+    ) -> io::Result<SegmentReaderForIndexValidation<ring::file::File>> {
+        Ok(SegmentReaderForIndexValidation {
             file: self.file_blocking()?,
             base_offset: self.base_offset,
             end: self.end,

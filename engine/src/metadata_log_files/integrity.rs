@@ -7,9 +7,9 @@
 
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;
-use crate::metadata_log_files::snapshot::SnapshotId;
+use crate::metadata_log_files::snapshot::MetadataSnapshotId;
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
-use crate::segment::scan::{SegmentScan, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};
 use protocol::ids::{Offset, Position};
 use std::fs::OpenOptions;
@@ -38,7 +38,7 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
     for entry in disk::list(&directory)? {
         let name = entry.file_name();
         let name = name.to_str().unwrap_or_default();
-        if let Some((id, ".checkpoint")) = SnapshotId::parse(name) {
+        if let Some((id, ".checkpoint")) = MetadataSnapshotId::parse(name) {
             snapshot = snapshot.max(Some(id.offset));
         }
         if let Some(file) = SegmentFileName::parse(name)
@@ -106,7 +106,7 @@ struct ValidSegmentPrefix {
 fn scan(path: &Path, base: Offset) -> io::Result<Result<ValidSegmentPrefix, String>> {
     let file = disk::open(OpenOptions::new().read(true), path)?;
     let length = u32::try_from(disk::length(&file)?).unwrap_or(u32::MAX);
-    let mut scan = SegmentScan::new(&file, Position::ZERO, Position(length));
+    let mut scan = SegmentBatchScanner::new(&file, Position::ZERO, Position(length));
     let mut valid = ValidSegmentPrefix {
         bytes: 0,
         end: base,

@@ -14,7 +14,7 @@ const FILE: &str = "quorum-state";
 
 /// The state of KRaft elections that a node stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct QuorumState {
+pub struct QuorumStateFileContents {
     /// Version of the file's format.
     pub version: u8,
     /// The leader, if known.
@@ -25,7 +25,7 @@ pub struct QuorumState {
     pub voters: Vec<BrokerId>,
 }
 
-impl QuorumState {
+impl QuorumStateFileContents {
     /// Reads the file of the metadata log's directory; `None` if it does not exist.
     pub fn read(directory: &Path) -> io::Result<Option<Self>> {
         let path = directory.join(FILE);
@@ -97,36 +97,42 @@ mod tests {
     #[test]
     fn files_have_kafkas_format() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(QuorumState::read(directory.path()).unwrap(), None);
+        assert_eq!(
+            QuorumStateFileContents::read(directory.path()).unwrap(),
+            None
+        );
         let text = "{\"clusterId\":\"\",\"leaderId\":1,\"leaderEpoch\":7,\"votedId\":-1,\
                     \"appliedOffset\":0,\"currentVoters\":[{\"voterId\":1}],\"data_version\":0}";
-        let state = QuorumState {
+        let state = QuorumStateFileContents {
             version: 0,
             leader: Some(BrokerId(1)),
             leader_epoch: LeaderEpoch(7),
             voters: vec![BrokerId(1)],
         };
-        assert_eq!(QuorumState::parse(text), Some(state.clone()));
+        assert_eq!(QuorumStateFileContents::parse(text), Some(state.clone()));
         state.write(directory.path()).unwrap();
         let written = std::fs::read_to_string(directory.path().join(FILE)).unwrap();
         assert_eq!(written, text);
-        assert_eq!(QuorumState::read(directory.path()).unwrap(), Some(state));
+        assert_eq!(
+            QuorumStateFileContents::read(directory.path()).unwrap(),
+            Some(state)
+        );
     }
 
     #[test]
     fn a_dynamic_quorum_has_version_1() {
         let text = "{\"leaderId\":-1,\"leaderEpoch\":2,\"votedId\":1,\
                     \"votedDirectoryId\":\"J8aAPcfLQt2bqs1JT_rMgQ\",\"data_version\":1}";
-        let state = QuorumState::parse(text).unwrap();
+        let state = QuorumStateFileContents::parse(text).unwrap();
         assert_eq!((state.version, state.leader), (1, None));
         assert_eq!(state.leader_epoch, LeaderEpoch(2));
-        assert_eq!(QuorumState::parse(&state.print()), Some(state));
+        assert_eq!(QuorumStateFileContents::parse(&state.print()), Some(state));
         for bad in [
             "",
             "{}",
             "{\"leaderId\":1,\"leaderEpoch\":2,\"data_version\":2}",
         ] {
-            assert_eq!(QuorumState::parse(bad), None, "{bad}");
+            assert_eq!(QuorumStateFileContents::parse(bad), None, "{bad}");
         }
     }
 }

@@ -7,7 +7,7 @@
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
-use crate::segment::scan::{SegmentScan, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, Position};
 use std::io;
@@ -20,14 +20,14 @@ const DELETED_SUFFIX: &str = ".checkpoint.deleted";
 
 /// Identifies a snapshot; later ones compare greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SnapshotId {
+pub struct MetadataSnapshotId {
     /// The epoch of the last record that it includes.
     pub epoch: LeaderEpoch,
     /// The offset after that record.
     pub offset: Offset,
 }
 
-impl SnapshotId {
+impl MetadataSnapshotId {
     /// The id in a file's name, and the rest of the name.
     pub(crate) fn parse(name: &str) -> Option<(Self, &str)> {
         let (offset, rest) = (name.get(..20)?, name.get(20..)?.strip_prefix('-')?);
@@ -49,11 +49,11 @@ impl SnapshotId {
 
 /// The snapshots in a directory, oldest first. Removes files left by interrupted writes and
 /// deletions.
-pub fn list(directory: &Path) -> io::Result<Vec<SnapshotId>> {
+pub fn list(directory: &Path) -> io::Result<Vec<MetadataSnapshotId>> {
     let mut found = Vec::new();
     for entry in disk::list(directory)? {
         let name = entry.file_name();
-        let Some((id, suffix)) = name.to_str().and_then(SnapshotId::parse) else {
+        let Some((id, suffix)) = name.to_str().and_then(MetadataSnapshotId::parse) else {
             continue;
         };
         if suffix == SUFFIX {
@@ -67,7 +67,7 @@ pub fn list(directory: &Path) -> io::Result<Vec<SnapshotId>> {
 }
 
 /// Writes a durable snapshot. The file is read-only, as in Kafka.
-pub fn write(directory: &Path, id: SnapshotId, batches: &[u8]) -> io::Result<()> {
+pub fn write(directory: &Path, id: MetadataSnapshotId, batches: &[u8]) -> io::Result<()> {
     let partial = id.path(directory, PARTIAL_SUFFIX);
     let written = disk::create(&partial).and_then(|file| {
         disk::write_at(&file, batches, 0)?;
@@ -83,14 +83,14 @@ pub fn write(directory: &Path, id: SnapshotId, batches: &[u8]) -> io::Result<()>
 }
 
 /// The size of a snapshot in bytes.
-pub fn size_bytes(directory: &Path, id: SnapshotId) -> io::Result<u64> {
+pub fn size_bytes(directory: &Path, id: MetadataSnapshotId) -> io::Result<u64> {
     Ok(disk::metadata(&id.path(directory, SUFFIX))?.len())
 }
 
 /// Calls `each` with every batch of a snapshot, until `each` returns `Break`.
 pub fn read(
     directory: &Path,
-    id: SnapshotId,
+    id: MetadataSnapshotId,
     each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
 ) -> io::Result<()> {
     read_file(&id.path(directory, SUFFIX), each)
@@ -103,7 +103,7 @@ pub fn read_file(
 ) -> io::Result<()> {
     let file = disk::open_to_read(path)?;
     let end = u32::try_from(disk::length(&file)?).map_err(io::Error::other)?;
-    let mut scan = SegmentScan::new(&file, Position::ZERO, Position(end));
+    let mut scan = SegmentBatchScanner::new(&file, Position::ZERO, Position(end));
     loop {
         match scan.next() {
             Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(()),
@@ -120,7 +120,7 @@ pub fn read_file(
 }
 
 /// Removes a snapshot.
-pub fn remove(directory: &Path, id: SnapshotId) -> io::Result<()> {
+pub fn remove(directory: &Path, id: MetadataSnapshotId) -> io::Result<()> {
     atomic_file::remove(&id.path(directory, SUFFIX))
 }
 
@@ -130,8 +130,8 @@ mod tests {
     use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
     use std::fs;
 
-    fn id(offset: i64, epoch: i32) -> SnapshotId {
-        SnapshotId {
+    fn id(offset: i64, epoch: i32) -> MetadataSnapshotId {
+        MetadataSnapshotId {
             epoch: LeaderEpoch(epoch),
             offset: Offset(offset),
         }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// A planned exchange, which renames both directories.
 #[derive(Debug)]
 #[must_use = "an exchange must be run"]
-pub struct FutureLogSwap {
+pub struct PlannedFutureLogSwap {
     log: Arc<Path>,
     copy: Arc<Path>,
     deleted: Arc<Path>,
@@ -54,7 +54,7 @@ impl Log {
     ///
     /// # Panics
     /// If the copy is not complete, or one of them is being written or flushed.
-    pub fn start_exchange(&self, copy: &Log) -> FutureLogSwap {
+    pub fn start_exchange(&self, copy: &Log) -> PlannedFutureLogSwap {
         for log in [self, copy] {
             let idle = !log.write_in_flight() && !log.flush_in_flight();
             let directory = log.directory.display();
@@ -68,7 +68,7 @@ impl Log {
         let name = self
             .topic_partition
             .new_directory_name(PartitionDirectoryKind::Deleted);
-        FutureLogSwap {
+        PlannedFutureLogSwap {
             log: self.directory.clone(),
             copy: copy.directory.clone(),
             deleted: parent(&self.directory).join(name).into(),
@@ -121,7 +121,7 @@ impl Log {
     }
 }
 
-impl FutureLogSwap {
+impl PlannedFutureLogSwap {
     /// Renames both directories.
     pub fn run_blocking(self) -> Result<CompletedFutureLogSwap, FutureLogSwapError> {
         self.sealed

@@ -6,7 +6,7 @@
 //! leader epochs and producer ids. Invariant: a copy contains a contiguous part of its log,
 //! starting at the log start offset of some earlier time.
 
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::append::{AppendError, AppendOrigin, AppendRequest};
 use crate::config::LogConfig;
@@ -21,10 +21,10 @@ use crate::disk::atomic_file::sync_directory;
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::read::log_slice::LogSlice;
-use crate::read::{LogReadError, LogReadPlan, LogReadRange};
+use crate::read::{LogReadError, LogReadRange, ReadyOrPendingLogRead};
 use bytes::Bytes;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
-use protocol::log_entry::LogEntry;
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::collections::HashMap;
 use std::io;
 use std::path::PathBuf;
@@ -56,19 +56,19 @@ pub enum FutureLogCopyError {
 }
 
 /// A planned read of the next part of a log for its copy.
-pub struct FutureLogRead {
-    read: LogReadPlan,
+pub struct PlannedReadForFutureLogCopy {
+    read: ReadyOrPendingLogRead,
     upper_bound: Offset,
 }
 
-/// The result of a [`FutureLogRead`]: batches, or nothing if the copy has reached the log's end at the
+/// The result of a [`PlannedReadForFutureLogCopy`]: batches, or nothing if the copy has reached the log's end at the
 /// time of the plan.
 pub struct FutureLogChunk {
     slice: LogSlice,
     upper_bound: Offset,
 }
 
-impl FutureLogRead {
+impl PlannedReadForFutureLogCopy {
     /// Runs the read.
     pub async fn run(self) -> io::Result<FutureLogChunk> {
         Ok(FutureLogChunk {
@@ -211,7 +211,7 @@ impl Log {
         &self,
         copy_end: Offset,
         bytes_max: u32,
-    ) -> Result<FutureLogRead, LogReadError> {
+    ) -> Result<PlannedReadForFutureLogCopy, LogReadError> {
         let upper_bound = self.log_end;
         let read = self.read(LogReadRange {
             offset: copy_end,
@@ -219,7 +219,7 @@ impl Log {
             bytes_max,
             min_one_batch: true,
         })?;
-        Ok(FutureLogRead { read, upper_bound })
+        Ok(PlannedReadForFutureLogCopy { read, upper_bound })
     }
 
     /// Appends a part of the original log to this copy, and updates its log start offset. Closed
@@ -240,9 +240,9 @@ impl Log {
         }
         let mut bytes = vec![0; slice.len as usize];
         disk::read_exact_at(&slice.file, &mut bytes, slice.position)?;
-        let entries = LogEntry::all(&bytes).map_while(Result::ok);
+        let entries = BatchOrLegacyMessage::all(&bytes).map_while(Result::ok);
         let whole = entries.map(|entry| entry.bytes().len()).sum();
-        let Ok(first) = LogEntry::first_of(&bytes) else {
+        let Ok(first) = BatchOrLegacyMessage::first_of(&bytes) else {
             let what = format!("no batch at position {}", slice.position);
             return Err(FutureLogCopyError::Read(disk::invalid(&slice.file, what)));
         };
@@ -320,10 +320,10 @@ impl Log {
     /// # Panics
     /// If a flush is in flight.
     pub fn flush_blocking(&mut self) -> Result<(), AppendError> {
-        self.flush_to_blocking(FlushScope::WholeLog)
+        self.flush_to_blocking(LogFlushScope::WholeLog)
     }
 
-    fn flush_to_blocking(&mut self, to: FlushScope) -> Result<(), AppendError> {
+    fn flush_to_blocking(&mut self, to: LogFlushScope) -> Result<(), AppendError> {
         assert!(!self.flush_in_flight(), "a flush of this log is in flight");
         match self.start_flush(to) {
             Some(flush) => self.finish_flush(flush.run_blocking()),

@@ -5,28 +5,28 @@
 //! the last index entry are read; otherwise every segment from the recovery point on is checked
 //! (`select_segments_to_recover`).
 
-use crate::append::preallocate::SegmentPreallocation;
+use crate::append::preallocate::SegmentPreallocationProgress;
 use crate::append::roll;
 use crate::config::LogConfig;
-use crate::directory::health::DirectoryHealth;
+use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_name::TopicPartition;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::index::active::ActiveIndex;
+use crate::index::active::ActiveSegmentIndex;
 use crate::index::entry::{OffsetIndexEntry, floor_position};
 use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
-use crate::index::repair::SegmentBatchReader;
+use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::leader_epochs::LeaderEpochCache;
-use crate::log::{Log, LogSegments, ProducerSnapshots, UnflushedLogFiles};
+use crate::log::{Log, LogSegments, ProducerSnapshotFileOffsets, UnflushedLogFiles};
 use crate::open::error::LogOpenError;
 use crate::open::leftover_files;
-use crate::open::select_segments_to_recover::RecoveryExtent;
-use crate::producers::load::ProducerReplayParams;
+use crate::open::select_segments_to_recover::SegmentsToRecoverScope;
+use crate::producers::load::ProducerStateRebuildParams;
 use crate::producers::table::ProducerStateTable;
 use crate::read::recent_batches::RecentBatchPositionCache;
-use crate::segment::active::{ActiveSegment, RollTimer, SegmentSearchStart};
+use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
@@ -56,12 +56,12 @@ pub(crate) struct LogLoadParams {
     pub(crate) may_have_gaps: bool,
     pub(crate) now: TimestampMs,
     /// The state of the log directory.
-    pub(crate) health: Arc<DirectoryHealth>,
+    pub(crate) health: Arc<LogDirectoryHealth>,
 }
 
 /// A segment's files on disk.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SegmentOnDisk {
+pub(crate) struct SegmentFileSizesFoundAtLoad {
     pub(crate) log: Option<u64>,
     pub(crate) offset_index: Option<u64>,
     pub(crate) time_index: Option<u64>,
@@ -72,7 +72,7 @@ pub(crate) struct SegmentOnDisk {
 pub(crate) struct LogLoader {
     pub(crate) from: LogLoadParams,
     pub(crate) directory: Arc<Path>,
-    pub(crate) segments: BTreeMap<Offset, SegmentOnDisk>,
+    pub(crate) segments: BTreeMap<Offset, SegmentFileSizesFoundAtLoad>,
     pub(crate) snapshots: Vec<Offset>,
     pub(crate) epochs: LeaderEpochCache,
     /// The first segment that was checked, because it may not be durable.
@@ -110,7 +110,7 @@ impl Log {
         loader.repair_indexes()?;
         loader.check_txn_indexes()?;
         if stored.is_none() {
-            loader.recover_from(Offset::ZERO, RecoveryExtent::ToLogEnd, Offset::ZERO)?;
+            loader.recover_from(Offset::ZERO, SegmentsToRecoverScope::ToLogEnd, Offset::ZERO)?;
         } else if !loader.from.clean {
             loader.recover()?;
         }
@@ -268,9 +268,10 @@ impl LogLoader {
         &self,
         active: &ActiveSegment,
         (log_start, log_end): (Offset, Offset),
-    ) -> io::Result<(ProducerSnapshots, ProducerStateTable)> {
-        let length =
-            |on_disk: &SegmentOnDisk| u32::try_from(on_disk.log.unwrap_or(0)).unwrap_or(u32::MAX);
+    ) -> io::Result<(ProducerSnapshotFileOffsets, ProducerStateTable)> {
+        let length = |on_disk: &SegmentFileSizesFoundAtLoad| {
+            u32::try_from(on_disk.log.unwrap_or(0)).unwrap_or(u32::MAX)
+        };
         let ends = self
             .segments
             .iter()
@@ -279,8 +280,9 @@ impl LogLoader {
         *segments.last_mut().expect("the log has a segment") = (active.base_offset, active.end);
         let bases: Vec<Offset> = segments.iter().map(|(base, _)| *base).collect();
         let found = self.snapshots.iter().copied();
-        let mut snapshots = ProducerSnapshots::without_strays(&self.directory, found, &bases)?;
-        let replay = ProducerReplayParams {
+        let mut snapshots =
+            ProducerSnapshotFileOffsets::without_strays(&self.directory, found, &bases)?;
+        let replay = ProducerStateRebuildParams {
             directory: &self.directory,
             segments: &segments,
             log_start,
@@ -314,7 +316,7 @@ impl LogLoader {
             return Ok(opened);
         }
         tracing::warn!(segment = %path.display(), "the last segment is damaged; recovering it");
-        self.recover_from(base, RecoveryExtent::OneSegment, Offset::ZERO)?;
+        self.recover_from(base, SegmentsToRecoverScope::OneSegment, Offset::ZERO)?;
         open_active(&self.directory, base, &self.from.config, self.from.now)?.ok_or_else(|| {
             LogOpenError::at(&path)(io::Error::other("still damaged after recovery"))
         })
@@ -357,7 +359,7 @@ fn last_time_entry_matches(active: &ActiveSegment, offset_index: &Path) -> io::R
             }
         }
     };
-    let batches = SegmentBatchReader {
+    let batches = SegmentReaderForIndexValidation {
         file: &active.file,
         base_offset: active.base_offset,
         end: active.end,
@@ -381,8 +383,8 @@ pub(crate) fn open_active(
     let bytes_max = config.index_bytes_max;
     let offsets = read_index(OffsetIndex)?;
     let times = read_index(TimeIndex)?;
-    let indexes =
-        ActiveIndex::from_file(&offsets, bytes_max).zip(ActiveIndex::from_file(&times, bytes_max));
+    let indexes = ActiveSegmentIndex::from_file(&offsets, bytes_max)
+        .zip(ActiveSegmentIndex::from_file(&times, bytes_max));
     let Some((offset_index, time_index)) = indexes else {
         return Ok(None);
     };
@@ -416,13 +418,13 @@ pub(crate) fn open_active(
         offset_index,
         time_index,
         rule,
-        age: RollTimer {
+        age: SegmentRollAgeState {
             first_timestamp: first,
-            ..RollTimer::new(now, config)
+            ..SegmentRollAgeState::new(now, config)
         },
         txn_index_bytes,
         tail: RecentBatchPositionCache::default(),
-        reserve: SegmentPreallocation::new(u64::from(length)),
+        reserve: SegmentPreallocationProgress::new(u64::from(length)),
     };
     let next = last.map_or(base, |batch| batch.last_offset.next());
     Ok(Some((active, next)))

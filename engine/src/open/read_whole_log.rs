@@ -5,7 +5,7 @@
 use crate::disk;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
-use crate::segment::scan::{SegmentScan, SegmentScanError};
+use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
@@ -45,7 +45,7 @@ fn replay_stretch(
     let Some(first) = first else {
         return Ok(ControlFlow::Continue(()));
     };
-    let mut scan = SegmentScan::new(file, first.position, end);
+    let mut scan = SegmentBatchScanner::new(file, first.position, end);
     loop {
         match scan.next() {
             Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(ControlFlow::Break(())),

@@ -12,13 +12,13 @@ use crate::disk::atomic_file;
 use crate::index::entry::{
     IndexEntry, OffsetIndexEntry, TimeIndexEntry, count_while, is_valid, relative,
 };
-use crate::index::repair::IndexBuilder;
+use crate::index::repair::OffsetAndTimeIndexBuilder;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::open::error::LogOpenError;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
-use crate::segment::scan::{ScannedLogEntry, SegmentScan, SegmentScanError};
+use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, LOG_OVERHEAD};
 use protocol::checksum::crc32;
 use protocol::ids::{Offset, Position};
@@ -28,7 +28,7 @@ use std::path::Path;
 
 /// The result of a segment's recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecoveredSegment {
+pub(crate) struct SegmentRecoveryResult {
     /// The offset after the last valid batch.
     pub(crate) next_offset: Offset,
     /// Number of bytes removed from the end.
@@ -42,7 +42,7 @@ pub(crate) struct RecoveredSegment {
 #[derive(Clone)]
 struct SegmentRecoveryProgress {
     base_offset: Offset,
-    built: IndexBuilder,
+    built: OffsetAndTimeIndexBuilder,
     next_offset: Offset,
     has_markers: bool,
 }
@@ -55,7 +55,7 @@ pub(crate) fn recover_segment(
     recovery_point: Offset,
     index_interval_bytes: u32,
     epochs: &mut LeaderEpochCache,
-) -> Result<RecoveredSegment, LogOpenError> {
+) -> Result<SegmentRecoveryResult, LogOpenError> {
     let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
     let at = || LogOpenError::at(&path);
     let file = disk::open(OpenOptions::new().read(true).write(true), &path).map_err(at())?;
@@ -72,7 +72,7 @@ pub(crate) fn recover_segment(
             (indexes, from) = walked;
         }
     }
-    let mut scan = SegmentScan::new(&file, from, end);
+    let mut scan = SegmentBatchScanner::new(&file, from, end);
     let damage = loop {
         let position = scan.position();
         let located = match scan.next_of_any_format() {
@@ -114,7 +114,7 @@ pub(crate) fn recover_segment(
         disk::trim(&file, u64::from(sound.0)).map_err(at())?;
     }
     indexes.store(directory)?;
-    Ok(RecoveredSegment {
+    Ok(SegmentRecoveryResult {
         next_offset: indexes.next_offset,
         cut_bytes,
         cut_zeroes,
@@ -136,11 +136,14 @@ fn is_zeroes_ahead(file: &File, from: Position, end: Position) -> io::Result<boo
 
 /// Locates a batch, or returns why it is invalid. For messages of formats 0 and 1, also checks the
 /// CRC (IEEE, over all following bytes). Zeroes look like format 0, but have an invalid length.
-fn locate(scanned: &ScannedLogEntry<'_>, position: Position) -> Result<BatchLocation, String> {
+fn locate(
+    scanned: &ScannedBatchOrLegacyMessage<'_>,
+    position: Position,
+) -> Result<BatchLocation, String> {
     const COVERED_FROM: usize = LOG_OVERHEAD + 4;
     let bytes = match scanned {
-        ScannedLogEntry::Batch(batch) => batch.bytes,
-        ScannedLogEntry::Legacy(message) => {
+        ScannedBatchOrLegacyMessage::Batch(batch) => batch.bytes,
+        ScannedBatchOrLegacyMessage::Legacy(message) => {
             let crc = crc32(&message[COVERED_FROM..]).to_be_bytes();
             if message[LOG_OVERHEAD..COVERED_FROM] != crc {
                 return Err("the CRC is wrong".to_owned());
@@ -191,7 +194,7 @@ fn resume_at_entry(
         .rule
         .resume(newest.map(TimeIndexEntry::decode));
     indexes.next_offset = first_offset(&batch);
-    indexes.built = IndexBuilder {
+    indexes.built = OffsetAndTimeIndexBuilder {
         rule,
         offsets,
         times,
@@ -229,7 +232,7 @@ impl SegmentRecoveryProgress {
     fn new(base_offset: Offset, index_interval_bytes: u32) -> Self {
         Self {
             base_offset,
-            built: IndexBuilder::new(base_offset, index_interval_bytes),
+            built: OffsetAndTimeIndexBuilder::new(base_offset, index_interval_bytes),
             next_offset: base_offset,
             has_markers: false,
         }

@@ -14,7 +14,7 @@ use crate::disk;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
 use crate::open::error::LogOpenError;
-use crate::open::load::{LogLoader, SegmentOnDisk};
+use crate::open::load::{LogLoader, SegmentFileSizesFoundAtLoad};
 use crate::open::recover_one_segment::recover_segment;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
@@ -22,7 +22,7 @@ use protocol::ids::Offset;
 
 /// How many segments are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum RecoveryExtent {
+pub(crate) enum SegmentsToRecoverScope {
     OneSegment,
     ToLogEnd,
 }
@@ -32,7 +32,7 @@ impl LogLoader {
     pub(crate) fn repair_indexes(&mut self) -> Result<(), LogOpenError> {
         let whole =
             |bytes: Option<u64>, entry: usize| bytes.is_some_and(|bytes| bytes % entry as u64 == 0);
-        let damaged = |s: &SegmentOnDisk| {
+        let damaged = |s: &SegmentFileSizesFoundAtLoad| {
             !whole(s.offset_index, OffsetIndexEntry::BYTES)
                 || !whole(s.time_index, TimeIndexEntry::BYTES)
         };
@@ -49,7 +49,7 @@ impl LogLoader {
             };
             let path = self.path(base, kind);
             tracing::warn!(file = %path.display(), "rebuilding a missing or damaged index from its segment");
-            self.recover_from(base, RecoveryExtent::OneSegment, Offset::ZERO)?;
+            self.recover_from(base, SegmentsToRecoverScope::OneSegment, Offset::ZERO)?;
         }
         Ok(())
     }
@@ -81,7 +81,7 @@ impl LogLoader {
             return Ok(());
         };
         self.recovered_from = Some(self.recovered_from.map_or(first, |from| from.min(first)));
-        self.recover_from(first, RecoveryExtent::ToLogEnd, point)
+        self.recover_from(first, SegmentsToRecoverScope::ToLogEnd, point)
     }
 
     /// Recovers one segment, or all from it on, except for durable records. Removes segments after
@@ -89,13 +89,13 @@ impl LogLoader {
     pub(crate) fn recover_from(
         &mut self,
         first: Offset,
-        extent: RecoveryExtent,
+        extent: SegmentsToRecoverScope,
         durable_to: Offset,
     ) -> Result<(), LogOpenError> {
         let segments = self.segments.range(first..);
         let bases: Vec<Offset> = segments.map(|(base, _)| *base).collect();
         for (at, base) in bases.iter().enumerate() {
-            if at > 0 && extent == RecoveryExtent::OneSegment {
+            if at > 0 && extent == SegmentsToRecoverScope::OneSegment {
                 break;
             }
             let interval = self.from.config.index_interval_bytes;
@@ -107,7 +107,7 @@ impl LogLoader {
             let behind = &bases[at + 1..];
             let next = behind
                 .first()
-                .filter(|_| extent == RecoveryExtent::ToLogEnd);
+                .filter(|_| extent == SegmentsToRecoverScope::ToLogEnd);
             // A power loss may restore zeroes at the end of a closed segment.
             let continues = |next: &Offset| found.cut_zeroes && *next == found.next_offset;
             if found.cut_bytes > 0 && !behind.first().is_some_and(continues) {

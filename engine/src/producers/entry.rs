@@ -45,7 +45,7 @@ pub(crate) struct ProducerStateEntry {
 
 /// The properties of a data batch that the rules use.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProducerDataBatch {
+pub(crate) struct DataBatchForProducerState {
     pub(crate) producer: ProducerId,
     pub(crate) epoch: ProducerEpoch,
     pub(crate) first_sequence: i32,
@@ -56,7 +56,7 @@ pub(crate) struct ProducerDataBatch {
     pub(crate) transactional: bool,
 }
 
-impl ProducerDataBatch {
+impl DataBatchForProducerState {
     /// The batch with this header, at the offset and with the timestamp that the log stores.
     pub(crate) fn of(
         header: &BatchHeader,
@@ -78,7 +78,7 @@ impl ProducerDataBatch {
 
 /// The end of a transaction.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProducerTxnMarker {
+pub(crate) struct TxnMarkerForProducerState {
     pub(crate) producer: ProducerId,
     pub(crate) epoch: ProducerEpoch,
     pub(crate) coordinator_epoch: i32,
@@ -89,7 +89,7 @@ pub(crate) struct ProducerTxnMarker {
 
 /// Which epoch and sequence checks apply to a batch, depending on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProducerValidation {
+pub(crate) enum ProducerEpochSequenceCheckMode {
     /// Checks epoch and sequence numbers.
     Client,
     /// Checks only the epoch.
@@ -119,16 +119,16 @@ impl ProducerStateEntry {
     /// Adds a data batch, or returns why it is rejected.
     pub(crate) fn add_data(
         &mut self,
-        batch: &ProducerDataBatch,
-        rules: ProducerValidation,
+        batch: &DataBatchForProducerState,
+        rules: ProducerEpochSequenceCheckMode,
     ) -> Result<(), AppendError> {
         self.check_epoch(batch.producer, batch.epoch, rules)?;
-        if rules == ProducerValidation::Client {
+        if rules == ProducerEpochSequenceCheckMode::Client {
             self.check_sequence(batch)?;
         }
         if self.transaction_start.is_some()
             && !batch.transactional
-            && rules != ProducerValidation::Replica
+            && rules != ProducerEpochSequenceCheckMode::Replica
         {
             return Err(AppendError::InvalidTransaction(
                 "the producer has an open transaction, but the batch is not transactional",
@@ -151,12 +151,12 @@ impl ProducerStateEntry {
     /// Ends the producer's transaction. Returns its first offset if it has records.
     pub(crate) fn add_marker(
         &mut self,
-        marker: &ProducerTxnMarker,
-        rules: ProducerValidation,
+        marker: &TxnMarkerForProducerState,
+        rules: ProducerEpochSequenceCheckMode,
     ) -> Result<Option<Offset>, AppendError> {
         self.check_epoch(marker.producer, marker.epoch, rules)?;
         let (found, current) = (marker.coordinator_epoch, self.coordinator_epoch);
-        if rules != ProducerValidation::Replica && current > found {
+        if rules != ProducerEpochSequenceCheckMode::Replica && current > found {
             return Err(AppendError::CoordinatorFenced { found, current });
         }
         self.set_epoch(marker.epoch);
@@ -213,10 +213,10 @@ impl ProducerStateEntry {
         &self,
         producer: ProducerId,
         found: ProducerEpoch,
-        rules: ProducerValidation,
+        rules: ProducerEpochSequenceCheckMode,
     ) -> Result<(), AppendError> {
         let current = self.epoch;
-        if found < current && rules != ProducerValidation::Replica {
+        if found < current && rules != ProducerEpochSequenceCheckMode::Replica {
             return Err(AppendError::InvalidProducerEpoch {
                 producer,
                 found,
@@ -226,7 +226,7 @@ impl ProducerStateEntry {
         Ok(())
     }
 
-    fn check_sequence(&self, batch: &ProducerDataBatch) -> Result<(), AppendError> {
+    fn check_sequence(&self, batch: &DataBatchForProducerState) -> Result<(), AppendError> {
         let (found, last) = (batch.first_sequence, self.last_sequence());
         let follows = if self.epoch == ProducerEpoch::NONE {
             true
@@ -252,8 +252,13 @@ mod tests {
 
     const P: ProducerId = ProducerId(7);
 
-    fn data(epoch: i16, first_sequence: i32, count: i32, first_offset: i64) -> ProducerDataBatch {
-        ProducerDataBatch {
+    fn data(
+        epoch: i16,
+        first_sequence: i32,
+        count: i32,
+        first_offset: i64,
+    ) -> DataBatchForProducerState {
+        DataBatchForProducerState {
             producer: P,
             epoch: ProducerEpoch(epoch),
             first_sequence,
@@ -276,7 +281,7 @@ mod tests {
     #[test]
     fn sequences_continue_without_gaps_and_wrap() {
         let mut entry = ProducerStateEntry::UNKNOWN;
-        let client = ProducerValidation::Client;
+        let client = ProducerEpochSequenceCheckMode::Client;
         assert_eq!(
             entry.add_data(&data(0, 41, 3, 0), client),
             Ok(()),
@@ -292,7 +297,10 @@ mod tests {
             Err(out_of_order(44, 44))
         );
         assert_eq!(
-            entry.add_data(&data(0, 99, 1, 4), ProducerValidation::Coordinator),
+            entry.add_data(
+                &data(0, 99, 1, 4),
+                ProducerEpochSequenceCheckMode::Coordinator
+            ),
             Ok(())
         );
         let mut wrapping = ProducerStateEntry::UNKNOWN;
@@ -311,14 +319,14 @@ mod tests {
     fn a_new_epoch_starts_at_zero_and_fences_the_old_one() {
         let mut entry = ProducerStateEntry::UNKNOWN;
         entry
-            .add_data(&data(3, 0, 5, 0), ProducerValidation::Client)
+            .add_data(&data(3, 0, 5, 0), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         assert_eq!(
-            entry.add_data(&data(4, 5, 1, 5), ProducerValidation::Client),
+            entry.add_data(&data(4, 5, 1, 5), ProducerEpochSequenceCheckMode::Client),
             Err(out_of_order(5, 4))
         );
         entry
-            .add_data(&data(4, 0, 1, 5), ProducerValidation::Client)
+            .add_data(&data(4, 0, 1, 5), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         assert_eq!(
             entry.batches().len(),
@@ -331,15 +339,18 @@ mod tests {
             current: ProducerEpoch(4),
         };
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), ProducerValidation::Client),
+            entry.add_data(&data(3, 5, 1, 6), ProducerEpochSequenceCheckMode::Client),
             Err(fenced.clone())
         );
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), ProducerValidation::Coordinator),
+            entry.add_data(
+                &data(3, 5, 1, 6),
+                ProducerEpochSequenceCheckMode::Coordinator
+            ),
             Err(fenced)
         );
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), ProducerValidation::Replica),
+            entry.add_data(&data(3, 5, 1, 6), ProducerEpochSequenceCheckMode::Replica),
             Ok(())
         );
     }
@@ -351,7 +362,7 @@ mod tests {
             entry
                 .add_data(
                     &data(0, at * 10, 10, i64::from(at) * 10),
-                    ProducerValidation::Client,
+                    ProducerEpochSequenceCheckMode::Client,
                 )
                 .unwrap();
         }
@@ -368,26 +379,26 @@ mod tests {
     #[test]
     fn a_transaction_spans_its_batches_up_to_the_marker() {
         let mut entry = ProducerStateEntry::UNKNOWN;
-        let transactional = |b: ProducerDataBatch| ProducerDataBatch {
+        let transactional = |b: DataBatchForProducerState| DataBatchForProducerState {
             transactional: true,
             ..b
         };
         entry
             .add_data(
                 &transactional(data(0, 0, 2, 100)),
-                ProducerValidation::Client,
+                ProducerEpochSequenceCheckMode::Client,
             )
             .unwrap();
         entry
             .add_data(
                 &transactional(data(0, 2, 2, 102)),
-                ProducerValidation::Client,
+                ProducerEpochSequenceCheckMode::Client,
             )
             .unwrap();
         assert_eq!(entry.transaction_start, Some(Offset(100)));
-        let plain = entry.add_data(&data(0, 4, 1, 104), ProducerValidation::Client);
+        let plain = entry.add_data(&data(0, 4, 1, 104), ProducerEpochSequenceCheckMode::Client);
         assert!(matches!(plain, Err(AppendError::InvalidTransaction(_))));
-        let mut marker = ProducerTxnMarker {
+        let mut marker = TxnMarkerForProducerState {
             producer: P,
             epoch: ProducerEpoch(0),
             coordinator_epoch: 5,
@@ -396,11 +407,11 @@ mod tests {
             aborts: false,
         };
         assert_eq!(
-            entry.add_marker(&marker, ProducerValidation::Coordinator),
+            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Coordinator),
             Ok(Some(Offset(100)))
         );
         assert_eq!(
-            entry.add_marker(&marker, ProducerValidation::Coordinator),
+            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Coordinator),
             Ok(None)
         );
         assert_eq!(
@@ -410,14 +421,14 @@ mod tests {
         );
         marker.coordinator_epoch = 4;
         assert_eq!(
-            entry.add_marker(&marker, ProducerValidation::Coordinator),
+            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Coordinator),
             Err(AppendError::CoordinatorFenced {
                 found: 4,
                 current: 5
             })
         );
         assert_eq!(
-            entry.add_marker(&marker, ProducerValidation::Replica),
+            entry.add_marker(&marker, ProducerEpochSequenceCheckMode::Replica),
             Ok(None)
         );
     }

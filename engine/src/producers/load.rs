@@ -7,8 +7,10 @@ use crate::append::record_rules;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::transactions;
-use crate::log::ProducerSnapshots;
-use crate::producers::entry::{ProducerDataBatch, ProducerTxnMarker, ProducerValidation};
+use crate::log::ProducerSnapshotFileOffsets;
+use crate::producers::entry::{
+    DataBatchForProducerState, ProducerEpochSequenceCheckMode, TxnMarkerForProducerState,
+};
 use crate::producers::snapshot;
 use crate::producers::table::{ProducerStateTable, is_expired};
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
@@ -24,7 +26,7 @@ use std::path::Path;
 
 /// The part of the log to replay, and options.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProducerReplayParams<'a> {
+pub(crate) struct ProducerStateRebuildParams<'a> {
     pub(crate) directory: &'a Path,
     /// Base offsets and ends of all segments, oldest first.
     pub(crate) segments: &'a [(Offset, Position)],
@@ -36,7 +38,7 @@ pub(crate) struct ProducerReplayParams<'a> {
     pub(crate) rebuild_from: Option<Offset>,
 }
 
-impl ProducerSnapshots {
+impl ProducerSnapshotFileOffsets {
     /// Registers the existing snapshots, and removes those that are not at the base of a segment.
     /// The newest one is kept if it is after all bases: it was written when the log was closed.
     pub(crate) fn without_strays(
@@ -93,13 +95,13 @@ impl ProducerSnapshots {
     }
 }
 
-impl ProducerReplayParams<'_> {
+impl ProducerStateRebuildParams<'_> {
     /// The producers at the log's end. If there is no snapshot after a clean shutdown, there are no
     /// producers: no idempotent producer has written to the log, or a Kafka version without support
     /// for them used it last.
     pub(crate) fn load(
         &self,
-        snapshots: &mut ProducerSnapshots,
+        snapshots: &mut ProducerSnapshotFileOffsets,
         clean: bool,
     ) -> io::Result<ProducerStateTable> {
         let mut producers = ProducerStateTable::default();
@@ -124,7 +126,7 @@ impl ProducerReplayParams<'_> {
     /// Loads the newest valid snapshot, and returns its offset.
     fn load_newest(
         &self,
-        snapshots: &mut ProducerSnapshots,
+        snapshots: &mut ProducerSnapshotFileOffsets,
         producers: &mut ProducerStateTable,
     ) -> io::Result<Offset> {
         while let Some(&newest) = snapshots.offsets.last() {
@@ -158,7 +160,7 @@ impl ProducerReplayParams<'_> {
     fn replay_from(
         &self,
         from: Offset,
-        snapshots: &mut ProducerSnapshots,
+        snapshots: &mut ProducerSnapshotFileOffsets,
         producers: &mut ProducerStateTable,
     ) -> io::Result<()> {
         if from >= self.log_end {
@@ -235,10 +237,10 @@ fn replay_segment(
 }
 
 fn replay_data(header: &BatchHeader, producers: &mut ProducerStateTable) {
-    let data = ProducerDataBatch::of(header, header.base_offset, header.max_timestamp);
+    let data = DataBatchForProducerState::of(header, header.base_offset, header.max_timestamp);
     producers.mark();
     producers
-        .stage_data(&data, ProducerValidation::Replica)
+        .stage_data(&data, ProducerEpochSequenceCheckMode::Replica)
         .expect("replica rules accept every batch");
 }
 
@@ -254,7 +256,7 @@ fn replay_marker(
     let end = record_rules::transaction_end(&view)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     let Some(end) = end else { return Ok(()) };
-    let marker = ProducerTxnMarker {
+    let marker = TxnMarkerForProducerState {
         producer: view.header.producer_id,
         epoch: view.header.producer_epoch,
         coordinator_epoch: end.coordinator_epoch,
@@ -264,7 +266,7 @@ fn replay_marker(
     };
     producers.mark();
     producers
-        .stage_marker(&marker, ProducerValidation::Replica)
+        .stage_marker(&marker, ProducerEpochSequenceCheckMode::Replica)
         .expect("replica rules accept every marker");
     Ok(())
 }

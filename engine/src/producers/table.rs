@@ -6,8 +6,8 @@
 
 use crate::append::{AppendError, AppendOrigin};
 use crate::producers::entry::{
-    ProducerBatchMetadata, ProducerDataBatch, ProducerStateEntry, ProducerTxnMarker,
-    ProducerValidation,
+    DataBatchForProducerState, ProducerBatchMetadata, ProducerEpochSequenceCheckMode,
+    ProducerStateEntry, TxnMarkerForProducerState,
 };
 use crate::producers::verification::{TransactionVerifications, VerificationGuard};
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
@@ -35,7 +35,7 @@ struct StagedProducerChanges {
 
 /// The size of `StagedProducerChanges` before an append.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct StagingSavepoint {
+pub(crate) struct StagedProducerChangesSavepoint {
     started: usize,
     completed: usize,
 }
@@ -62,16 +62,16 @@ impl ProducerStateTable {
     }
 
     /// Starts staging an append, which may have several batches.
-    pub(crate) fn mark(&mut self) -> StagingSavepoint {
+    pub(crate) fn mark(&mut self) -> StagedProducerChangesSavepoint {
         self.staged.undo.clear();
-        StagingSavepoint {
+        StagedProducerChangesSavepoint {
             started: self.staged.started.len(),
             completed: self.staged.completed.len(),
         }
     }
 
     /// Reverts the changes since the mark, after an append was rejected.
-    pub(crate) fn unstage(&mut self, mark: StagingSavepoint) {
+    pub(crate) fn unstage(&mut self, mark: StagedProducerChangesSavepoint) {
         let staged = &mut self.staged;
         staged.started.truncate(mark.started);
         staged.completed.truncate(mark.completed);
@@ -85,10 +85,11 @@ impl ProducerStateTable {
 
     pub(crate) fn stage_data(
         &mut self,
-        batch: &ProducerDataBatch,
-        rules: ProducerValidation,
+        batch: &DataBatchForProducerState,
+        rules: ProducerEpochSequenceCheckMode,
     ) -> Result<(), AppendError> {
-        if rules == ProducerValidation::Client && !self.staged.entries.contains_key(&batch.producer)
+        if rules == ProducerEpochSequenceCheckMode::Client
+            && !self.staged.entries.contains_key(&batch.producer)
         {
             let (producer, sequence) = (batch.producer, batch.first_sequence);
             self.verifications.check_sequence(producer, sequence)?;
@@ -108,8 +109,8 @@ impl ProducerStateTable {
     /// Stages the end of a transaction.
     pub(crate) fn stage_marker(
         &mut self,
-        marker: &ProducerTxnMarker,
-        rules: ProducerValidation,
+        marker: &TxnMarkerForProducerState,
+        rules: ProducerEpochSequenceCheckMode,
     ) -> Result<(), AppendError> {
         let mut entry = self.entry(marker.producer);
         if let Some(first_offset) = entry.add_marker(marker, rules)? {
@@ -275,8 +276,13 @@ pub(crate) fn is_expired(entry: &ProducerStateEntry, now: TimestampMs, expiratio
 mod tests {
     use super::*;
 
-    fn data(producer: i64, sequence: i32, offset: i64, transactional: bool) -> ProducerDataBatch {
-        ProducerDataBatch {
+    fn data(
+        producer: i64,
+        sequence: i32,
+        offset: i64,
+        transactional: bool,
+    ) -> DataBatchForProducerState {
+        DataBatchForProducerState {
             producer: ProducerId(producer),
             epoch: ProducerEpoch(0),
             first_sequence: sequence,
@@ -288,8 +294,8 @@ mod tests {
         }
     }
 
-    fn marker(producer: i64, offset: i64) -> ProducerTxnMarker {
-        ProducerTxnMarker {
+    fn marker(producer: i64, offset: i64) -> TxnMarkerForProducerState {
+        TxnMarkerForProducerState {
             producer: ProducerId(producer),
             epoch: ProducerEpoch(0),
             coordinator_epoch: 0,
@@ -303,14 +309,20 @@ mod tests {
     fn a_failed_write_changes_nothing() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 0, false), ProducerValidation::Client)
+            .stage_data(
+                &data(1, 0, 0, false),
+                ProducerEpochSequenceCheckMode::Client,
+            )
             .unwrap();
         table.commit();
         table
-            .stage_data(&data(1, 1, 1, true), ProducerValidation::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 9, 2, false), ProducerValidation::Client)
+            .stage_data(
+                &data(2, 9, 2, false),
+                ProducerEpochSequenceCheckMode::Client,
+            )
             .unwrap();
         let repeated = table.duplicate_of(ProducerId(2), ProducerEpoch(0), (9, 9));
         assert_eq!(
@@ -325,7 +337,10 @@ mod tests {
         );
         assert_eq!(table.first_unstable(Offset(0)), None);
         table
-            .stage_data(&data(1, 1, 1, false), ProducerValidation::Client)
+            .stage_data(
+                &data(1, 1, 1, false),
+                ProducerEpochSequenceCheckMode::Client,
+            )
             .unwrap();
     }
 
@@ -333,18 +348,18 @@ mod tests {
     fn unstaging_reverts_only_one_append() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 0, true), ProducerValidation::Client)
+            .stage_data(&data(1, 0, 0, true), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         let mark = table.mark();
         table
-            .stage_data(&data(1, 1, 1, true), ProducerValidation::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 0, 2, true), ProducerValidation::Client)
+            .stage_data(&data(2, 0, 2, true), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         table.unstage(mark);
         table
-            .stage_data(&data(1, 1, 1, true), ProducerValidation::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         table.commit();
         assert_eq!(table.iter().len(), 1);
@@ -356,15 +371,21 @@ mod tests {
     fn open_transactions_and_unreplicated_markers_are_unstable() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 10, true), ProducerValidation::Client)
+            .stage_data(
+                &data(1, 0, 10, true),
+                ProducerEpochSequenceCheckMode::Client,
+            )
             .unwrap();
         table
-            .stage_data(&data(2, 0, 11, true), ProducerValidation::Client)
+            .stage_data(
+                &data(2, 0, 11, true),
+                ProducerEpochSequenceCheckMode::Client,
+            )
             .unwrap();
         table.commit();
         assert_eq!(table.first_unstable(Offset(12)), Some(Offset(10)));
         table
-            .stage_marker(&marker(1, 12), ProducerValidation::Coordinator)
+            .stage_marker(&marker(1, 12), ProducerEpochSequenceCheckMode::Coordinator)
             .unwrap();
         let ended = table.staged_completions()[0];
         assert_eq!(table.last_stable_after(&ended), Offset(11));
@@ -377,7 +398,7 @@ mod tests {
         assert_eq!(table.first_unstable(Offset(13)), Some(Offset(11)));
         table.on_high_watermark(Offset(13));
         table
-            .stage_marker(&marker(2, 13), ProducerValidation::Coordinator)
+            .stage_marker(&marker(2, 13), ProducerEpochSequenceCheckMode::Coordinator)
             .unwrap();
         let ended = table.staged_completions()[0];
         assert_eq!(table.last_stable_after(&ended), Offset(14));
@@ -390,10 +411,13 @@ mod tests {
     fn idle_producers_expire_unless_in_a_transaction() {
         let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 0, false), ProducerValidation::Client)
+            .stage_data(
+                &data(1, 0, 0, false),
+                ProducerEpochSequenceCheckMode::Client,
+            )
             .unwrap();
         table
-            .stage_data(&data(2, 0, 1, true), ProducerValidation::Client)
+            .stage_data(&data(2, 0, 1, true), ProducerEpochSequenceCheckMode::Client)
             .unwrap();
         table.commit();
         table.expire(TimestampMs(99), 100);

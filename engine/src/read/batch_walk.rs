@@ -87,7 +87,7 @@ pub(crate) struct BatchHeaderWalk {
 
 /// The next step of a walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HeaderWalkStep {
+pub(crate) enum BatchHeaderWalkStep {
     /// The batch that was searched.
     Batch(BatchLocation),
     /// No batch was found.
@@ -110,12 +110,12 @@ impl BatchHeaderWalk {
         }
     }
 
-    pub(crate) fn begin(&self) -> HeaderWalkStep {
+    pub(crate) fn begin(&self) -> BatchHeaderWalkStep {
         if self.next >= self.end {
-            return HeaderWalkStep::End;
+            return BatchHeaderWalkStep::End;
         }
         let left = (self.end - self.next) as usize;
-        HeaderWalkStep::Want(self.next, left.min(BLOCK_BYTES))
+        BatchHeaderWalkStep::Want(self.next, left.min(BLOCK_BYTES))
     }
 
     /// Processes `block`, which the last step requested, up to the first batch that `wanted`
@@ -124,7 +124,7 @@ impl BatchHeaderWalk {
         &mut self,
         block: &[u8],
         mut wanted: impl FnMut(&BatchLocation) -> bool,
-    ) -> io::Result<HeaderWalkStep> {
+    ) -> io::Result<BatchHeaderWalkStep> {
         let block_at = self.next;
         let block_end = block_at + block.len() as u32;
         while self.next < self.end {
@@ -148,11 +148,11 @@ impl BatchHeaderWalk {
                 return Err(damaged(self.next, &what));
             }
             if wanted(&batch) {
-                return Ok(HeaderWalkStep::Batch(batch));
+                return Ok(BatchHeaderWalkStep::Batch(batch));
             }
             self.next = batch.end();
         }
-        Ok(HeaderWalkStep::End)
+        Ok(BatchHeaderWalkStep::End)
     }
 }
 
@@ -171,9 +171,9 @@ pub(crate) fn find_blocking(
     let mut step = walk.begin();
     loop {
         match step {
-            HeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
-            HeaderWalkStep::End => return Ok(None),
-            HeaderWalkStep::Want(position, bytes) => {
+            BatchHeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
+            BatchHeaderWalkStep::End => return Ok(None),
+            BatchHeaderWalkStep::Want(position, bytes) => {
                 disk::read_exact_at(&file, &mut block[..bytes], u64::from(position.0))?;
                 let looked = walk.scan_block(&block[..bytes], &mut wanted);
                 step = looked.map_err(|what| disk::invalid(&file, what))?;

@@ -15,7 +15,7 @@ const CURSORS_MAX: usize = 8;
 
 /// The batch after the end of a read.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadCursor {
+pub(crate) struct NextLogReadPosition {
     /// Base offset of its segment.
     pub(crate) segment: Offset,
     pub(crate) batch: BatchLocation,
@@ -25,13 +25,13 @@ pub(crate) struct ReadCursor {
 
 /// The cursors of the last reads.
 #[derive(Debug, Default)]
-pub(crate) struct ReadCursors {
-    cursors: Mutex<Vec<ReadCursor>>,
+pub(crate) struct NextLogReadPositionCache {
+    cursors: Mutex<Vec<NextLogReadPosition>>,
 }
 
-impl ReadCursors {
+impl NextLogReadPositionCache {
     /// The cursor at `offset`.
-    pub(crate) fn find(&self, offset: Offset) -> Option<ReadCursor> {
+    pub(crate) fn find(&self, offset: Offset) -> Option<NextLogReadPosition> {
         let cursors = self.cursors.lock().expect("lock poisoned");
         cursors.iter().rfind(|end| end.offset == offset).copied()
     }
@@ -55,7 +55,7 @@ impl ReadCursors {
         if cursors.len() == CURSORS_MAX {
             cursors.remove(0);
         }
-        cursors.push(ReadCursor {
+        cursors.push(NextLogReadPosition {
             segment,
             batch,
             offset,

@@ -5,10 +5,10 @@
 
 use crate::append::record_rules;
 use crate::disk;
-use crate::index::active::ActiveIndex;
+use crate::index::active::ActiveSegmentIndex;
 use crate::index::entry::{IndexEntry, floor, floor_time, relative_to_search};
 use crate::index::repair;
-use crate::index::repair::SegmentBatchReader;
+use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
@@ -54,7 +54,7 @@ pub struct TimestampAndOffset {
 
 /// A ListOffsets look-up: complete already, or a search that needs the segments' files.
 #[derive(Debug)]
-pub enum OffsetLookup {
+pub enum ReadyOrPendingOffsetLookup {
     /// The result was found without file access.
     Ready(Option<TimestampAndOffset>),
     /// Needs the files.
@@ -93,9 +93,9 @@ struct ActiveIndexView {
 
 impl Log {
     /// Looks up an offset.
-    pub fn offset_for_timestamp(&self, query: ListOffsetsQuery) -> OffsetLookup {
+    pub fn offset_for_timestamp(&self, query: ListOffsetsQuery) -> ReadyOrPendingOffsetLookup {
         let found = |offset, leader_epoch: Option<LeaderEpoch>| {
-            OffsetLookup::Ready(Some(TimestampAndOffset {
+            ReadyOrPendingOffsetLookup::Ready(Some(TimestampAndOffset {
                 timestamp: TimestampMs::NONE,
                 offset,
                 leader_epoch: leader_epoch.unwrap_or(LeaderEpoch::NONE),
@@ -110,7 +110,7 @@ impl Log {
             ListOffsetsQuery::MaxTimestamp => None,
             ListOffsetsQuery::At(target) => Some(target),
         };
-        OffsetLookup::Search(Box::new(TimestampSearch {
+        ReadyOrPendingOffsetLookup::Search(Box::new(TimestampSearch {
             target,
             log_start: self.log_start,
             sealed: self.segments.sealed.clone(),
@@ -134,7 +134,7 @@ impl Log {
     }
 }
 
-impl OffsetLookup {
+impl ReadyOrPendingOffsetLookup {
     /// Returns the offset; `None` if no record matches.
     pub async fn run(self) -> io::Result<Option<TimestampAndOffset>> {
         match self {
@@ -266,8 +266,8 @@ impl ActiveSegmentLookupView {
         Ok(Position::ZERO)
     }
 
-    fn batches(&self) -> SegmentBatchReader<&File> {
-        SegmentBatchReader {
+    fn batches(&self) -> SegmentReaderForIndexValidation<&File> {
+        SegmentReaderForIndexValidation {
             file: &self.file,
             base_offset: self.base_offset,
             end: self.end,
@@ -276,7 +276,7 @@ impl ActiveSegmentLookupView {
 }
 
 impl ActiveIndexView {
-    fn of<E: IndexEntry>(index: &ActiveIndex<E>, path: PathBuf) -> Self {
+    fn of<E: IndexEntry>(index: &ActiveSegmentIndex<E>, path: PathBuf) -> Self {
         Self {
             path,
             bytes_in_file: index.bytes_only_in_file(),

@@ -3,8 +3,8 @@
 
 use super::SegmentReadView;
 use crate::disk;
-use crate::index::entry::PositionWithOffsetBounds;
-use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchLocation, HeaderWalkStep};
+use crate::index::entry::IndexedPositionWithOffsetBounds;
+use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchHeaderWalkStep, BatchLocation};
 use protocol::batch::BATCH_OVERHEAD;
 use protocol::ids::Offset;
 use ring::buffer::PooledBuffer;
@@ -22,7 +22,7 @@ pub(super) enum BatchSearchResult {
 
 /// Walks from an index position to the first batch that ends at or after an offset.
 pub(super) async fn find_from(
-    floor: &PositionWithOffsetBounds,
+    floor: &IndexedPositionWithOffsetBounds,
     view: &SegmentReadView,
     offset: Offset,
 ) -> io::Result<BatchSearchResult> {
@@ -47,7 +47,7 @@ pub(super) async fn find_from(
         // row.
         Some(batch) => !is_confirmed_by(&batch) || (is_damaged && batch.header.is_none()),
     };
-    match is_other && *floor != PositionWithOffsetBounds::BEGINNING {
+    match is_other && *floor != IndexedPositionWithOffsetBounds::BEGINNING {
         true => Ok(BatchSearchResult::IndexMismatch),
         false => found.map(BatchSearchResult::Batch),
     }
@@ -62,9 +62,9 @@ pub(super) async fn find(
     let mut step = walk.begin();
     loop {
         step = match find_cached(file, &mut walk, step, &wanted)? {
-            HeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
-            HeaderWalkStep::End => return Ok(None),
-            HeaderWalkStep::Want(position, bytes) => {
+            BatchHeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
+            BatchHeaderWalkStep::End => return Ok(None),
+            BatchHeaderWalkStep::Want(position, bytes) => {
                 let buffer = PooledBuffer::with_capacity(bytes);
                 let position = u64::from(position.0);
                 let block = disk::read_in_ring(file, buffer, bytes, position).await?;
@@ -79,11 +79,11 @@ pub(super) async fn find(
 fn find_cached(
     file: &File,
     walk: &mut BatchHeaderWalk,
-    mut step: HeaderWalkStep,
+    mut step: BatchHeaderWalkStep,
     wanted: impl Fn(&BatchLocation) -> bool,
-) -> io::Result<HeaderWalkStep> {
+) -> io::Result<BatchHeaderWalkStep> {
     let mut block = [0; BLOCK_BYTES];
-    while let HeaderWalkStep::Want(position, bytes) = step {
+    while let BatchHeaderWalkStep::Want(position, bytes) = step {
         let read = disk::try_read_at(file, &mut block[..bytes], u64::from(position.0))?;
         match read {
             Some(read) if read >= bytes.min(BATCH_OVERHEAD) => {

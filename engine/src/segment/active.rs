@@ -3,11 +3,11 @@
 //! Does not access files: the data to write is returned to the caller. Invariant: `end` is the end
 //! of the last acknowledged batch; later bytes in the file are ignored.
 
-use crate::append::preallocate::SegmentPreallocation;
+use crate::append::preallocate::SegmentPreallocationProgress;
 use crate::config::LogConfig;
-use crate::index::active::{ActiveIndex, ActiveIndexLookup};
+use crate::index::active::{ActiveSegmentIndex, ActiveSegmentIndexLookupResult};
 use crate::index::entry::{
-    OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, relative_to_search,
+    IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, relative_to_search,
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
@@ -19,7 +19,7 @@ use std::sync::atomic::AtomicBool;
 
 /// A batch that was written.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct StoredBatch {
+pub(crate) struct WrittenBatchMetadata {
     pub(crate) base_offset: Offset,
     pub(crate) last_offset: Offset,
     pub(crate) position: Position,
@@ -33,24 +33,24 @@ pub(crate) struct ActiveSegment {
     pub(crate) base_offset: Offset,
     pub(crate) file: File,
     pub(crate) end: Position,
-    pub(crate) offset_index: ActiveIndex<OffsetIndexEntry>,
-    pub(crate) time_index: ActiveIndex<TimeIndexEntry>,
+    pub(crate) offset_index: ActiveSegmentIndex<OffsetIndexEntry>,
+    pub(crate) time_index: ActiveSegmentIndex<TimeIndexEntry>,
     /// The part of the offset index that is only in the file, for readers.
     pub(crate) index_in_file: Arc<MappedIndex>,
     /// Set when a look-up finds a wrong index entry. The indexes are then rebuilt when the segment
     /// is closed.
     pub(crate) index_damaged: Arc<AtomicBool>,
     pub(crate) rule: SegmentIndexer,
-    pub(crate) age: RollTimer,
+    pub(crate) age: SegmentRollAgeState,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
     pub(crate) tail: RecentBatchPositionCache,
-    pub(crate) reserve: SegmentPreallocation,
+    pub(crate) reserve: SegmentPreallocationProgress,
 }
 
 /// The state that decides when a segment is closed because of its age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RollTimer {
+pub(crate) struct SegmentRollAgeState {
     /// Largest timestamp of the first batch.
     pub(crate) first_timestamp: Option<TimestampMs>,
     pub(crate) created: TimestampMs,
@@ -62,12 +62,12 @@ pub(crate) struct RollTimer {
 #[derive(Clone, Debug)]
 pub(crate) enum SegmentSearchStart {
     /// At the position of a batch.
-    At(PositionWithOffsetBounds),
+    At(IndexedPositionWithOffsetBounds),
     /// At a position given by the part of the index that is only in the file.
     InFile,
 }
 
-impl StoredBatch {
+impl WrittenBatchMetadata {
     pub(crate) fn indexed(&self) -> BatchToIndex {
         BatchToIndex {
             position: self.position,
@@ -78,7 +78,7 @@ impl StoredBatch {
     }
 }
 
-impl RollTimer {
+impl SegmentRollAgeState {
     /// The age of a new segment.
     pub(crate) fn new(created: TimestampMs, config: &LogConfig) -> Self {
         Self {
@@ -110,20 +110,20 @@ impl ActiveSegment {
             base_offset,
             file,
             end: Position::ZERO,
-            offset_index: ActiveIndex::new(config.index_bytes_max),
-            time_index: ActiveIndex::new(config.index_bytes_max),
+            offset_index: ActiveSegmentIndex::new(config.index_bytes_max),
+            time_index: ActiveSegmentIndex::new(config.index_bytes_max),
             index_in_file: Arc::new(MappedIndex::new(0)),
             index_damaged: Arc::default(),
             rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
-            age: RollTimer::new(now, config),
+            age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,
             tail: RecentBatchPositionCache::default(),
-            reserve: SegmentPreallocation::new(0),
+            reserve: SegmentPreallocationProgress::new(0),
         }
     }
 
     /// Adds a batch written at the end.
-    pub(crate) fn add_batch(&mut self, batch: &StoredBatch) {
+    pub(crate) fn add_batch(&mut self, batch: &WrittenBatchMetadata) {
         assert_eq!(
             batch.position, self.end,
             "a batch is written at the segment's end"
@@ -151,11 +151,13 @@ impl ActiveSegment {
     pub(crate) fn start_of(&self, offset: Offset) -> SegmentSearchStart {
         let target = relative_to_search(offset, self.base_offset);
         match self.offset_index.floor(|e| e.relative_offset <= target) {
-            ActiveIndexLookup::Entry(entry, before) => {
-                SegmentSearchStart::At(PositionWithOffsetBounds::of(entry, before))
+            ActiveSegmentIndexLookupResult::Entry(entry, before) => {
+                SegmentSearchStart::At(IndexedPositionWithOffsetBounds::of(entry, before))
             }
-            ActiveIndexLookup::None => SegmentSearchStart::At(PositionWithOffsetBounds::BEGINNING),
-            ActiveIndexLookup::InFile => SegmentSearchStart::InFile,
+            ActiveSegmentIndexLookupResult::None => {
+                SegmentSearchStart::At(IndexedPositionWithOffsetBounds::BEGINNING)
+            }
+            ActiveSegmentIndexLookupResult::InFile => SegmentSearchStart::InFile,
         }
     }
 
@@ -163,9 +165,9 @@ impl ActiveSegment {
     /// or mapped.
     pub(crate) fn boundary_before(&self, position: Position) -> Option<Position> {
         match self.offset_index.floor(|e| e.position <= position) {
-            ActiveIndexLookup::Entry(entry, _) => Some(entry.position),
-            ActiveIndexLookup::None => None,
-            ActiveIndexLookup::InFile => self.index_in_file.boundary_before(position),
+            ActiveSegmentIndexLookupResult::Entry(entry, _) => Some(entry.position),
+            ActiveSegmentIndexLookupResult::None => None,
+            ActiveSegmentIndexLookupResult::InFile => self.index_in_file.boundary_before(position),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::segment::file_name::SegmentFileStage::{Current, Deleted};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, path_at_stage};
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::Offset;
-use ring::{Disk, DiskCallKind};
+use ring::{DiskCallKind, FileSystemHandle};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,8 +21,8 @@ use std::time::Duration;
 #[derive(Debug)]
 #[must_use = "a removal must be run"]
 pub struct DelayedFileRemoval {
-    what: RemovalTarget,
-    disk: Disk,
+    what: FilesOrDirectoryToRemove,
+    disk: FileSystemHandle,
     delay: Duration,
 }
 
@@ -30,7 +30,7 @@ pub struct DelayedFileRemoval {
 const SEGMENT_FILES: [SegmentFileKind; 4] = SegmentFileKind::OF_SEGMENT;
 
 #[derive(Debug)]
-enum RemovalTarget {
+enum FilesOrDirectoryToRemove {
     Files(Vec<PathBuf>),
     Directory(PathBuf),
 }
@@ -39,8 +39,8 @@ impl DelayedFileRemoval {
     /// Blocking.
     pub(crate) fn of_files(files: Vec<PathBuf>, delay_ms: i64) -> Self {
         Self {
-            disk: Disk::holding(files.first().map_or(Path::new(""), PathBuf::as_path)),
-            what: RemovalTarget::Files(files),
+            disk: FileSystemHandle::holding(files.first().map_or(Path::new(""), PathBuf::as_path)),
+            what: FilesOrDirectoryToRemove::Files(files),
             delay: delay(delay_ms),
         }
     }
@@ -48,8 +48,8 @@ impl DelayedFileRemoval {
     /// Blocking.
     pub(crate) fn of_directory(directory: PathBuf, delay_ms: i64) -> Self {
         Self {
-            disk: Disk::holding(&directory),
-            what: RemovalTarget::Directory(directory),
+            disk: FileSystemHandle::holding(&directory),
+            what: FilesOrDirectoryToRemove::Directory(directory),
             delay: delay(delay_ms),
         }
     }
@@ -71,11 +71,11 @@ impl DelayedFileRemoval {
     /// Removes the files at once, on the calling thread.
     pub fn run_blocking(self) {
         let (path, removed) = match self.what {
-            RemovalTarget::Directory(path) => {
+            FilesOrDirectoryToRemove::Directory(path) => {
                 let removed = remove_partition(&path);
                 (path, removed)
             }
-            RemovalTarget::Files(files) => {
+            FilesOrDirectoryToRemove::Files(files) => {
                 let mut last = (PathBuf::new(), Ok(()));
                 for path in files {
                     let removed = atomic_file::remove(&path);

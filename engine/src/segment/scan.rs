@@ -24,7 +24,7 @@ pub(crate) enum SegmentScanError {
 
 /// A batch, or a message of an old format.
 #[derive(Debug)]
-pub(crate) enum ScannedLogEntry<'a> {
+pub(crate) enum ScannedBatchOrLegacyMessage<'a> {
     Batch(BatchView<'a>),
     /// One message of formats 0 or 1, perhaps compressed with many inside. Its CRC is not checked
     /// yet.
@@ -33,7 +33,7 @@ pub(crate) enum ScannedLogEntry<'a> {
 
 /// A scan through a part of a segment.
 #[derive(Debug)]
-pub(crate) struct SegmentScan<F> {
+pub(crate) struct SegmentBatchScanner<F> {
     file: F,
     next: Position,
     end: Position,
@@ -44,7 +44,7 @@ pub(crate) struct SegmentScan<F> {
     block_bytes: usize,
 }
 
-impl<F: AsFd> SegmentScan<F> {
+impl<F: AsFd> SegmentBatchScanner<F> {
     /// A scan from the beginning of a batch to `end`.
     pub(crate) fn new(file: F, from: Position, end: Position) -> Self {
         Self {
@@ -86,16 +86,20 @@ impl<F: AsFd> SegmentScan<F> {
     /// The next batch or message of format 0 or 1; `None` at the end.
     pub(crate) fn next_of_any_format(
         &mut self,
-    ) -> Result<Option<ScannedLogEntry<'_>>, SegmentScanError> {
+    ) -> Result<Option<ScannedBatchOrLegacyMessage<'_>>, SegmentScanError> {
         let at = self.next;
         if at < self.end {
             let left = (self.end - at) as usize;
             self.have(at, left.min(BATCH_OVERHEAD))?;
             if let Some(0 | 1) = legacy_record_set::magic_of(self.at(at)) {
-                return Ok(Some(ScannedLogEntry::Legacy(self.next_legacy(at)?)));
+                return Ok(Some(ScannedBatchOrLegacyMessage::Legacy(
+                    self.next_legacy(at)?,
+                )));
             }
         }
-        Ok(self.next()?.map(|(_, batch)| ScannedLogEntry::Batch(batch)))
+        Ok(self
+            .next()?
+            .map(|(_, batch)| ScannedBatchOrLegacyMessage::Batch(batch)))
     }
 
     fn next_legacy(&mut self, at: Position) -> Result<&[u8], SegmentScanError> {

@@ -7,7 +7,7 @@
 use crate::disk;
 use crate::disk::error::DiskError;
 use crate::index::entry::{
-    IndexEntry, OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, floor,
+    IndexEntry, IndexedPositionWithOffsetBounds, OffsetIndexEntry, TimeIndexEntry, floor,
     relative_to_search,
 };
 use crate::index::mapped::{MappedIndex, MappedIndexEntries};
@@ -18,7 +18,7 @@ use crate::segment::open_files::{OpenSegmentCache, UnflushedSegmentPermit};
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
-use ring::{Disk, DiskCallKind};
+use ring::{DiskCallKind, FileSystemHandle};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -172,7 +172,7 @@ impl SealedSegment {
     }
 
     /// The file, opened on a helper thread of its disk if necessary.
-    pub(crate) async fn file(self: &Arc<Self>, on: Disk) -> io::Result<File> {
+    pub(crate) async fn file(self: &Arc<Self>, on: FileSystemHandle) -> io::Result<File> {
         if let Some(file) = self.open_file() {
             return Ok(file);
         }
@@ -241,8 +241,8 @@ impl SealedSegment {
     pub(crate) async fn floor(
         self: &Arc<Self>,
         offset: Offset,
-        on: Disk,
-    ) -> io::Result<PositionWithOffsetBounds> {
+        on: FileSystemHandle,
+    ) -> io::Result<IndexedPositionWithOffsetBounds> {
         self.used.store(true, Ordering::Relaxed);
         let mapped = self.offset_index.loaded_entries();
         if let Some(Ok(floor)) = mapped.map(|entries| self.floor_in(&entries, offset)) {
@@ -260,7 +260,7 @@ impl SealedSegment {
     pub(crate) fn floor_blocking(
         self: &Arc<Self>,
         offset: Offset,
-    ) -> io::Result<PositionWithOffsetBounds> {
+    ) -> io::Result<IndexedPositionWithOffsetBounds> {
         self.look_up_blocking(|offsets, _| self.floor_in(offsets, offset))
     }
 
@@ -268,7 +268,7 @@ impl SealedSegment {
         &self,
         entries: &MappedIndexEntries,
         offset: Offset,
-    ) -> io::Result<PositionWithOffsetBounds> {
+    ) -> io::Result<IndexedPositionWithOffsetBounds> {
         let target = relative_to_search(offset, self.base_offset);
         entries.read(|entries| floor(entries, target))
     }

@@ -9,17 +9,17 @@
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
 use crate::disk::fault;
-use crate::disk::fault::{DiskCallSite, DiskWatchReport, InjectedFault};
+use crate::disk::fault::{DiskCallSite, DiskFaultInjectorReport, InjectedDiskCallFault};
 use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
 
-const FAULTS: [InjectedFault; 4] = [
-    InjectedFault::Error(Errno::NOSPC.raw_os_error()),
-    InjectedFault::Error(Errno::IO.raw_os_error()),
-    InjectedFault::Error(Errno::MFILE.raw_os_error()),
-    InjectedFault::Crash,
+const FAULTS: [InjectedDiskCallFault; 4] = [
+    InjectedDiskCallFault::Error(Errno::NOSPC.raw_os_error()),
+    InjectedDiskCallFault::Error(Errno::IO.raw_os_error()),
+    InjectedDiskCallFault::Error(Errno::MFILE.raw_os_error()),
+    InjectedDiskCallFault::Crash,
 ];
 
 /// Prints how to replay a run that panics.
@@ -39,7 +39,7 @@ impl Drop for Context {
     }
 }
 
-fn run_scenario(scenario: &Scenario, injected: Option<(u64, usize)>) -> DiskWatchReport {
+fn run_scenario(scenario: &Scenario, injected: Option<(u64, usize)>) -> DiskFaultInjectorReport {
     let mut world = World::new();
     (scenario.before)(&mut world).unwrap();
     let _context = injected.map(|(at, index)| Context(scenario.name, at, index));

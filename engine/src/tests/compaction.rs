@@ -5,12 +5,12 @@
 
 use super::*;
 use crate::compact::{
-    CompactionFailureSeverity, CompactionResources, CompactionStats, CompactionStepResult,
-    CompactionStopSignal, CompactionThrottler, SegmentSwap,
+    CompactionFailureRetryability, CompactionResources, CompactionStats, CompactionStepResult,
+    CompactionStopSignal, CompactionThrottler, PlannedCleanedSegmentSwap,
 };
 use crate::config::CleanupPolicy;
 use crate::disk::fault;
-use crate::disk::fault::InjectedFault;
+use crate::disk::fault::InjectedDiskCallFault;
 use crate::segment::removal::DelayedFileRemoval;
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::batch::{Compression, RecordView};
@@ -59,7 +59,7 @@ fn compact_with(
     log: &mut Log,
     now: i64,
     limits: CompactionResources,
-    mut swap: impl FnMut(&mut Log, SegmentSwap) -> io::Result<()>,
+    mut swap: impl FnMut(&mut Log, PlannedCleanedSegmentSwap) -> io::Result<()>,
 ) -> io::Result<Option<CompactionStats>> {
     let check = log
         .check_dirty(log.log_end_offset())
@@ -84,7 +84,7 @@ fn compact_with(
     }
 }
 
-fn replace(log: &mut Log, swap: SegmentSwap) -> io::Result<()> {
+fn replace(log: &mut Log, swap: PlannedCleanedSegmentSwap) -> io::Result<()> {
     let (swapped, removal) = swap.run_blocking()?;
     log.finish_swap(swapped);
     removal.run_blocking();
@@ -421,7 +421,7 @@ fn damaged_segments_are_not_compacted() {
     assert_eq!(dir.bases(), before);
     assert_eq!(
         log.fail_compaction(&error),
-        CompactionFailureSeverity::Uncleanable
+        CompactionFailureRetryability::Uncleanable
     );
     assert!(log.check_dirty(log.log_end_offset()).is_none());
 }
@@ -430,7 +430,7 @@ fn damaged_segments_are_not_compacted() {
 /// replacement is permanent.
 #[test]
 fn compactions_can_be_repeated_after_a_shortage() {
-    let full = InjectedFault::Error(Errno::NOSPC.raw_os_error());
+    let full = InjectedDiskCallFault::Error(Errno::NOSPC.raw_os_error());
     let mut repeated = 0;
     for call in 0.. {
         let dir = compacted();
@@ -446,12 +446,12 @@ fn compactions_can_be_repeated_after_a_shortage() {
         };
         match compacted.map_err(|error| log.fail_compaction(&error)) {
             Ok(_) => {}
-            Err(CompactionFailureSeverity::Uncleanable) => {
+            Err(CompactionFailureRetryability::Uncleanable) => {
                 let replaces = ["compact/swap.rs", "segment/removal.rs"];
                 assert!(replaces.iter().any(|end| file.ends_with(end)), "{file}");
                 continue;
             }
-            Err(CompactionFailureSeverity::Shortage) => {
+            Err(CompactionFailureRetryability::Shortage) => {
                 repeated += 1;
                 compact(&mut log, NOW.0).unwrap();
             }
@@ -527,22 +527,22 @@ fn an_index_repair_during_the_swap_does_not_affect_the_new_segment() {
 
 /// All records of a log in any format: offset, key, value.
 fn of_any_format(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
-    use crate::segment::scan::{ScannedLogEntry, SegmentScan};
+    use crate::segment::scan::{ScannedBatchOrLegacyMessage, SegmentBatchScanner};
     let mut found = Vec::new();
     let mut scratch = Vec::new();
     for segment in log.segments.sealed.iter() {
         let file = segment.file_blocking().unwrap();
-        let mut scan = SegmentScan::new(file, protocol::ids::Position::ZERO, segment.end);
+        let mut scan = SegmentBatchScanner::new(file, protocol::ids::Position::ZERO, segment.end);
         while let Some(next) = scan.next_of_any_format().unwrap() {
             match next {
-                ScannedLogEntry::Batch(batch) => {
+                ScannedBatchOrLegacyMessage::Batch(batch) => {
                     for record in batch.records_in(&mut scratch, 1 << 20).unwrap() {
                         let record = record.unwrap();
                         let value = record.value.map(<[u8]>::to_vec);
                         found.push((record.offset.0, record.key.unwrap().to_vec(), value));
                     }
                 }
-                ScannedLogEntry::Legacy(message) => {
+                ScannedBatchOrLegacyMessage::Legacy(message) => {
                     let mut each = |record: protocol::legacy_record_set::LegacyRecord<'_>| {
                         let value = record.value.map(<[u8]>::to_vec);
                         found.push((record.offset.0, record.key.unwrap_or(b"-").to_vec(), value));

@@ -6,9 +6,9 @@
 //! error; otherwise one of them.
 
 use super::*;
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::disk::fault;
-use crate::disk::fault::{DurableDiskState, InjectedFault};
+use crate::disk::fault::{InjectedDiskCallFault, SimulatedDiskDurableState};
 use rustix::io::Errno;
 use test_rng::Rng;
 
@@ -82,7 +82,7 @@ fn history(dir: &TestLog, rng: &mut Rng) -> WriterState {
                 }
             }
             13..17 => {
-                let Some(flush) = log.start_flush(FlushScope::WholeLog) else {
+                let Some(flush) = log.start_flush(LogFlushScope::WholeLog) else {
                     continue;
                 };
                 match log.finish_flush(flush.run_blocking()) {
@@ -170,8 +170,8 @@ fn calls_of(seed: u64) -> u64 {
 fn run_with_fault(
     seed: u64,
     at: u64,
-    strike: InjectedFault,
-) -> (TestLog, WriterState, DurableDiskState) {
+    strike: InjectedDiskCallFault,
+) -> (TestLog, WriterState, SimulatedDiskDurableState) {
     let dir = TestLog::new(config());
     fault::watch(Some((at, strike)));
     let state = history(&dir, &mut Rng(seed));
@@ -198,7 +198,7 @@ fn crash_run(seed: u64) {
     let mut rng = Rng(seed ^ 0x5EED);
     let history_seed = seed / 8;
     let at = rng.below(calls_of(history_seed) as i64) as u64;
-    let (dir, state, durable) = run_with_fault(history_seed, at, InjectedFault::Crash);
+    let (dir, state, durable) = run_with_fault(history_seed, at, InjectedDiskCallFault::Crash);
     let point = state.points[rng.below(state.points.len() as i64) as usize];
     if rng.one_in(3) {
         // Only the process crashed: all written data exists.
@@ -232,7 +232,7 @@ fn an_error_at_any_call_keeps_acknowledged_records() {
         for at in (0..calls).filter(|at| thorough || at % 3 == turn) {
             let _context = Context(at, errno);
             let (dir, state, _) =
-                run_with_fault(seed, at, InjectedFault::Error(errno.raw_os_error()));
+                run_with_fault(seed, at, InjectedDiskCallFault::Error(errno.raw_os_error()));
             check(
                 &dir,
                 &state,

@@ -8,10 +8,10 @@ use super::producers::{marker, transactional};
 use super::*;
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::directory::{LogDirectory, LogLoadOptions};
-use crate::metadata_log_files::quorum_state::QuorumState;
+use crate::metadata_log_files::quorum_state::QuorumStateFileContents;
 use crate::metadata_log_files::snapshot;
-use crate::metadata_log_files::snapshot::SnapshotId;
-use crate::read::LogReadPlan;
+use crate::metadata_log_files::snapshot::MetadataSnapshotId;
+use crate::read::ReadyOrPendingLogRead;
 use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
@@ -24,13 +24,13 @@ const DEFAULT_RUNS: u64 = 150;
 /// CRC itself.
 const NOT_COVERED: usize = 21;
 
-const SNAPSHOT: SnapshotId = SnapshotId {
+const SNAPSHOT: MetadataSnapshotId = MetadataSnapshotId {
     epoch: LeaderEpoch(1),
     offset: Offset(5),
 };
 
-fn quorum_state() -> QuorumState {
-    QuorumState {
+fn quorum_state() -> QuorumStateFileContents {
+    QuorumStateFileContents {
         version: 0,
         leader: Some(BrokerId(1)),
         leader_epoch: LeaderEpoch(1),
@@ -109,8 +109,8 @@ fn served(log: &Log) -> Vec<Vec<u8>> {
             min_one_batch: true,
         };
         let slice = match log.read(from).map(|read| match read {
-            LogReadPlan::Ready(slice) => Ok(slice),
-            LogReadPlan::Pending(plan) => run(plan.run()),
+            ReadyOrPendingLogRead::Ready(slice) => Ok(slice),
+            ReadyOrPendingLogRead::Pending(plan) => run(plan.run()),
         }) {
             Ok(Ok(slice)) => slice,
             Ok(Err(error)) => {
@@ -189,7 +189,7 @@ impl Drop for Context {
 /// after a clean shutdown.
 fn use_directory(root: &Path, clean: bool, known: &BTreeSet<Vec<u8>>) -> bool {
     let metadata = root.join("__cluster_metadata-0");
-    match QuorumState::read(&metadata) {
+    match QuorumStateFileContents::read(&metadata) {
         Ok(found) => assert!(found.is_some()),
         Err(error) => captured_log::add(&error),
     }

@@ -2,7 +2,7 @@
 
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::{checkpoint, partition_files};
-use crate::metadata_log_files::quorum_state::QuorumState;
+use crate::metadata_log_files::quorum_state::QuorumStateFileContents;
 use std::fmt::Debug;
 use std::path::Path;
 use std::{fs, io};
@@ -39,7 +39,7 @@ fn edited_files_are_read() {
     );
     let state = "{\"clusterId\":\"\",\"leaderId\":1,\"leaderEpoch\":7,\"votedId\":-1,\
                  \"appliedOffset\":0,\"currentVoters\":[{\"voterId\":1}],\"data_version\":0}\n";
-    assert_same("quorum-state", state, QuorumState::read);
+    assert_same("quorum-state", state, QuorumStateFileContents::read);
     assert_same("offsets", "0\n2\na 0 17\nb 1 4\n", |directory| {
         checkpoint::read_offsets(&directory.join("offsets"))
     });

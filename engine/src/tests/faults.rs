@@ -3,12 +3,12 @@
 
 use super::*;
 use crate::disk::fault;
-use crate::disk::fault::{InjectedFault, WriteFault};
+use crate::disk::fault::{InjectedDiskCallFault, InjectedDiskWriteFault};
 use protocol::error::ErrorCode;
 use rustix::io::Errno;
 
-fn no_space(bytes_written: usize) -> WriteFault {
-    WriteFault {
+fn no_space(bytes_written: usize) -> InjectedDiskWriteFault {
+    InjectedDiskWriteFault {
         bytes_written,
         errno: Errno::NOSPC.raw_os_error(),
         truncate_errno: None,
@@ -99,7 +99,10 @@ fn missing_permission_keeps_the_old_segment_active() {
         for _ in 1..rolling {
             append_here(&mut log).unwrap();
         }
-        fault::watch(Some((at, InjectedFault::Error(Errno::PERM.raw_os_error()))));
+        fault::watch(Some((
+            at,
+            InjectedDiskCallFault::Error(Errno::PERM.raw_os_error()),
+        )));
         let error = append_here(&mut log).expect_err("an error was injected");
         fault::unwatch();
         assert!(
@@ -119,12 +122,12 @@ fn missing_permission_keeps_the_old_segment_active() {
 #[test]
 fn an_io_error_or_failed_truncation_takes_the_log_offline() {
     let faults = [
-        WriteFault {
+        InjectedDiskWriteFault {
             bytes_written: 7,
             errno: Errno::IO.raw_os_error(),
             truncate_errno: None,
         },
-        WriteFault {
+        InjectedDiskWriteFault {
             truncate_errno: Some(Errno::IO.raw_os_error()),
             ..no_space(7)
         },
@@ -158,7 +161,7 @@ fn an_io_error_or_failed_truncation_takes_the_log_offline() {
         let rejected = log.enqueue(of_client(batch(1, 4)));
         assert!(matches!(rejected, Err(AppendError::Offline(_))));
         assert_eq!(offsets(&log), [(0, 0)], "existing records can be read");
-        assert!(log.start_flush(crate::FlushScope::WholeLog).is_none());
+        assert!(log.start_flush(crate::LogFlushScope::WholeLog).is_none());
         assert!(
             log.close().is_err(),
             "the directory must not be marked clean"
@@ -205,17 +208,17 @@ fn a_failed_roll_keeps_the_old_segment_active() {
 
 #[test]
 fn a_failure_in_one_log_takes_every_log_of_its_directory_offline() {
-    let health = Arc::new(crate::DirectoryHealth::default());
+    let health = Arc::new(crate::LogDirectoryHealth::default());
     let places = [(); 2].map(|()| TestLog::new(LogConfig::default()));
     let [mut failing, mut other] = places.each_ref().map(|dir| Log {
         health: health.clone(),
         ..dir.open(Shutdown::Closed)
     });
     append(&mut other, batch(1, 1)).unwrap();
-    let flush = other.start_flush(crate::FlushScope::WholeLog).unwrap();
+    let flush = other.start_flush(crate::LogFlushScope::WholeLog).unwrap();
     other.enqueue(of_client(batch(1, 2))).unwrap();
     let write = other.start_write(NOW).unwrap();
-    fault::inject(WriteFault {
+    fault::inject(InjectedDiskWriteFault {
         bytes_written: 0,
         errno: Errno::IO.raw_os_error(),
         truncate_errno: None,
@@ -246,23 +249,23 @@ fn writes_continue_during_a_flush() {
     });
     let mut log = dir.open(Shutdown::Closed);
     append(&mut log, batch(2, 1)).unwrap();
-    assert_eq!(log.flush_due(), Some(crate::FlushScope::WholeLog));
-    let first = log.start_flush(crate::FlushScope::WholeLog).unwrap();
+    assert_eq!(log.flush_due(), Some(crate::LogFlushScope::WholeLog));
+    let first = log.start_flush(crate::LogFlushScope::WholeLog).unwrap();
     assert_eq!(
         log.flush_due(),
         None,
         "the flush in flight covers the log end"
     );
     append(&mut log, batch(3, 1)).unwrap();
-    assert_eq!(log.flush_due(), Some(crate::FlushScope::WholeLog));
+    assert_eq!(log.flush_due(), Some(crate::LogFlushScope::WholeLog));
     assert!(
-        log.start_flush(crate::FlushScope::WholeLog).is_none(),
+        log.start_flush(crate::LogFlushScope::WholeLog).is_none(),
         "one flush at a time"
     );
     let flushed = run(first.run());
     log.finish_flush(flushed).unwrap();
     assert_eq!(log.recovery_point(), Offset(2));
-    let second = log.start_flush(crate::FlushScope::WholeLog).unwrap();
+    let second = log.start_flush(crate::LogFlushScope::WholeLog).unwrap();
     let flushed = run(second.run());
     log.finish_flush(flushed).unwrap();
     assert_eq!((log.recovery_point(), log.flush_due()), (Offset(5), None));

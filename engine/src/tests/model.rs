@@ -4,10 +4,10 @@
 //! replays it; `ENGINE_MODEL_SEEDS=<count>` sets the number of runs.
 
 use super::*;
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::disk::fault;
-use crate::disk::fault::WriteFault;
-use crate::read::LogReadPlan;
+use crate::disk::fault::InjectedDiskWriteFault;
+use crate::read::ReadyOrPendingLogRead;
 use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::{Compression, PATCHED_LEN};
 use protocol::error::ErrorCode;
@@ -130,7 +130,7 @@ impl Model {
         if faulty {
             let bytes_written = self.rng.below(900) as usize;
             let errno = rustix::io::Errno::NOSPC.raw_os_error();
-            fault::inject(WriteFault {
+            fault::inject(InjectedDiskWriteFault {
                 bytes_written,
                 errno,
                 truncate_errno: None,
@@ -334,7 +334,7 @@ impl Model {
                 min_one_batch: true,
             };
             let read = log.read(from).unwrap();
-            let hot = matches!(read, LogReadPlan::Ready(_));
+            let hot = matches!(read, ReadyOrPendingLogRead::Ready(_));
             let slice = run(read.run()).unwrap();
             let bytes = run(slice.bytes()).unwrap();
             let before = next;
@@ -421,16 +421,16 @@ impl Model {
 
     fn flush(&mut self, log: &mut Log) {
         let to = if self.rng.one_in(2) {
-            FlushScope::WholeLog
+            LogFlushScope::WholeLog
         } else {
-            FlushScope::SealedSegments
+            LogFlushScope::SealedSegments
         };
         if let Some(flush) = log.start_flush(to) {
             let flushed = run(flush.run());
             log.finish_flush(flushed).unwrap();
         }
         self.flushed = log.recovery_point().0;
-        assert!(to == FlushScope::SealedSegments || self.flushed == self.end);
+        assert!(to == LogFlushScope::SealedSegments || self.flushed == self.end);
     }
 
     fn truncate(&mut self, log: &mut Log) {

@@ -3,7 +3,7 @@
 
 use super::world::{ID, Stop, World, config, of_leader, partition};
 use super::*;
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::directory::LogDirectory;
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::move_log::exchange::FutureLogSwapError;
@@ -366,7 +366,7 @@ pub(super) fn move_with_a_restart(world: &mut World) -> Result<(), Stop> {
     }
     world.fill(&mut log, 1)?;
     copy_in(world, &log, &mut copy)?;
-    world.flush(&mut log, FlushScope::WholeLog)?;
+    world.flush(&mut log, LogFlushScope::WholeLog)?;
     world.step(|_| copy.flush_blocking())?;
     put_in_place(world, &mut log, copy)?;
     world.fill(&mut log, 3)?;

@@ -5,7 +5,7 @@ use super::*;
 use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::Compression;
 use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
-use protocol::log_entry::LogEntry;
+use protocol::log_entry::BatchOrLegacyMessage;
 use std::time::{Duration, SystemTime};
 
 const CODECS: [Compression; 4] = [
@@ -81,7 +81,7 @@ fn tiny_segments() -> LogConfig {
 
 fn assert_each_offset_is_found(log: &Log, all: &[u8]) {
     for offset in (log.log_start_offset().0..log.log_end_offset().0).map(Offset) {
-        let mut entries = LogEntry::all(all).map(Result::unwrap);
+        let mut entries = BatchOrLegacyMessage::all(all).map(Result::unwrap);
         let expected = entries.find(|entry| entry.header().last_offset() >= offset);
         assert_eq!(read_bytes(log, offset, 1), expected.unwrap().bytes());
     }
@@ -90,7 +90,9 @@ fn assert_each_offset_is_found(log: &Log, all: &[u8]) {
 fn assert_segments_begin_below_their_records(dir: &TestLog) {
     for base in dir.bases() {
         let segment = std::fs::read(dir.path(base, SegmentFileKind::Log)).unwrap();
-        let first = LogEntry::first_of(&segment).unwrap().first_offset(1 << 20);
+        let first = BatchOrLegacyMessage::first_of(&segment)
+            .unwrap()
+            .first_offset(1 << 20);
         assert!(base <= first.0, "segment {base} has offset {first}");
     }
 }

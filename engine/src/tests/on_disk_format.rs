@@ -13,11 +13,11 @@ use crate::index::active::{STORE_ENTRIES_MIN, WARM_ENTRIES};
 use crate::index::entry::RELATIVE_OFFSET_MAX;
 use crate::index::transactions;
 use crate::metadata_log_files::snapshot;
-use crate::metadata_log_files::snapshot::SnapshotId;
+use crate::metadata_log_files::snapshot::MetadataSnapshotId;
 use crate::producers::entry::BATCHES_REMEMBERED;
 use crate::producers::snapshot as producer_snapshot;
 use crate::read::recent_batches::BATCHES_MAX;
-use crate::{MetaProperties, MetaPropertiesVersion, QuorumState};
+use crate::{MetaProperties, MetaPropertiesVersion, QuorumStateFileContents};
 use protocol::batch::control::{ControlRecordType, TransactionResult};
 use protocol::batch::{BATCH_OVERHEAD, BatchAttributes, Compression, LOG_OVERHEAD};
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
@@ -172,7 +172,7 @@ fn log_directory_files_are_documented() {
     directory.write_log_start_offsets(&offsets).unwrap();
     directory.write_high_watermarks(&offsets).unwrap();
     directory.write_cleaned(&offsets).unwrap();
-    let last_seen = crate::ZooKeeperCheckpoint {
+    let last_seen = crate::ZkBrokerChangeCountCheckpoint {
         cluster_id: "5L6g3nShT-eMCtK--X86sw".to_owned(),
         broker: BrokerId(1),
         change_count: 17,
@@ -251,7 +251,7 @@ fn metadata_log_files_are_documented() {
     let dir = tempfile::tempdir().unwrap();
     let at = dir.path();
     quorum(1).write(at).unwrap();
-    let id = SnapshotId {
+    let id = MetadataSnapshotId {
         epoch: LeaderEpoch(4),
         offset: Offset(77),
     };
@@ -271,8 +271,8 @@ fn metadata_log_files_are_documented() {
     assert_eq!(found, names("Files of the metadata log"));
 }
 
-fn quorum(version: u8) -> QuorumState {
-    QuorumState {
+fn quorum(version: u8) -> QuorumStateFileContents {
+    QuorumStateFileContents {
         version,
         leader: Some(BrokerId(3)),
         leader_epoch: LeaderEpoch(7),

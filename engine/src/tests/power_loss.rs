@@ -7,7 +7,7 @@
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
 use crate::disk::fault;
-use crate::disk::fault::{DiskCallSite, InjectedFault};
+use crate::disk::fault::{DiskCallSite, InjectedDiskCallFault};
 use test_rng::Rng;
 
 /// Excludes scenarios that damage files, and truncations, which no flush makes durable.
@@ -41,7 +41,7 @@ fn lose(scenario: &Scenario, at: u64, seed: u64) -> u64 {
     (scenario.before)(&mut world).unwrap();
     world.all_is_flushed();
     let mut context = Context(scenario.name, at, seed, None);
-    fault::watch(Some((at, InjectedFault::Crash)));
+    fault::watch(Some((at, InjectedDiskCallFault::Crash)));
     fault::is_durable(world.root.path());
     let _ = (scenario.steps)(&mut world);
     context.3 = fault::injected_site();

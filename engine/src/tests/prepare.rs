@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::append::check_batches_and_enqueue::AppendCheckOutcome;
-use crate::config::{BatchValidationLevel, CleanupPolicy, MessageTimestampType, StoredCompression};
+use crate::config::{
+    BatchValidationLevel, CleanupPolicy, MessageTimestampType, TopicCompressionConfig,
+};
 use proptest::prelude::*;
 use protocol::batch::{BatchView, Compression, TimestampType as BatchTimestampType};
 use protocol::compression::CodecAndLevel;
@@ -14,7 +16,7 @@ type Record = (i64, i64, Option<Vec<u8>>, Option<Vec<u8>>);
 
 fn always(compression: Compression) -> LogConfig {
     LogConfig {
-        compression: StoredCompression::Always(compression.into()),
+        compression: TopicCompressionConfig::Always(compression.into()),
         ..LogConfig::default()
     }
 }
@@ -101,7 +103,7 @@ fn compression_levels_reach_the_codec() {
     for (compression, weak, strong) in [(Compression::Gzip, 1, 9), (Compression::Zstd, -5, 19)] {
         let sizes = [weak, strong].map(|level| {
             let mut config = always(compression);
-            config.compression = StoredCompression::Always(CodecAndLevel {
+            config.compression = TopicCompressionConfig::Always(CodecAndLevel {
                 compression,
                 level: Some(level),
             });
@@ -194,11 +196,11 @@ fn batches_that_decompress_to_too_much_are_refused() {
             _ => Compression::Gzip,
         };
         for target in [other, Compression::None] {
-            let (_place, mut log) = open(config(StoredCompression::Always(target.into())));
+            let (_place, mut log) = open(config(TopicCompressionConfig::Always(target.into())));
             let rejected = append(&mut log, sent.clone());
             assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge, "{came:?}");
         }
-        let (_place, mut log) = open(config(StoredCompression::Producer));
+        let (_place, mut log) = open(config(TopicCompressionConfig::Producer));
         let rejected = append(&mut log, old.finish().into());
         assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge);
         assert_eq!(log.log_end_offset(), Offset(0));

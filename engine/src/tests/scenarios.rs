@@ -3,17 +3,17 @@
 
 use super::world::{ID, Stop, World, config, keyed, of_leader, partition};
 use super::*;
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::compact::{
     CompactionResources, CompactionStepResult, CompactionStopSignal, CompactionThrottler,
 };
-use crate::directory::contents::{DirectoryContents, MetadataLogStatus};
+use crate::directory::contents::{LogDirectoryContentsSummary, MetadataLogPresenceOnDisk};
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::disk::fault;
-use crate::metadata_log_files::quorum_state::QuorumState;
+use crate::metadata_log_files::quorum_state::QuorumStateFileContents;
 use crate::metadata_log_files::snapshot;
-use crate::metadata_log_files::snapshot::SnapshotId;
+use crate::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use std::io;
 use std::ops::ControlFlow;
@@ -127,9 +127,9 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     for epoch in 0..3 {
         log.begin_leader_epoch(LeaderEpoch(epoch));
         world.fill(&mut log, 3)?;
-        world.flush(&mut log, FlushScope::WholeLog)?;
+        world.flush(&mut log, LogFlushScope::WholeLog)?;
     }
-    world.flush(&mut log, FlushScope::SealedSegments)?;
+    world.flush(&mut log, LogFlushScope::SealedSegments)?;
     world.read(&log)?;
     fault::set_cold(true);
     let read = world.read(&log);
@@ -151,7 +151,7 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     world.read(&log)?;
     for _ in 0..2 {
         world.fill(&mut log, 1)?;
-        world.flush(&mut log, FlushScope::WholeLog)?;
+        world.flush(&mut log, LogFlushScope::WholeLog)?;
     }
     world.close(log).map(drop)
 }
@@ -260,7 +260,7 @@ fn truncate(world: &mut World) -> Result<(), Stop> {
     cut(world, &mut log, end - 3, false)?;
     cut(world, &mut log, 11, false)?;
     world.fill(&mut log, 4)?;
-    world.flush(&mut log, FlushScope::WholeLog)?;
+    world.flush(&mut log, LogFlushScope::WholeLog)?;
     cut(world, &mut log, 9, false)?;
     world.fill(&mut log, 4)?;
     cut(world, &mut log, 100, true)?;
@@ -281,7 +281,7 @@ fn too_many_closed(world: &mut World) -> Result<(), Stop> {
         world.append_by(&mut log, &sent, now)?;
     }
     assert!(log.segments.sealed.iter().all(|segment| !segment.is_open()));
-    world.flush(&mut log, FlushScope::SealedSegments)?;
+    world.flush(&mut log, LogFlushScope::SealedSegments)?;
     world.read(&log)?;
     world.close(log).map(drop)
 }
@@ -486,7 +486,7 @@ fn torn_before(world: &mut World) -> Result<(), Stop> {
     world.open()?;
     let mut log = world.create("t")?;
     world.fill(&mut log, 3)?;
-    world.flush(&mut log, FlushScope::WholeLog)?;
+    world.flush(&mut log, LogFlushScope::WholeLog)?;
     world.checkpoint(&log)?;
     world.fill(&mut log, 4)?;
     drop(log);
@@ -621,7 +621,7 @@ fn open_old_format(world: &mut World) -> Result<(), Stop> {
 
 fn metadata_files(world: &mut World) -> Result<(), Stop> {
     let directory = world.root.path().to_owned();
-    let mut state = QuorumState {
+    let mut state = QuorumStateFileContents {
         version: 0,
         leader: Some(BrokerId(1)),
         leader_epoch: LeaderEpoch(1),
@@ -630,11 +630,11 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
     for epoch in 1..3 {
         state.leader_epoch = LeaderEpoch(epoch);
         world.step(|_| state.write(&directory))?;
-        let found = world.step(|_| QuorumState::read(&directory))?;
+        let found = world.step(|_| QuorumStateFileContents::read(&directory))?;
         assert_eq!(found.as_ref(), Some(&state));
     }
     let content = batch(3, 1);
-    let ids = [1, 2].map(|at| SnapshotId {
+    let ids = [1, 2].map(|at| MetadataSnapshotId {
         epoch: LeaderEpoch(1),
         offset: Offset(at),
     });
@@ -664,10 +664,10 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
     std::fs::create_dir(&metadata_log).unwrap();
     std::fs::write(metadata_log.join("00000000000000000000.log"), "x").unwrap();
     std::fs::create_dir(directory.join("u-0.9a-stray")).unwrap();
-    let seen = world.step(|_| DirectoryContents::read(&directory))?;
+    let seen = world.step(|_| LogDirectoryContentsSummary::read(&directory))?;
     assert_eq!(
         seen.map(|seen| seen.metadata_log),
-        Some(MetadataLogStatus::Empty),
+        Some(MetadataLogPresenceOnDisk::Empty),
         "the only write is incomplete"
     );
     world.open()?;

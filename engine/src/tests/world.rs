@@ -5,12 +5,12 @@
 //! the path.
 
 use super::*;
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 use crate::close::ClosedLogCheckpoint;
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::directory::{LogDirectory, LogLoadOptions};
 use crate::disk::fault;
-use crate::disk::fault::DurableDiskState;
+use crate::disk::fault::SimulatedDiskDurableState;
 use protocol::ids::Uuid;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -306,7 +306,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn flush(&mut self, log: &mut Log, to: FlushScope) -> Result<(), Stop> {
+    pub(super) fn flush(&mut self, log: &mut Log, to: LogFlushScope) -> Result<(), Stop> {
         self.step(|_| match log.start_flush(to) {
             Some(flush) => {
                 let flushed = run(flush.run());
@@ -414,7 +414,7 @@ impl World {
     /// The power fails: unflushed records may be lost, and deleted ones may reappear.
     pub(super) fn lose_power(
         &mut self,
-        durable: &DurableDiskState,
+        durable: &SimulatedDiskDurableState,
         below: &mut dyn FnMut(usize) -> usize,
     ) {
         self.directory = None;

@@ -2,13 +2,13 @@
 //! the segment is active, and are never mistaken for data.
 
 use super::*;
-use crate::append::flush::FlushScope;
+use crate::append::flush::LogFlushScope;
 
 /// Appends and flushes, like a topic with `flush.messages=1`.
 fn append_flushed(log: &mut Log, batches: usize) {
     for n in 0..batches {
         append(log, batch(2, n as i64)).unwrap();
-        let flush = log.start_flush(FlushScope::WholeLog).unwrap();
+        let flush = log.start_flush(LogFlushScope::WholeLog).unwrap();
         let flushed = run(flush.run());
         log.finish_flush(flushed).unwrap();
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine::FlushScope;
+use engine::LogFlushScope;
 use engine::config::LogConfig;
 use engine::log::Log;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
@@ -29,7 +29,7 @@ pub fn append_record(runtime: &mut ring::Runtime, log: &mut Log) {
 
 /// Flushes the sealed segments.
 pub fn flush(runtime: &mut ring::Runtime, log: &mut Log) {
-    let flush = log.start_flush(FlushScope::SealedSegments).unwrap();
+    let flush = log.start_flush(LogFlushScope::SealedSegments).unwrap();
     let flushed = runtime.block_on(flush.run());
     log.finish_flush(flushed).unwrap();
 }

@@ -5,13 +5,13 @@
 
 use libfuzzer_sys::fuzz_target;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{Decoder, Encoder};
+use protocol::wire::{WireDecoder, WireEncoder};
 
 fuzz_target!(|input: &[u8]| {
     let [choice, frame @ ..] = input else { return };
     let version = i16::from(choice >> 1);
-    let mut d = Decoder::new(frame);
-    let mut e = Encoder::new();
+    let mut d = WireDecoder::new(frame);
+    let mut e = WireEncoder::new();
     if choice & 1 == 0 {
         if let Ok(header) = RequestHeader::decode(&mut d, version) {
             header
@@ -19,7 +19,7 @@ fuzz_target!(|input: &[u8]| {
                 .expect("what was decoded can be encoded");
             let bytes = e.finish().bytes;
             assert_eq!(
-                RequestHeader::decode(&mut Decoder::new(&bytes), version),
+                RequestHeader::decode(&mut WireDecoder::new(&bytes), version),
                 Ok(header)
             );
         }
@@ -29,7 +29,7 @@ fuzz_target!(|input: &[u8]| {
             .expect("what was decoded can be encoded");
         let bytes = e.finish().bytes;
         assert_eq!(
-            ResponseHeader::decode(&mut Decoder::new(&bytes), version),
+            ResponseHeader::decode(&mut WireDecoder::new(&bytes), version),
             Ok(header)
         );
     }

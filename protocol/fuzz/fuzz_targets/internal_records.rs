@@ -6,37 +6,37 @@
 use libfuzzer_sys::fuzz_target;
 use protocol::records::any::AnyMetadataRecord;
 use protocol::records::{consumer_protocol, group, principal, raft, transaction};
-use protocol::wire::{Decoder, Encoder};
+use protocol::wire::{WireDecoder, WireEncoder};
 
 /// Decodes, encodes and decodes again.
 macro_rules! check {
     ($type:ty, $frame:expr, $version:expr) => {{
-        if let Ok(record) = <$type>::decode(&mut Decoder::new($frame), $version) {
-            let mut e = Encoder::new();
+        if let Ok(record) = <$type>::decode(&mut WireDecoder::new($frame), $version) {
+            let mut e = WireEncoder::new();
             record
                 .encode(&mut e, $version)
                 .expect("what was decoded can be encoded");
             let bytes = e.finish().bytes;
-            let mut d = Decoder::with_budget(&bytes, usize::MAX);
+            let mut d = WireDecoder::with_budget(&bytes, usize::MAX);
             assert_eq!(<$type>::decode(&mut d, $version), Ok(record));
         }
     }};
 }
 
 fn metadata(key: i16, frame: &[u8], version: i16) {
-    let Ok(record) = AnyMetadataRecord::decode(key, &mut Decoder::new(frame), version) else {
+    let Ok(record) = AnyMetadataRecord::decode(key, &mut WireDecoder::new(frame), version) else {
         return;
     };
-    let mut first = Encoder::new();
+    let mut first = WireEncoder::new();
     record
         .encode(&mut first, version)
         .expect("what was decoded can be encoded");
     let first = first.finish().bytes;
-    let mut d = Decoder::with_budget(&first, usize::MAX);
+    let mut d = WireDecoder::with_budget(&first, usize::MAX);
     let again =
         AnyMetadataRecord::decode(key, &mut d, version).expect("what was encoded can be decoded");
     // The encoded bytes are compared, because a quota may be NaN.
-    let mut second = Encoder::new();
+    let mut second = WireEncoder::new();
     again
         .encode(&mut second, version)
         .expect("what was decoded can be encoded");

@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use protocol::checksum;
-use protocol::legacy_record_set::{LegacyEntryIter, read};
+use protocol::legacy_record_set::{LegacyRecordSetEntryIter, read};
 
 const LIMIT: usize = 64 * 1024;
 const OVERHEAD: usize = 12;
@@ -27,7 +27,7 @@ fuzz_target!(|input: &[u8]| {
 });
 
 fn check(set: &[u8]) {
-    for entry in LegacyEntryIter::new(set).flatten() {
+    for entry in LegacyRecordSetEntryIter::new(set).flatten() {
         let _ = entry.compression();
     }
     let mut bytes = 0;

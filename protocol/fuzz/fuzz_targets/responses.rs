@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use protocol::api::{AnyResponse, ApiKey};
-use protocol::wire::{Decoder, Encoder};
+use protocol::wire::{WireDecoder, WireEncoder};
 
 fuzz_target!(|input: &[u8]| {
     let [key, version, frame @ ..] = input else {
@@ -14,18 +14,18 @@ fuzz_target!(|input: &[u8]| {
         return;
     };
     let version = i16::from(*version);
-    let Ok(message) = AnyResponse::decode(key, &mut Decoder::new(frame), version) else {
+    let Ok(message) = AnyResponse::decode(key, &mut WireDecoder::new(frame), version) else {
         return;
     };
     // Decoded messages can be encoded, and encoding them again gives the same bytes.
-    let mut first = Encoder::new();
+    let mut first = WireEncoder::new();
     message
         .encode(&mut first, version)
         .expect("what was decoded can be encoded");
     let first = first.finish().bytes;
-    let again = AnyResponse::decode(key, &mut Decoder::with_budget(&first, usize::MAX), version)
+    let again = AnyResponse::decode(key, &mut WireDecoder::with_budget(&first, usize::MAX), version)
         .expect("what was encoded can be decoded");
-    let mut second = Encoder::new();
+    let mut second = WireEncoder::new();
     again
         .into_owned()
         .encode(&mut second, version)

@@ -7,7 +7,7 @@ use super::header::{
 };
 use crate::compression::{self, CodecAndLevel};
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
-use crate::wire::{Encoder, varint_len, varlong_len};
+use crate::wire::{WireEncoder, varint_len, varlong_len};
 
 /// The properties of a batch. The default is an uncompressed batch of a producer that is not
 /// idempotent.
@@ -70,7 +70,7 @@ pub struct NewRecord<'a> {
 pub struct BatchBuilder {
     options: BatchOptions,
     /// Space for the header, followed by the uncompressed records.
-    encoder: Encoder,
+    encoder: WireEncoder,
     base_timestamp: Option<TimestampMs>,
     max_timestamp: TimestampMs,
     last_offset_delta: i32,
@@ -81,7 +81,7 @@ impl BatchBuilder {
     /// Creates a builder for a batch without records.
     #[must_use]
     pub fn new(options: BatchOptions) -> Self {
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         encoder.raw(&[0; BATCH_OVERHEAD]);
         Self {
             options,
@@ -272,7 +272,7 @@ fn seal(mut header: BatchHeader, bytes: &mut [u8]) {
     bytes[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
 }
 
-fn write_bytes(out: &mut Encoder, bytes: Option<&[u8]>) {
+fn write_bytes(out: &mut WireEncoder, bytes: Option<&[u8]>) {
     out.varint(bytes.map_or(-1, |bytes| bytes.len() as i32));
     out.raw(bytes.unwrap_or_default());
 }

@@ -2,7 +2,7 @@
 
 use super::{BatchError, BatchHeader, TimestampType};
 use crate::ids::{Offset, TimestampMs};
-use crate::wire::Decoder;
+use crate::wire::WireDecoder;
 
 /// The minimum size of a record: its length, attributes, two deltas, two lengths and the header
 /// count.
@@ -51,7 +51,7 @@ impl<'a> Iterator for RecordHeaders<'a> {
         if self.left == 0 {
             return None;
         }
-        let mut decoder = Decoder::new(self.bytes);
+        let mut decoder = WireDecoder::new(self.bytes);
         let header = read_header(&mut decoder).expect("headers are checked with their record");
         self.left -= 1;
         self.bytes = decoder.rest();
@@ -94,7 +94,7 @@ impl<'a> RecordIter<'a> {
     }
 
     fn read(&mut self) -> Result<RecordView<'a>, &'static str> {
-        let mut decoder = Decoder::new(self.rest);
+        let mut decoder = WireDecoder::new(self.rest);
         let len = usize::try_from(decoder.varint()).map_err(|_| "its length is negative")?;
         let body = decoder.take(len);
         if decoder.status().is_err() {
@@ -102,7 +102,7 @@ impl<'a> RecordIter<'a> {
         }
         self.rest = decoder.rest();
 
-        let mut decoder = Decoder::new(body);
+        let mut decoder = WireDecoder::new(body);
         decoder.i8();
         let timestamp_delta = decoder.varlong();
         let offset_delta = decoder.varint();
@@ -163,12 +163,14 @@ impl<'a> Iterator for RecordIter<'a> {
     }
 }
 
-fn read_bytes<'a>(decoder: &mut Decoder<'a>) -> Option<&'a [u8]> {
+fn read_bytes<'a>(decoder: &mut WireDecoder<'a>) -> Option<&'a [u8]> {
     let len = usize::try_from(decoder.varint()).ok()?;
     Some(decoder.take(len))
 }
 
-fn read_header<'a>(decoder: &mut Decoder<'a>) -> Result<(&'a str, Option<&'a [u8]>), &'static str> {
+fn read_header<'a>(
+    decoder: &mut WireDecoder<'a>,
+) -> Result<(&'a str, Option<&'a [u8]>), &'static str> {
     let name = read_bytes(decoder).ok_or("a header has no name")?;
     let value = read_bytes(decoder);
     if decoder.status().is_err() {

@@ -89,7 +89,7 @@ pub(super) fn decompress(
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), DecompressError> {
-    let mut reader = Lz4Input(input);
+    let mut reader = UnreadLz4FrameBytes(input);
     let frame = Lz4FrameHeader::read(&mut reader, checksum)?;
     loop {
         let len = reader.u32()?;
@@ -127,7 +127,7 @@ struct Lz4FrameHeader {
 
 impl Lz4FrameHeader {
     fn read(
-        reader: &mut Lz4Input<'_>,
+        reader: &mut UnreadLz4FrameBytes<'_>,
         checksum: Lz4HeaderChecksumPolicy,
     ) -> Result<Lz4FrameHeader, DecompressError> {
         if reader.u32()? != MAGIC {
@@ -198,9 +198,9 @@ impl Lz4FrameHeader {
 }
 
 /// The remaining input.
-struct Lz4Input<'a>(&'a [u8]);
+struct UnreadLz4FrameBytes<'a>(&'a [u8]);
 
-impl<'a> Lz4Input<'a> {
+impl<'a> UnreadLz4FrameBytes<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], DecompressError> {
         let (bytes, rest) = self
             .0

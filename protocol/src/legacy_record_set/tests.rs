@@ -79,7 +79,7 @@ fn damage_is_detected() {
         }
     }
     let good = set(LegacyMagic::V1, Compression::None, None);
-    let mut entries = LegacyEntryIter::new(&good[..good.len() - 1]);
+    let mut entries = LegacyRecordSetEntryIter::new(&good[..good.len() - 1]);
     assert_eq!(entries.by_ref().filter(Result::is_ok).count(), 2);
     assert!(entries.position() > 0);
 }
@@ -167,7 +167,7 @@ mod down {
                         (12, time(1100), text("gone"), None),
                     ]
                 );
-                let first = LegacyEntryIter::new(&set).next().unwrap().unwrap();
+                let first = LegacyRecordSetEntryIter::new(&set).next().unwrap().unwrap();
                 assert_eq!(first.compression(), Ok(compression));
                 let expected = match append_time {
                     Some(_) => TimestampType::LogAppendTime,

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -35,7 +35,7 @@ impl<'a> AddPartitionsToTxnRequest<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -45,7 +45,7 @@ impl<'a> AddPartitionsToTxnRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -71,7 +71,7 @@ impl<'a> AddPartitionsToTxnRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let transactions = if version >= 4 {
             d.array(14, version, AddPartitionsToTxnTransaction::read)
         } else {
@@ -99,7 +99,7 @@ impl<'a> AddPartitionsToTxnRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 4 {
             e.array(
                 &self.transactions,
@@ -164,7 +164,7 @@ impl<'a> AddPartitionsToTxnTransaction<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let transactional_id = d.string();
         let producer_id = d.i64();
         let producer_epoch = d.i16();
@@ -180,7 +180,7 @@ impl<'a> AddPartitionsToTxnTransaction<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.transactional_id);
         e.i64(self.producer_id);
         e.i16(self.producer_epoch);
@@ -208,14 +208,14 @@ impl<'a> AddPartitionsToTxnTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
         Self { name, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -244,7 +244,7 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -254,7 +254,7 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -265,7 +265,7 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
 
     /// Writes what is before the elements of `results_by_topic_v3_and_below`, of which `count` are written next, and then
     /// what is behind them (`end_results_by_topic_v3_and_below`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 3));
         self.begin_results_by_topic_v3_and_below(e, version, count);
     }
@@ -286,7 +286,7 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = if version >= 4 { d.i16() } else { 0 };
         let results_by_transaction = if version >= 4 {
@@ -309,7 +309,7 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         if version >= 4 {
             e.error_code(self.error_code);
@@ -336,7 +336,12 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
     }
 
     /// Writes what is before the elements of `results_by_topic_v3_and_below`, of which `count` are written next.
-    pub fn begin_results_by_topic_v3_and_below(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_results_by_topic_v3_and_below(
+        &self,
+        e: &mut WireEncoder,
+        version: i16,
+        count: usize,
+    ) {
         e.throttle_time_ms(self.throttle_time_ms);
         if version >= 4 {
             e.error_code(self.error_code);
@@ -358,7 +363,7 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
     }
 
     /// Writes what is behind the elements of `results_by_topic_v3_and_below`.
-    pub fn end_results_by_topic_v3_and_below(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results_by_topic_v3_and_below(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -384,7 +389,7 @@ impl<'a> AddPartitionsToTxnResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let transactional_id = d.string();
         let topic_results = d.array(3, version, AddPartitionsToTxnTopicResult::read);
         d.skip_tags();
@@ -395,7 +400,7 @@ impl<'a> AddPartitionsToTxnResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.transactional_id);
         e.array(
             &self.topic_results,
@@ -406,13 +411,13 @@ impl<'a> AddPartitionsToTxnResult<'a> {
     }
 
     /// Writes what is before the elements of `topic_results`, of which `count` are written next.
-    pub fn begin_topic_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topic_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.transactional_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topic_results`.
-    pub fn end_topic_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topic_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -435,7 +440,7 @@ impl<'a> AddPartitionsToTxnTopicResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let results_by_partition = d.array(6, version, AddPartitionsToTxnPartitionResult::read);
         d.skip_tags();
@@ -446,7 +451,7 @@ impl<'a> AddPartitionsToTxnTopicResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.results_by_partition,
@@ -457,13 +462,13 @@ impl<'a> AddPartitionsToTxnTopicResult<'a> {
     }
 
     /// Writes what is before the elements of `results_by_partition`, of which `count` are written next.
-    pub fn begin_results_by_partition(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results_by_partition(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `results_by_partition`.
-    pub fn end_results_by_partition(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results_by_partition(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -478,7 +483,7 @@ pub struct AddPartitionsToTxnPartitionResult {
 }
 
 impl AddPartitionsToTxnPartitionResult {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let partition_error_code = d.i16();
         d.skip_tags();
@@ -489,7 +494,7 @@ impl AddPartitionsToTxnPartitionResult {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.partition_error_code);
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ impl<'a> AlterClientQuotasRequest<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -38,7 +38,7 @@ impl<'a> AlterClientQuotasRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> AlterClientQuotasRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let entries = d.array(3, version, RequestEntryData::read);
         let validate_only = d.bool();
         d.skip_tags();
@@ -65,7 +65,7 @@ impl<'a> AlterClientQuotasRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.entries, version, RequestEntryData::write);
         e.bool(self.validate_only);
         e.no_tags();
@@ -90,14 +90,14 @@ impl<'a> RequestEntryData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let entity = d.array(3, version, RequestEntityData::read);
         let ops = d.array(11, version, OpData::read);
         d.skip_tags();
         Self { entity, ops }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.entity, version, RequestEntityData::write);
         e.array(&self.ops, version, OpData::write);
         e.no_tags();
@@ -131,7 +131,7 @@ impl<'a> RequestEntityData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let entity_type = d.string();
         let entity_name = d.nullable_string();
         d.skip_tags();
@@ -141,7 +141,7 @@ impl<'a> RequestEntityData<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.entity_type);
         e.nullable_string(self.entity_name.as_deref());
         e.no_tags();
@@ -169,7 +169,7 @@ impl<'a> OpData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let key = d.string();
         let value = d.f64();
         let remove = d.bool();
@@ -177,7 +177,7 @@ impl<'a> OpData<'a> {
         Self { key, value, remove }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.key);
         e.f64(self.value);
         e.bool(self.remove);
@@ -203,7 +203,7 @@ impl<'a> AlterClientQuotasResponse<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -213,7 +213,7 @@ impl<'a> AlterClientQuotasResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -224,7 +224,7 @@ impl<'a> AlterClientQuotasResponse<'a> {
 
     /// Writes what is before the elements of `entries`, of which `count` are written next, and then
     /// what is behind them (`end_entries`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 1));
         self.begin_entries(e, version, count);
     }
@@ -237,7 +237,7 @@ impl<'a> AlterClientQuotasResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let entries = d.array(5, version, ResponseEntryData::read);
         d.skip_tags();
@@ -248,20 +248,20 @@ impl<'a> AlterClientQuotasResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.entries, version, ResponseEntryData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `entries`, of which `count` are written next.
-    pub fn begin_entries(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_entries(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `entries`.
-    pub fn end_entries(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_entries(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -297,7 +297,7 @@ impl<'a> ResponseEntryData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let entity = d.array(3, version, ResponseEntityData::read);
@@ -310,7 +310,7 @@ impl<'a> ResponseEntryData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.entity, version, ResponseEntityData::write);
@@ -318,14 +318,14 @@ impl<'a> ResponseEntryData<'a> {
     }
 
     /// Writes what is before the elements of `entity`, of which `count` are written next.
-    pub fn begin_entity(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_entity(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `entity`.
-    pub fn end_entity(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_entity(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -357,7 +357,7 @@ impl<'a> ResponseEntityData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let entity_type = d.string();
         let entity_name = d.nullable_string();
         d.skip_tags();
@@ -368,7 +368,7 @@ impl<'a> ResponseEntityData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.entity_type);
         e.nullable_string(self.entity_name.as_deref());
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ impl<'a> AlterConfigsRequest<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -38,7 +38,7 @@ impl<'a> AlterConfigsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> AlterConfigsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resources = d.array(4, version, AlterConfigsResource::read);
         let validate_only = d.bool();
         d.skip_tags();
@@ -65,7 +65,7 @@ impl<'a> AlterConfigsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.resources, version, AlterConfigsResource::write);
         e.bool(self.validate_only);
         e.no_tags();
@@ -93,7 +93,7 @@ impl<'a> AlterConfigsResource<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resource_type = d.i8();
         let resource_name = d.string();
         let configs = d.array(3, version, AlterableConfig::read);
@@ -105,7 +105,7 @@ impl<'a> AlterConfigsResource<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i8(self.resource_type);
         e.string(&self.resource_name);
         e.array(&self.configs, version, AlterableConfig::write);
@@ -140,14 +140,14 @@ impl<'a> AlterableConfig<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let value = d.nullable_string();
         d.skip_tags();
         Self { name, value }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.nullable_string(self.value.as_deref());
         e.no_tags();
@@ -157,20 +157,20 @@ impl<'a> AlterableConfig<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::AlterConfigsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct AlterConfigsRequest<'a> {
         /// Versions 0 to 2.
-        pub resources: Elements<'a, AlterConfigsResource<'a>>,
+        pub resources: LazilyDecodedWireArray<'a, AlterConfigsResource<'a>>,
         /// Versions 0 to 2.
         pub validate_only: bool,
     }
 
     impl<'a> AlterConfigsRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::AlterConfigsRequest::VERSION_MIN..=super::AlterConfigsRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -181,7 +181,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let resources = d.elements(4, version, AlterConfigsResource::read);
             let validate_only = d.bool();
             d.skip_tags();
@@ -200,11 +200,11 @@ pub mod in_frame {
         /// Versions 0 to 2.
         pub resource_name: Cow<'a, str>,
         /// Versions 0 to 2.
-        pub configs: Elements<'a, AlterableConfig<'a>>,
+        pub configs: LazilyDecodedWireArray<'a, AlterableConfig<'a>>,
     }
 
     impl<'a> AlterConfigsResource<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let resource_type = d.i8();
             let resource_name = d.string();
             let configs = d.elements(3, version, AlterableConfig::read);
@@ -236,7 +236,7 @@ impl<'a> AlterConfigsResponse<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -246,7 +246,7 @@ impl<'a> AlterConfigsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -257,7 +257,7 @@ impl<'a> AlterConfigsResponse<'a> {
 
     /// Writes what is before the elements of `responses`, of which `count` are written next, and then
     /// what is behind them (`end_responses`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_responses(e, version, count);
     }
@@ -270,7 +270,7 @@ impl<'a> AlterConfigsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let responses = d.array(6, version, AlterConfigsResourceResponse::read);
         d.skip_tags();
@@ -281,7 +281,7 @@ impl<'a> AlterConfigsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(
             &self.responses,
@@ -292,13 +292,13 @@ impl<'a> AlterConfigsResponse<'a> {
     }
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
-    pub fn begin_responses(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_responses(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `responses`.
-    pub fn end_responses(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_responses(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -338,7 +338,7 @@ impl<'a> AlterConfigsResourceResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let resource_type = d.i8();
@@ -353,7 +353,7 @@ impl<'a> AlterConfigsResourceResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -27,7 +27,7 @@ impl<'a> AlterReplicaLogDirsRequest<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -37,7 +37,7 @@ impl<'a> AlterReplicaLogDirsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -53,13 +53,13 @@ impl<'a> AlterReplicaLogDirsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let dirs = d.array(3, version, AlterReplicaLogDir::read);
         d.skip_tags();
         Self { dirs }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.dirs, version, AlterReplicaLogDir::write);
         e.no_tags();
     }
@@ -83,14 +83,14 @@ impl<'a> AlterReplicaLogDir<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let path = d.string();
         let topics = d.array(3, version, AlterReplicaLogDirTopic::read);
         d.skip_tags();
         Self { path, topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.path);
         e.array(&self.topics, version, AlterReplicaLogDirTopic::write);
         e.no_tags();
@@ -115,14 +115,14 @@ impl<'a> AlterReplicaLogDirTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
         Self { name, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -147,7 +147,7 @@ impl<'a> AlterReplicaLogDirsResponse<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -157,7 +157,7 @@ impl<'a> AlterReplicaLogDirsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -168,7 +168,7 @@ impl<'a> AlterReplicaLogDirsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_results(e, version, count);
     }
@@ -181,7 +181,7 @@ impl<'a> AlterReplicaLogDirsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let results = d.array(3, version, AlterReplicaLogDirTopicResult::read);
         d.skip_tags();
@@ -192,20 +192,20 @@ impl<'a> AlterReplicaLogDirsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.results, version, AlterReplicaLogDirTopicResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -228,7 +228,7 @@ impl<'a> AlterReplicaLogDirTopicResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = d.string();
         let partitions = d.array(6, version, AlterReplicaLogDirPartitionResult::read);
         d.skip_tags();
@@ -239,7 +239,7 @@ impl<'a> AlterReplicaLogDirTopicResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic_name);
         e.array(
             &self.partitions,
@@ -250,13 +250,13 @@ impl<'a> AlterReplicaLogDirTopicResult<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.topic_name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -271,7 +271,7 @@ pub struct AlterReplicaLogDirPartitionResult {
 }
 
 impl AlterReplicaLogDirPartitionResult {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         d.skip_tags();
@@ -282,7 +282,7 @@ impl AlterReplicaLogDirPartitionResult {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.no_tags();

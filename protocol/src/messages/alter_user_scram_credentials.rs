@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ impl<'a> AlterUserScramCredentialsRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -38,7 +38,7 @@ impl<'a> AlterUserScramCredentialsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> AlterUserScramCredentialsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let deletions = d.array(3, version, ScramCredentialDeletion::read);
         let upsertions = d.array(9, version, ScramCredentialUpsertion::read);
         d.skip_tags();
@@ -65,7 +65,7 @@ impl<'a> AlterUserScramCredentialsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.deletions, version, ScramCredentialDeletion::write);
         e.array(&self.upsertions, version, ScramCredentialUpsertion::write);
         e.no_tags();
@@ -90,14 +90,14 @@ impl<'a> ScramCredentialDeletion<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let mechanism = d.i8();
         d.skip_tags();
         Self { name, mechanism }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.i8(self.mechanism);
         e.no_tags();
@@ -131,7 +131,7 @@ impl<'a> ScramCredentialUpsertion<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let mechanism = d.i8();
         let iterations = d.i32();
@@ -147,7 +147,7 @@ impl<'a> ScramCredentialUpsertion<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.i8(self.mechanism);
         e.i32(self.iterations);
@@ -175,7 +175,7 @@ impl<'a> AlterUserScramCredentialsResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -185,7 +185,7 @@ impl<'a> AlterUserScramCredentialsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -196,7 +196,7 @@ impl<'a> AlterUserScramCredentialsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_results(e, version, count);
     }
@@ -209,7 +209,7 @@ impl<'a> AlterUserScramCredentialsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let results = d.array(5, version, AlterUserScramCredentialsResult::read);
         d.skip_tags();
@@ -220,7 +220,7 @@ impl<'a> AlterUserScramCredentialsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(
             &self.results,
@@ -231,13 +231,13 @@ impl<'a> AlterUserScramCredentialsResponse<'a> {
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -273,7 +273,7 @@ impl<'a> AlterUserScramCredentialsResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let user = d.string();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -286,7 +286,7 @@ impl<'a> AlterUserScramCredentialsResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.user);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());

@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::api::ApiKey;
-use crate::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use crate::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 
 /// The request of any API.
 #[derive(Clone, PartialEq, Debug)]
@@ -195,7 +195,7 @@ pub enum AnyRequest<'a> {
 
 impl<'a> AnyRequest<'a> {
     /// Reads the message that has this key, as this version.
-    pub fn decode(key: ApiKey, d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(key: ApiKey, d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         match key {
             ApiKey::Produce => produce::ProduceRequest::decode(d, version).map(AnyRequest::Produce),
             ApiKey::Fetch => fetch::FetchRequest::decode(d, version).map(AnyRequest::Fetch),
@@ -491,7 +491,7 @@ impl<'a> AnyRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         match self {
             AnyRequest::Produce(message) => message.encode(e, version),
             AnyRequest::Fetch(message) => message.encode(e, version),
@@ -1052,7 +1052,7 @@ pub enum AnyResponse<'a> {
 
 impl<'a> AnyResponse<'a> {
     /// Reads the message that has this key, as this version.
-    pub fn decode(key: ApiKey, d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(key: ApiKey, d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         match key {
             ApiKey::Produce => {
                 produce::ProduceResponse::decode(d, version).map(AnyResponse::Produce)
@@ -1352,7 +1352,7 @@ impl<'a> AnyResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         match self {
             AnyResponse::Produce(message) => message.encode(e, version),
             AnyResponse::Fetch(message) => message.encode(e, version),

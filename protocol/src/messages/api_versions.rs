@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ impl<'a> ApiVersionsRequest<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -38,7 +38,7 @@ impl<'a> ApiVersionsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> ApiVersionsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let client_software_name = if version >= 3 {
             d.string()
         } else {
@@ -73,7 +73,7 @@ impl<'a> ApiVersionsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.string(&self.client_software_name);
         }
@@ -126,7 +126,7 @@ impl<'a> ApiVersionsResponse<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -136,7 +136,7 @@ impl<'a> ApiVersionsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -147,7 +147,7 @@ impl<'a> ApiVersionsResponse<'a> {
 
     /// Writes what is before the elements of `api_keys`, of which `count` are written next, and then
     /// what is behind them (`end_api_keys`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 3));
         self.begin_api_keys(e, version, count);
     }
@@ -171,7 +171,7 @@ impl<'a> ApiVersionsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let api_keys = d.array(6, version, ApiVersion::read);
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
@@ -201,7 +201,7 @@ impl<'a> ApiVersionsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.array(&self.api_keys, version, ApiVersion::write);
         if version >= 1 {
@@ -242,13 +242,13 @@ impl<'a> ApiVersionsResponse<'a> {
     }
 
     /// Writes what is before the elements of `api_keys`, of which `count` are written next.
-    pub fn begin_api_keys(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_api_keys(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `api_keys`.
-    pub fn end_api_keys(&self, e: &mut Encoder, version: i16) {
+    pub fn end_api_keys(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -299,7 +299,7 @@ pub struct ApiVersion {
 }
 
 impl ApiVersion {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let api_key = d.i16();
         let min_version = d.i16();
         let max_version = d.i16();
@@ -312,7 +312,7 @@ impl ApiVersion {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i16(self.api_key);
         e.i16(self.min_version);
         e.i16(self.max_version);
@@ -341,7 +341,7 @@ impl<'a> SupportedFeatureKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let min_version = d.i16();
         let max_version = d.i16();
@@ -354,7 +354,7 @@ impl<'a> SupportedFeatureKey<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.i16(self.min_version);
         e.i16(self.max_version);
@@ -383,7 +383,7 @@ impl<'a> FinalizedFeatureKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let max_version_level = d.i16();
         let min_version_level = d.i16();
@@ -396,7 +396,7 @@ impl<'a> FinalizedFeatureKey<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.i16(self.max_version_level);
         e.i16(self.min_version_level);

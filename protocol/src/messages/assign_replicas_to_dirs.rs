@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 
 /// The request of API 73, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
@@ -39,7 +39,7 @@ impl AssignReplicasToDirsRequest {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -49,7 +49,7 @@ impl AssignReplicasToDirsRequest {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -58,7 +58,7 @@ impl AssignReplicasToDirsRequest {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let broker_id = d.i32();
         let broker_epoch = d.i64();
         let directories = d.array(18, version, RequestDirectoryData::read);
@@ -70,7 +70,7 @@ impl AssignReplicasToDirsRequest {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.broker_id);
         e.i64(self.broker_epoch);
         e.array(&self.directories, version, RequestDirectoryData::write);
@@ -88,14 +88,14 @@ pub struct RequestDirectoryData {
 }
 
 impl RequestDirectoryData {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let id = d.uuid();
         let topics = d.array(18, version, RequestTopicData::read);
         d.skip_tags();
         Self { id, topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.id);
         e.array(&self.topics, version, RequestTopicData::write);
         e.no_tags();
@@ -112,7 +112,7 @@ pub struct RequestTopicData {
 }
 
 impl RequestTopicData {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(5, version, RequestPartitionData::read);
         d.skip_tags();
@@ -122,7 +122,7 @@ impl RequestTopicData {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, RequestPartitionData::write);
         e.no_tags();
@@ -137,13 +137,13 @@ pub struct RequestPartitionData {
 }
 
 impl RequestPartitionData {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         d.skip_tags();
         Self { partition_index }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.no_tags();
     }
@@ -169,7 +169,7 @@ impl AssignReplicasToDirsResponse {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -179,7 +179,7 @@ impl AssignReplicasToDirsResponse {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -190,12 +190,12 @@ impl AssignReplicasToDirsResponse {
 
     /// Writes what is before the elements of `directories`, of which `count` are written next, and then
     /// what is behind them (`end_directories`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_directories(e, version, count);
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let directories = d.array(18, version, ResponseDirectoryData::read);
@@ -208,7 +208,7 @@ impl AssignReplicasToDirsResponse {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array(&self.directories, version, ResponseDirectoryData::write);
@@ -216,14 +216,14 @@ impl AssignReplicasToDirsResponse {
     }
 
     /// Writes what is before the elements of `directories`, of which `count` are written next.
-    pub fn begin_directories(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_directories(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `directories`.
-    pub fn end_directories(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_directories(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -238,7 +238,7 @@ pub struct ResponseDirectoryData {
 }
 
 impl ResponseDirectoryData {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let id = d.uuid();
         let topics = d.array(18, version, ResponseTopicData::read);
         d.skip_tags();
@@ -246,20 +246,20 @@ impl ResponseDirectoryData {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.id);
         e.array(&self.topics, version, ResponseTopicData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.uuid(self.id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -274,7 +274,7 @@ pub struct ResponseTopicData {
 }
 
 impl ResponseTopicData {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(7, version, ResponsePartitionData::read);
         d.skip_tags();
@@ -285,20 +285,20 @@ impl ResponseTopicData {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, ResponsePartitionData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.uuid(self.topic_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -313,7 +313,7 @@ pub struct ResponsePartitionData {
 }
 
 impl ResponsePartitionData {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         d.skip_tags();
@@ -324,7 +324,7 @@ impl ResponsePartitionData {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -37,7 +37,7 @@ impl ControlledShutdownRequest {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -47,7 +47,7 @@ impl ControlledShutdownRequest {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -56,7 +56,7 @@ impl ControlledShutdownRequest {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let broker_id = d.i32();
         let broker_epoch = if version >= 2 { d.i64() } else { -1 };
         d.skip_tags();
@@ -66,7 +66,7 @@ impl ControlledShutdownRequest {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.broker_id);
         if version >= 2 {
             e.i64(self.broker_epoch);
@@ -93,7 +93,7 @@ impl<'a> ControlledShutdownResponse<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -103,7 +103,7 @@ impl<'a> ControlledShutdownResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -114,7 +114,7 @@ impl<'a> ControlledShutdownResponse<'a> {
 
     /// Writes what is before the elements of `remaining_partitions`, of which `count` are written next, and then
     /// what is behind them (`end_remaining_partitions`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 3));
         self.begin_remaining_partitions(e, version, count);
     }
@@ -130,7 +130,7 @@ impl<'a> ControlledShutdownResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let remaining_partitions = d.array(6, version, RemainingPartition::read);
         d.skip_tags();
@@ -141,7 +141,7 @@ impl<'a> ControlledShutdownResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.array(
             &self.remaining_partitions,
@@ -152,13 +152,13 @@ impl<'a> ControlledShutdownResponse<'a> {
     }
 
     /// Writes what is before the elements of `remaining_partitions`, of which `count` are written next.
-    pub fn begin_remaining_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_remaining_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `remaining_partitions`.
-    pub fn end_remaining_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_remaining_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -181,7 +181,7 @@ impl<'a> RemainingPartition<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let topic_name = d.string();
         let partition_index = d.i32();
         d.skip_tags();
@@ -192,7 +192,7 @@ impl<'a> RemainingPartition<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.topic_name);
         e.i32(self.partition_index);
         e.no_tags();

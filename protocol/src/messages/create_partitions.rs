@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -31,7 +31,7 @@ impl<'a> CreatePartitionsRequest<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -41,7 +41,7 @@ impl<'a> CreatePartitionsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -59,7 +59,7 @@ impl<'a> CreatePartitionsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.array(7, version, CreatePartitionsTopic::read);
         let timeout_ms = d.i32();
         let validate_only = d.bool();
@@ -71,7 +71,7 @@ impl<'a> CreatePartitionsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topics, version, CreatePartitionsTopic::write);
         e.i32(self.timeout_ms);
         e.bool(self.validate_only);
@@ -110,7 +110,7 @@ impl<'a> CreatePartitionsTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let count = d.i32();
         let assignments = d.nullable_array(2, version, CreatePartitionsAssignment::read);
@@ -122,7 +122,7 @@ impl<'a> CreatePartitionsTopic<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.i32(self.count);
         e.nullable_array(
@@ -142,13 +142,13 @@ pub struct CreatePartitionsAssignment {
 }
 
 impl CreatePartitionsAssignment {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let broker_ids = d.array(4, version, element::read_i32);
         d.skip_tags();
         Self { broker_ids }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.broker_ids, version, element::write_i32);
         e.no_tags();
     }
@@ -157,13 +157,13 @@ impl CreatePartitionsAssignment {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::CreatePartitionsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct CreatePartitionsRequest<'a> {
         /// Versions 0 to 3.
-        pub topics: Elements<'a, CreatePartitionsTopic<'a>>,
+        pub topics: LazilyDecodedWireArray<'a, CreatePartitionsTopic<'a>>,
         /// Versions 0 to 3.
         pub timeout_ms: i32,
         /// Versions 0 to 3.
@@ -172,7 +172,7 @@ pub mod in_frame {
 
     impl<'a> CreatePartitionsRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::CreatePartitionsRequest::VERSION_MIN
                 ..=super::CreatePartitionsRequest::VERSION_MAX)
                 .contains(&version)
@@ -184,7 +184,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topics = d.elements(7, version, CreatePartitionsTopic::read);
             let timeout_ms = d.i32();
             let validate_only = d.bool();
@@ -205,11 +205,11 @@ pub mod in_frame {
         /// Versions 0 to 3.
         pub count: i32,
         /// Versions 0 to 3; nullable in 0 to 3.
-        pub assignments: Option<Elements<'a, CreatePartitionsAssignment<'a>>>,
+        pub assignments: Option<LazilyDecodedWireArray<'a, CreatePartitionsAssignment<'a>>>,
     }
 
     impl<'a> CreatePartitionsTopic<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let name = d.string();
             let count = d.i32();
             let assignments = d.nullable_elements(2, version, CreatePartitionsAssignment::read);
@@ -226,11 +226,11 @@ pub mod in_frame {
     #[derive(Clone, Debug)]
     pub struct CreatePartitionsAssignment<'a> {
         /// Versions 0 to 3.
-        pub broker_ids: Elements<'a, i32>,
+        pub broker_ids: LazilyDecodedWireArray<'a, i32>,
     }
 
     impl<'a> CreatePartitionsAssignment<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let broker_ids = d.elements(4, version, element::read_i32);
             d.skip_tags();
             Self { broker_ids }
@@ -256,7 +256,7 @@ impl<'a> CreatePartitionsResponse<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -266,7 +266,7 @@ impl<'a> CreatePartitionsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -277,7 +277,7 @@ impl<'a> CreatePartitionsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_results(e, version, count);
     }
@@ -290,7 +290,7 @@ impl<'a> CreatePartitionsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let results = d.array(5, version, CreatePartitionsTopicResult::read);
         d.skip_tags();
@@ -301,20 +301,20 @@ impl<'a> CreatePartitionsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.results, version, CreatePartitionsTopicResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -340,7 +340,7 @@ impl<'a> CreatePartitionsTopicResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -353,7 +353,7 @@ impl<'a> CreatePartitionsTopicResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());

@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -42,7 +42,7 @@ impl<'a> CreateTopicsRequest<'a> {
     pub const VERSION_MAX: i16 = 7;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -52,7 +52,7 @@ impl<'a> CreateTopicsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -70,7 +70,7 @@ impl<'a> CreateTopicsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.array(10, version, CreatableTopic::read);
         let timeout_ms = d.i32();
         let validate_only = if version >= 1 { d.bool() } else { false };
@@ -82,7 +82,7 @@ impl<'a> CreateTopicsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topics, version, CreatableTopic::write);
         e.i32(self.timeout_ms);
         if version >= 1 {
@@ -121,7 +121,7 @@ impl<'a> CreatableTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let num_partitions = d.i32();
         let replication_factor = d.i16();
@@ -137,7 +137,7 @@ impl<'a> CreatableTopic<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.i32(self.num_partitions);
         e.i16(self.replication_factor);
@@ -161,7 +161,7 @@ pub struct CreatableReplicaAssignment {
 }
 
 impl CreatableReplicaAssignment {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
         let broker_ids = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -171,7 +171,7 @@ impl CreatableReplicaAssignment {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.array(&self.broker_ids, version, element::write_i32);
         e.no_tags();
@@ -205,14 +205,14 @@ impl<'a> CreatableTopicConfig<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let value = d.nullable_string();
         d.skip_tags();
         Self { name, value }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.nullable_string(self.value.as_deref());
         e.no_tags();
@@ -222,13 +222,13 @@ impl<'a> CreatableTopicConfig<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::CreateTopicsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct CreateTopicsRequest<'a> {
         /// Versions 0 to 7.
-        pub topics: Elements<'a, CreatableTopic<'a>>,
+        pub topics: LazilyDecodedWireArray<'a, CreatableTopic<'a>>,
         /// Versions 0 to 7; default 60000.
         pub timeout_ms: i32,
         /// Versions 1 to 7; default false.
@@ -237,7 +237,7 @@ pub mod in_frame {
 
     impl<'a> CreateTopicsRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::CreateTopicsRequest::VERSION_MIN..=super::CreateTopicsRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -248,7 +248,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topics = d.elements(10, version, CreatableTopic::read);
             let timeout_ms = d.i32();
             let validate_only = if version >= 1 { d.bool() } else { false };
@@ -271,13 +271,13 @@ pub mod in_frame {
         /// Versions 0 to 7.
         pub replication_factor: i16,
         /// Versions 0 to 7.
-        pub assignments: Elements<'a, CreatableReplicaAssignment<'a>>,
+        pub assignments: LazilyDecodedWireArray<'a, CreatableReplicaAssignment<'a>>,
         /// Versions 0 to 7.
-        pub configs: Elements<'a, CreatableTopicConfig<'a>>,
+        pub configs: LazilyDecodedWireArray<'a, CreatableTopicConfig<'a>>,
     }
 
     impl<'a> CreatableTopic<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let name = d.string();
             let num_partitions = d.i32();
             let replication_factor = d.i16();
@@ -300,11 +300,11 @@ pub mod in_frame {
         /// Versions 0 to 7.
         pub partition_index: i32,
         /// Versions 0 to 7.
-        pub broker_ids: Elements<'a, i32>,
+        pub broker_ids: LazilyDecodedWireArray<'a, i32>,
     }
 
     impl<'a> CreatableReplicaAssignment<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let partition_index = d.i32();
             let broker_ids = d.elements(4, version, element::read_i32);
             d.skip_tags();
@@ -334,7 +334,7 @@ impl<'a> CreateTopicsResponse<'a> {
     pub const VERSION_MAX: i16 = 7;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -344,7 +344,7 @@ impl<'a> CreateTopicsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -355,7 +355,7 @@ impl<'a> CreateTopicsResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 5));
         self.begin_topics(e, version, count);
     }
@@ -368,7 +368,7 @@ impl<'a> CreateTopicsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 2 { d.i32() } else { 0 };
         let topics = d.array(4, version, CreatableTopicResult::read);
         d.skip_tags();
@@ -379,7 +379,7 @@ impl<'a> CreateTopicsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -388,7 +388,7 @@ impl<'a> CreateTopicsResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -396,7 +396,7 @@ impl<'a> CreateTopicsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -452,7 +452,7 @@ impl<'a> CreatableTopicResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let topic_id = if version >= 7 { d.uuid() } else { Uuid::ZERO };
         let error_code = d.i16();
@@ -489,7 +489,7 @@ impl<'a> CreatableTopicResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         if version >= 7 {
             e.uuid(self.topic_id);
@@ -562,7 +562,7 @@ impl<'a> CreatableTopicConfigs<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let value = d.nullable_string();
         let read_only = d.bool();
@@ -579,7 +579,7 @@ impl<'a> CreatableTopicConfigs<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.nullable_string(self.value.as_deref());
         e.bool(self.read_only);

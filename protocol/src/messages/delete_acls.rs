@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -26,7 +26,7 @@ impl<'a> DeleteAclsRequest<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -36,7 +36,7 @@ impl<'a> DeleteAclsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -52,13 +52,13 @@ impl<'a> DeleteAclsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let filters = d.array(8, version, DeleteAclsFilter::read);
         d.skip_tags();
         Self { filters }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.filters, version, DeleteAclsFilter::write);
         e.no_tags();
     }
@@ -111,7 +111,7 @@ impl<'a> DeleteAclsFilter<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resource_type_filter = d.i8();
         let resource_name_filter = d.nullable_string();
         let pattern_type_filter = if version >= 1 { d.i8() } else { 3 };
@@ -131,7 +131,7 @@ impl<'a> DeleteAclsFilter<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i8(self.resource_type_filter);
         e.nullable_string(self.resource_name_filter.as_deref());
         if version >= 1 {
@@ -165,7 +165,7 @@ impl<'a> DeleteAclsResponse<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -175,7 +175,7 @@ impl<'a> DeleteAclsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -186,7 +186,7 @@ impl<'a> DeleteAclsResponse<'a> {
 
     /// Writes what is before the elements of `filter_results`, of which `count` are written next, and then
     /// what is behind them (`end_filter_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_filter_results(e, version, count);
     }
@@ -199,7 +199,7 @@ impl<'a> DeleteAclsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let filter_results = d.array(5, version, DeleteAclsFilterResult::read);
         d.skip_tags();
@@ -210,20 +210,20 @@ impl<'a> DeleteAclsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.filter_results, version, DeleteAclsFilterResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `filter_results`, of which `count` are written next.
-    pub fn begin_filter_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_filter_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `filter_results`.
-    pub fn end_filter_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_filter_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -259,7 +259,7 @@ impl<'a> DeleteAclsFilterResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let matching_acls = d.array(11, version, DeleteAclsMatchingAcl::read);
@@ -272,7 +272,7 @@ impl<'a> DeleteAclsFilterResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.matching_acls, version, DeleteAclsMatchingAcl::write);
@@ -280,14 +280,14 @@ impl<'a> DeleteAclsFilterResult<'a> {
     }
 
     /// Writes what is before the elements of `matching_acls`, of which `count` are written next.
-    pub fn begin_matching_acls(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_matching_acls(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `matching_acls`.
-    pub fn end_matching_acls(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_matching_acls(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -347,7 +347,7 @@ impl<'a> DeleteAclsMatchingAcl<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let resource_type = d.i8();
@@ -372,7 +372,7 @@ impl<'a> DeleteAclsMatchingAcl<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);

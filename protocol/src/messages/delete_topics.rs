@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -32,7 +32,7 @@ impl<'a> DeleteTopicsRequest<'a> {
     pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -42,7 +42,7 @@ impl<'a> DeleteTopicsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -60,7 +60,7 @@ impl<'a> DeleteTopicsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = if version >= 6 {
             d.array(18, version, DeleteTopicState::read)
         } else {
@@ -80,7 +80,7 @@ impl<'a> DeleteTopicsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 6 {
             e.array(&self.topics, version, DeleteTopicState::write);
         } else if !self.topics.is_empty() {
@@ -112,14 +112,14 @@ impl<'a> DeleteTopicState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.nullable_string();
         let topic_id = d.uuid();
         d.skip_tags();
         Self { name, topic_id }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.nullable_string(self.name.as_deref());
         e.uuid(self.topic_id);
         e.no_tags();
@@ -129,22 +129,22 @@ impl<'a> DeleteTopicState<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::DeleteTopicsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct DeleteTopicsRequest<'a> {
         /// Version 6.
-        pub topics: Elements<'a, DeleteTopicState<'a>>,
+        pub topics: LazilyDecodedWireArray<'a, DeleteTopicState<'a>>,
         /// Versions 0 to 5.
-        pub topic_names: Elements<'a, Cow<'a, str>>,
+        pub topic_names: LazilyDecodedWireArray<'a, Cow<'a, str>>,
         /// Versions 0 to 6.
         pub timeout_ms: i32,
     }
 
     impl<'a> DeleteTopicsRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::DeleteTopicsRequest::VERSION_MIN..=super::DeleteTopicsRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -155,16 +155,16 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topics = if version >= 6 {
                 d.elements(18, version, DeleteTopicState::read)
             } else {
-                Elements::empty()
+                LazilyDecodedWireArray::empty()
             };
             let topic_names = if version <= 5 {
                 d.elements(1, version, element::read_string)
             } else {
-                Elements::empty()
+                LazilyDecodedWireArray::empty()
             };
             let timeout_ms = d.i32();
             d.skip_tags();
@@ -195,7 +195,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -205,7 +205,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -216,7 +216,7 @@ impl<'a> DeleteTopicsResponse<'a> {
 
     /// Writes what is before the elements of `responses`, of which `count` are written next, and then
     /// what is behind them (`end_responses`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 4));
         self.begin_responses(e, version, count);
     }
@@ -229,7 +229,7 @@ impl<'a> DeleteTopicsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let responses = d.array(4, version, DeletableTopicResult::read);
         d.skip_tags();
@@ -240,7 +240,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -249,7 +249,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     }
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
-    pub fn begin_responses(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_responses(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -257,7 +257,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `responses`.
-    pub fn end_responses(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_responses(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -297,7 +297,7 @@ impl<'a> DeletableTopicResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.nullable_string();
         if version < 6 && name.is_none() {
             d.refuse_null();
@@ -319,7 +319,7 @@ impl<'a> DeletableTopicResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version < 6 && self.name.is_none() {
             e.unexpected_null("name", version);
         }

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -52,7 +52,7 @@ impl<'a> DescribeAclsRequest<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -62,7 +62,7 @@ impl<'a> DescribeAclsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -84,7 +84,7 @@ impl<'a> DescribeAclsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resource_type_filter = d.i8();
         let resource_name_filter = d.nullable_string();
         let pattern_type_filter = if version >= 1 { d.i8() } else { 3 };
@@ -104,7 +104,7 @@ impl<'a> DescribeAclsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i8(self.resource_type_filter);
         e.nullable_string(self.resource_name_filter.as_deref());
         if version >= 1 {
@@ -153,7 +153,7 @@ impl<'a> DescribeAclsResponse<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -163,7 +163,7 @@ impl<'a> DescribeAclsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -174,7 +174,7 @@ impl<'a> DescribeAclsResponse<'a> {
 
     /// Writes what is before the elements of `resources`, of which `count` are written next, and then
     /// what is behind them (`end_resources`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_resources(e, version, count);
     }
@@ -189,7 +189,7 @@ impl<'a> DescribeAclsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -204,7 +204,7 @@ impl<'a> DescribeAclsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -213,7 +213,7 @@ impl<'a> DescribeAclsResponse<'a> {
     }
 
     /// Writes what is before the elements of `resources`, of which `count` are written next.
-    pub fn begin_resources(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_resources(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -221,7 +221,7 @@ impl<'a> DescribeAclsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `resources`.
-    pub fn end_resources(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_resources(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -261,7 +261,7 @@ impl<'a> DescribeAclsResource<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resource_type = d.i8();
         let resource_name = d.string();
         let pattern_type = if version >= 1 { d.i8() } else { 3 };
@@ -276,7 +276,7 @@ impl<'a> DescribeAclsResource<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i8(self.resource_type);
         e.string(&self.resource_name);
         if version >= 1 {
@@ -289,7 +289,7 @@ impl<'a> DescribeAclsResource<'a> {
     }
 
     /// Writes what is before the elements of `acls`, of which `count` are written next.
-    pub fn begin_acls(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_acls(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.i8(self.resource_type);
         e.string(&self.resource_name);
         if version >= 1 {
@@ -301,7 +301,7 @@ impl<'a> DescribeAclsResource<'a> {
     }
 
     /// Writes what is behind the elements of `acls`.
-    pub fn end_acls(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_acls(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -330,7 +330,7 @@ impl<'a> AclDescription<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let principal = d.string();
         let host = d.string();
         let operation = d.i8();
@@ -345,7 +345,7 @@ impl<'a> AclDescription<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.principal);
         e.string(&self.host);
         e.i8(self.operation);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ impl<'a> DescribeClientQuotasRequest<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -38,7 +38,7 @@ impl<'a> DescribeClientQuotasRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -55,14 +55,14 @@ impl<'a> DescribeClientQuotasRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let components = d.array(4, version, ComponentData::read);
         let strict = d.bool();
         d.skip_tags();
         Self { components, strict }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.components, version, ComponentData::write);
         e.bool(self.strict);
         e.no_tags();
@@ -100,7 +100,7 @@ impl<'a> ComponentData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let entity_type = d.string();
         let match_type = d.i8();
         let r#match = d.nullable_string();
@@ -112,7 +112,7 @@ impl<'a> ComponentData<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.entity_type);
         e.i8(self.match_type);
         e.nullable_string(self.r#match.as_deref());
@@ -153,7 +153,7 @@ impl<'a> DescribeClientQuotasResponse<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -163,7 +163,7 @@ impl<'a> DescribeClientQuotasResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -182,7 +182,7 @@ impl<'a> DescribeClientQuotasResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -197,7 +197,7 @@ impl<'a> DescribeClientQuotasResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -224,7 +224,7 @@ impl<'a> EntryData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let entity = d.array(3, version, EntityData::read);
         let values = d.array(10, version, ValueData::read);
         d.skip_tags();
@@ -232,20 +232,20 @@ impl<'a> EntryData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.entity, version, EntityData::write);
         e.array(&self.values, version, ValueData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `values`, of which `count` are written next.
-    pub fn begin_values(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_values(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.array(&self.entity, version, EntityData::write);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `values`.
-    pub fn end_values(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_values(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -277,7 +277,7 @@ impl<'a> EntityData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let entity_type = d.string();
         let entity_name = d.nullable_string();
         d.skip_tags();
@@ -288,7 +288,7 @@ impl<'a> EntityData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.entity_type);
         e.nullable_string(self.entity_name.as_deref());
         e.no_tags();
@@ -313,7 +313,7 @@ impl<'a> ValueData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let key = d.string();
         let value = d.f64();
         d.skip_tags();
@@ -321,7 +321,7 @@ impl<'a> ValueData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.key);
         e.f64(self.value);
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -37,7 +37,7 @@ impl DescribeClusterRequest {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -47,7 +47,7 @@ impl DescribeClusterRequest {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -56,7 +56,7 @@ impl DescribeClusterRequest {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let include_cluster_authorized_operations = d.bool();
         let endpoint_type = if version >= 1 { d.i8() } else { 1 };
         d.skip_tags();
@@ -66,7 +66,7 @@ impl DescribeClusterRequest {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.bool(self.include_cluster_authorized_operations);
         if version >= 1 {
             e.i8(self.endpoint_type);
@@ -122,7 +122,7 @@ impl<'a> DescribeClusterResponse<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -132,7 +132,7 @@ impl<'a> DescribeClusterResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -143,7 +143,7 @@ impl<'a> DescribeClusterResponse<'a> {
 
     /// Writes what is before the elements of `brokers`, of which `count` are written next, and then
     /// what is behind them (`end_brokers`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_brokers(e, version, count);
     }
@@ -162,7 +162,7 @@ impl<'a> DescribeClusterResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -185,7 +185,7 @@ impl<'a> DescribeClusterResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -202,7 +202,7 @@ impl<'a> DescribeClusterResponse<'a> {
     }
 
     /// Writes what is before the elements of `brokers`, of which `count` are written next.
-    pub fn begin_brokers(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_brokers(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -217,7 +217,7 @@ impl<'a> DescribeClusterResponse<'a> {
     }
 
     /// Writes what is behind the elements of `brokers`.
-    pub fn end_brokers(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_brokers(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.cluster_authorized_operations);
         e.no_tags();
     }
@@ -247,7 +247,7 @@ impl<'a> DescribeClusterBroker<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let broker_id = d.i32();
         let host = d.string();
         let port = d.i32();
@@ -262,7 +262,7 @@ impl<'a> DescribeClusterBroker<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.broker_id);
         e.string(&self.host);
         e.i32(self.port);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -31,7 +31,7 @@ impl<'a> DescribeConfigsRequest<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -41,7 +41,7 @@ impl<'a> DescribeConfigsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -59,7 +59,7 @@ impl<'a> DescribeConfigsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resources = d.array(4, version, DescribeConfigsResource::read);
         let include_synonyms = if version >= 1 { d.bool() } else { false };
         let include_documentation = if version >= 3 { d.bool() } else { false };
@@ -71,7 +71,7 @@ impl<'a> DescribeConfigsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.resources, version, DescribeConfigsResource::write);
         if version >= 1 {
             e.bool(self.include_synonyms);
@@ -118,7 +118,7 @@ impl<'a> DescribeConfigsResource<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let resource_type = d.i8();
         let resource_name = d.string();
         let configuration_keys = d.nullable_array(1, version, element::read_string);
@@ -130,7 +130,7 @@ impl<'a> DescribeConfigsResource<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i8(self.resource_type);
         e.string(&self.resource_name);
         e.nullable_array(
@@ -145,13 +145,13 @@ impl<'a> DescribeConfigsResource<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::DescribeConfigsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct DescribeConfigsRequest<'a> {
         /// Versions 0 to 4.
-        pub resources: Elements<'a, DescribeConfigsResource<'a>>,
+        pub resources: LazilyDecodedWireArray<'a, DescribeConfigsResource<'a>>,
         /// Versions 1 to 4; default false.
         pub include_synonyms: bool,
         /// Versions 3 to 4; default false.
@@ -160,7 +160,7 @@ pub mod in_frame {
 
     impl<'a> DescribeConfigsRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::DescribeConfigsRequest::VERSION_MIN
                 ..=super::DescribeConfigsRequest::VERSION_MAX)
                 .contains(&version)
@@ -172,7 +172,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let resources = d.elements(4, version, DescribeConfigsResource::read);
             let include_synonyms = if version >= 1 { d.bool() } else { false };
             let include_documentation = if version >= 3 { d.bool() } else { false };
@@ -193,11 +193,11 @@ pub mod in_frame {
         /// Versions 0 to 4.
         pub resource_name: Cow<'a, str>,
         /// Versions 0 to 4; nullable in 0 to 4.
-        pub configuration_keys: Option<Elements<'a, Cow<'a, str>>>,
+        pub configuration_keys: Option<LazilyDecodedWireArray<'a, Cow<'a, str>>>,
     }
 
     impl<'a> DescribeConfigsResource<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let resource_type = d.i8();
             let resource_name = d.string();
             let configuration_keys = d.nullable_elements(1, version, element::read_string);
@@ -229,7 +229,7 @@ impl<'a> DescribeConfigsResponse<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -239,7 +239,7 @@ impl<'a> DescribeConfigsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -250,7 +250,7 @@ impl<'a> DescribeConfigsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 4));
         self.begin_results(e, version, count);
     }
@@ -263,7 +263,7 @@ impl<'a> DescribeConfigsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let results = d.array(7, version, DescribeConfigsResult::read);
         d.skip_tags();
@@ -274,20 +274,20 @@ impl<'a> DescribeConfigsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.results, version, DescribeConfigsResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -331,7 +331,7 @@ impl<'a> DescribeConfigsResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let resource_type = d.i8();
@@ -348,7 +348,7 @@ impl<'a> DescribeConfigsResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);
@@ -358,7 +358,7 @@ impl<'a> DescribeConfigsResult<'a> {
     }
 
     /// Writes what is before the elements of `configs`, of which `count` are written next.
-    pub fn begin_configs(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_configs(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);
@@ -367,7 +367,7 @@ impl<'a> DescribeConfigsResult<'a> {
     }
 
     /// Writes what is behind the elements of `configs`.
-    pub fn end_configs(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_configs(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -427,7 +427,7 @@ impl<'a> DescribeConfigsResourceResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let value = d.nullable_string();
         let read_only = d.bool();
@@ -460,7 +460,7 @@ impl<'a> DescribeConfigsResourceResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.nullable_string(self.value.as_deref());
         e.bool(self.read_only);
@@ -486,7 +486,7 @@ impl<'a> DescribeConfigsResourceResult<'a> {
     }
 
     /// Writes what is before the elements of `synonyms`, of which `count` are written next.
-    pub fn begin_synonyms(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_synonyms(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.string(&self.name);
         e.nullable_string(self.value.as_deref());
         e.bool(self.read_only);
@@ -505,7 +505,7 @@ impl<'a> DescribeConfigsResourceResult<'a> {
     }
 
     /// Writes what is behind the elements of `synonyms`.
-    pub fn end_synonyms(&self, e: &mut Encoder, version: i16) {
+    pub fn end_synonyms(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.i8(self.config_type);
         }
@@ -547,7 +547,7 @@ impl<'a> DescribeConfigsSynonym<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let value = d.nullable_string();
         let source = d.i8();
@@ -560,7 +560,7 @@ impl<'a> DescribeConfigsSynonym<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.nullable_string(self.value.as_deref());
         e.i8(self.source);

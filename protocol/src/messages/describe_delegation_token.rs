@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -34,7 +34,7 @@ impl<'a> DescribeDelegationTokenRequest<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -44,7 +44,7 @@ impl<'a> DescribeDelegationTokenRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -60,13 +60,13 @@ impl<'a> DescribeDelegationTokenRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let owners = d.nullable_array(3, version, DescribeDelegationTokenOwner::read);
         d.skip_tags();
         Self { owners }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_array(
             self.owners.as_deref(),
             version,
@@ -94,7 +94,7 @@ impl<'a> DescribeDelegationTokenOwner<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let principal_type = d.string();
         let principal_name = d.string();
         d.skip_tags();
@@ -104,7 +104,7 @@ impl<'a> DescribeDelegationTokenOwner<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.principal_type);
         e.string(&self.principal_name);
         e.no_tags();
@@ -131,7 +131,7 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -141,7 +141,7 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -152,7 +152,7 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
 
     /// Writes what is before the elements of `tokens`, of which `count` are written next, and then
     /// what is behind them (`end_tokens`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_tokens(e, version, count);
     }
@@ -166,7 +166,7 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let tokens = d.array(30, version, DescribedDelegationToken::read);
         let throttle_time_ms = d.i32();
@@ -179,7 +179,7 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.array(&self.tokens, version, DescribedDelegationToken::write);
         e.throttle_time_ms(self.throttle_time_ms);
@@ -187,13 +187,13 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
     }
 
     /// Writes what is before the elements of `tokens`, of which `count` are written next.
-    pub fn begin_tokens(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_tokens(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `tokens`.
-    pub fn end_tokens(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_tokens(&self, e: &mut WireEncoder, _version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.no_tags();
     }
@@ -241,7 +241,7 @@ impl<'a> DescribedDelegationToken<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let principal_type = d.string();
         let principal_name = d.string();
         let token_requester_principal_type = if version >= 3 {
@@ -276,7 +276,7 @@ impl<'a> DescribedDelegationToken<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.principal_type);
         e.string(&self.principal_name);
         if version >= 3 {
@@ -303,7 +303,7 @@ impl<'a> DescribedDelegationToken<'a> {
     }
 
     /// Writes what is before the elements of `renewers`, of which `count` are written next.
-    pub fn begin_renewers(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_renewers(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.string(&self.principal_type);
         e.string(&self.principal_name);
         if version >= 3 {
@@ -325,7 +325,7 @@ impl<'a> DescribedDelegationToken<'a> {
     }
 
     /// Writes what is behind the elements of `renewers`.
-    pub fn end_renewers(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_renewers(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -348,7 +348,7 @@ impl<'a> DescribedDelegationTokenRenewer<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let principal_type = d.string();
         let principal_name = d.string();
         d.skip_tags();
@@ -359,7 +359,7 @@ impl<'a> DescribedDelegationTokenRenewer<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.principal_type);
         e.string(&self.principal_name);
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -29,7 +29,7 @@ impl<'a> DescribeGroupsRequest<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -39,7 +39,7 @@ impl<'a> DescribeGroupsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -56,7 +56,7 @@ impl<'a> DescribeGroupsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let groups = d.array(1, version, element::read_string);
         let include_authorized_operations = if version >= 3 { d.bool() } else { false };
         d.skip_tags();
@@ -66,7 +66,7 @@ impl<'a> DescribeGroupsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.groups, version, element::write_string);
         if version >= 3 {
             e.bool(self.include_authorized_operations);
@@ -95,7 +95,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -105,7 +105,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -116,7 +116,7 @@ impl<'a> DescribeGroupsResponse<'a> {
 
     /// Writes what is before the elements of `groups`, of which `count` are written next, and then
     /// what is behind them (`end_groups`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 5));
         self.begin_groups(e, version, count);
     }
@@ -129,7 +129,7 @@ impl<'a> DescribeGroupsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let groups = d.array(12, version, DescribedGroup::read);
         d.skip_tags();
@@ -140,7 +140,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -149,7 +149,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     }
 
     /// Writes what is before the elements of `groups`, of which `count` are written next.
-    pub fn begin_groups(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_groups(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -157,7 +157,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `groups`.
-    pub fn end_groups(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_groups(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -209,7 +209,7 @@ impl<'a> DescribedGroup<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let group_id = d.string();
         let group_state = d.string();
@@ -230,7 +230,7 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.string(&self.group_id);
         e.string(&self.group_state);
@@ -246,7 +246,7 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
-    pub fn begin_members(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_members(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.string(&self.group_id);
         e.string(&self.group_state);
@@ -256,7 +256,7 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes what is behind the elements of `members`.
-    pub fn end_members(&self, e: &mut Encoder, version: i16) {
+    pub fn end_members(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.i32(self.authorized_operations);
         } else if self.authorized_operations != -2147483648 {
@@ -296,7 +296,7 @@ impl<'a> DescribedGroupMember<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let member_id = d.string();
         let group_instance_id = if version >= 4 {
             d.nullable_string()
@@ -319,7 +319,7 @@ impl<'a> DescribedGroupMember<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.member_id);
         if version >= 4 {
             e.nullable_string(self.group_instance_id.as_deref());

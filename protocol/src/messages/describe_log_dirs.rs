@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -35,7 +35,7 @@ impl<'a> DescribeLogDirsRequest<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -45,7 +45,7 @@ impl<'a> DescribeLogDirsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -61,13 +61,13 @@ impl<'a> DescribeLogDirsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.nullable_array(3, version, DescribableLogDirTopic::read);
         d.skip_tags();
         Self { topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_array(
             self.topics.as_deref(),
             version,
@@ -95,14 +95,14 @@ impl<'a> DescribableLogDirTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = d.string();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
         Self { topic, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -129,7 +129,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -139,7 +139,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -150,7 +150,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_results(e, version, count);
     }
@@ -164,7 +164,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = if version >= 3 { d.i16() } else { 0 };
         let results = d.array(5, version, DescribeLogDirsResult::read);
@@ -177,7 +177,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         if version >= 3 {
             e.error_code(self.error_code);
@@ -187,7 +187,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         if version >= 3 {
             e.error_code(self.error_code);
@@ -196,7 +196,7 @@ impl<'a> DescribeLogDirsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -240,7 +240,7 @@ impl<'a> DescribeLogDirsResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let log_dir = d.string();
         let topics = d.array(3, version, DescribeLogDirsTopic::read);
@@ -257,7 +257,7 @@ impl<'a> DescribeLogDirsResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.string(&self.log_dir);
         e.array(&self.topics, version, DescribeLogDirsTopic::write);
@@ -271,14 +271,14 @@ impl<'a> DescribeLogDirsResult<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.string(&self.log_dir);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, version: i16) {
         if version >= 4 {
             e.i64(self.total_bytes);
         }
@@ -307,7 +307,7 @@ impl<'a> DescribeLogDirsTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(21, version, DescribeLogDirsPartition::read);
         d.skip_tags();
@@ -315,20 +315,20 @@ impl<'a> DescribeLogDirsTopic<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partitions, version, DescribeLogDirsPartition::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -347,7 +347,7 @@ pub struct DescribeLogDirsPartition {
 }
 
 impl DescribeLogDirsPartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let partition_size = d.i64();
         let offset_lag = d.i64();
@@ -362,7 +362,7 @@ impl DescribeLogDirsPartition {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.i64(self.partition_size);
         e.i64(self.offset_lag);

@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -27,7 +27,7 @@ impl<'a> DescribeQuorumRequest<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -37,7 +37,7 @@ impl<'a> DescribeQuorumRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -53,13 +53,13 @@ impl<'a> DescribeQuorumRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.array(3, version, RequestTopicData::read);
         d.skip_tags();
         Self { topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topics, version, RequestTopicData::write);
         e.no_tags();
     }
@@ -83,7 +83,7 @@ impl<'a> RequestTopicData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = d.string();
         let partitions = d.array(5, version, RequestPartitionData::read);
         d.skip_tags();
@@ -93,7 +93,7 @@ impl<'a> RequestTopicData<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic_name);
         e.array(&self.partitions, version, RequestPartitionData::write);
         e.no_tags();
@@ -108,13 +108,13 @@ pub struct RequestPartitionData {
 }
 
 impl RequestPartitionData {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         d.skip_tags();
         Self { partition_index }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.no_tags();
     }
@@ -153,7 +153,7 @@ impl<'a> DescribeQuorumResponse<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -163,7 +163,7 @@ impl<'a> DescribeQuorumResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -174,7 +174,7 @@ impl<'a> DescribeQuorumResponse<'a> {
 
     /// Writes what is before the elements of `nodes`, of which `count` are written next, and then
     /// what is behind them (`end_nodes`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_nodes(e, version, count);
     }
@@ -189,7 +189,7 @@ impl<'a> DescribeQuorumResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let error_message = if version >= 2 {
             d.nullable_string()
@@ -212,7 +212,7 @@ impl<'a> DescribeQuorumResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         if version >= 2 {
             e.nullable_string(self.error_message.as_deref());
@@ -227,7 +227,7 @@ impl<'a> DescribeQuorumResponse<'a> {
     }
 
     /// Writes what is before the elements of `nodes`, of which `count` are written next.
-    pub fn begin_nodes(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_nodes(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.error_code(self.error_code);
         if version >= 2 {
             e.nullable_string(self.error_message.as_deref());
@@ -241,7 +241,7 @@ impl<'a> DescribeQuorumResponse<'a> {
     }
 
     /// Writes what is behind the elements of `nodes`.
-    pub fn end_nodes(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_nodes(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -264,7 +264,7 @@ impl<'a> ResponseTopicData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = d.string();
         let partitions = d.array(25, version, ResponsePartitionData::read);
         d.skip_tags();
@@ -275,20 +275,20 @@ impl<'a> ResponseTopicData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic_name);
         e.array(&self.partitions, version, ResponsePartitionData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.topic_name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -344,7 +344,7 @@ impl<'a> ResponsePartitionData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         let error_message = if version >= 2 {
@@ -371,7 +371,7 @@ impl<'a> ResponsePartitionData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         if version >= 2 {
@@ -386,7 +386,7 @@ impl<'a> ResponsePartitionData<'a> {
     }
 
     /// Writes what is before the elements of `observers`, of which `count` are written next.
-    pub fn begin_observers(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_observers(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         if version >= 2 {
@@ -400,7 +400,7 @@ impl<'a> ResponsePartitionData<'a> {
     }
 
     /// Writes what is behind the elements of `observers`.
-    pub fn end_observers(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_observers(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -423,7 +423,7 @@ impl<'a> Node<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let node_id = d.i32();
         let listeners = d.array(5, version, Listener::read);
         d.skip_tags();
@@ -431,20 +431,20 @@ impl<'a> Node<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.node_id);
         e.array(&self.listeners, version, Listener::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `listeners`, of which `count` are written next.
-    pub fn begin_listeners(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_listeners(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.i32(self.node_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `listeners`.
-    pub fn end_listeners(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_listeners(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -470,7 +470,7 @@ impl<'a> Listener<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let host = d.string();
         let port = d.u16();
@@ -479,7 +479,7 @@ impl<'a> Listener<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.string(&self.host);
         e.u16(self.port);
@@ -515,7 +515,7 @@ impl Default for ReplicaState {
 }
 
 impl ReplicaState {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let replica_id = d.i32();
         let replica_directory_id = if version >= 2 { d.uuid() } else { Uuid::ZERO };
         let log_end_offset = d.i64();
@@ -532,7 +532,7 @@ impl ReplicaState {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.replica_id);
         if version >= 2 {
             e.uuid(self.replica_directory_id);

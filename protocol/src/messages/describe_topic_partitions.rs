@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -42,7 +42,7 @@ impl<'a> DescribeTopicPartitionsRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -52,7 +52,7 @@ impl<'a> DescribeTopicPartitionsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -70,7 +70,7 @@ impl<'a> DescribeTopicPartitionsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.array(2, version, TopicRequest::read);
         let response_partition_limit = d.i32();
         let cursor = d.nullable_struct(version, RequestCursor::read);
@@ -82,7 +82,7 @@ impl<'a> DescribeTopicPartitionsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topics, version, TopicRequest::write);
         e.i32(self.response_partition_limit);
         e.nullable_struct(self.cursor.as_ref(), version, RequestCursor::write);
@@ -105,13 +105,13 @@ impl<'a> TopicRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         d.skip_tags();
         Self { name }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.no_tags();
     }
@@ -135,7 +135,7 @@ impl<'a> RequestCursor<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let topic_name = d.string();
         let partition_index = d.i32();
         d.skip_tags();
@@ -145,7 +145,7 @@ impl<'a> RequestCursor<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.topic_name);
         e.i32(self.partition_index);
         e.no_tags();
@@ -172,7 +172,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -182,7 +182,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -193,7 +193,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_topics(e, version, count);
     }
@@ -210,7 +210,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let topics = d.array(26, version, DescribeTopicPartitionsResponseTopic::read);
         let next_cursor = d.nullable_struct(version, ResponseCursor::read);
@@ -223,7 +223,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(
             &self.topics,
@@ -235,13 +235,13 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_struct(self.next_cursor.as_ref(), version, ResponseCursor::write);
         e.no_tags();
     }
@@ -290,7 +290,7 @@ impl<'a> DescribeTopicPartitionsResponseTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let name = d.nullable_string();
         let topic_id = d.uuid();
@@ -309,7 +309,7 @@ impl<'a> DescribeTopicPartitionsResponseTopic<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.name.as_deref());
         e.uuid(self.topic_id);
@@ -324,7 +324,7 @@ impl<'a> DescribeTopicPartitionsResponseTopic<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.nullable_string(self.name.as_deref());
         e.uuid(self.topic_id);
@@ -333,7 +333,7 @@ impl<'a> DescribeTopicPartitionsResponseTopic<'a> {
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.topic_authorized_operations);
         e.no_tags();
     }
@@ -379,7 +379,7 @@ impl Default for DescribeTopicPartitionsResponsePartition {
 }
 
 impl DescribeTopicPartitionsResponsePartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let error_code = d.i16();
         let partition_index = d.i32();
         let leader_id = d.i32();
@@ -404,7 +404,7 @@ impl DescribeTopicPartitionsResponsePartition {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.i32(self.partition_index);
         e.i32(self.leader_id);
@@ -440,7 +440,7 @@ impl<'a> ResponseCursor<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let topic_name = d.string();
         let partition_index = d.i32();
         d.skip_tags();
@@ -451,7 +451,7 @@ impl<'a> ResponseCursor<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.topic_name);
         e.i32(self.partition_index);
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -34,7 +34,7 @@ impl<'a> DescribeUserScramCredentialsRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -44,7 +44,7 @@ impl<'a> DescribeUserScramCredentialsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -60,13 +60,13 @@ impl<'a> DescribeUserScramCredentialsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let users = d.nullable_array(2, version, UserName::read);
         d.skip_tags();
         Self { users }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_array(self.users.as_deref(), version, UserName::write);
         e.no_tags();
     }
@@ -87,13 +87,13 @@ impl<'a> UserName<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         d.skip_tags();
         Self { name }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.no_tags();
     }
@@ -132,7 +132,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -142,7 +142,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -153,7 +153,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_results(e, version, count);
     }
@@ -168,7 +168,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -183,7 +183,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -196,7 +196,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -204,7 +204,7 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -244,7 +244,7 @@ impl<'a> DescribeUserScramCredentialsResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let user = d.string();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -259,7 +259,7 @@ impl<'a> DescribeUserScramCredentialsResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.user);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -268,7 +268,7 @@ impl<'a> DescribeUserScramCredentialsResult<'a> {
     }
 
     /// Writes what is before the elements of `credential_infos`, of which `count` are written next.
-    pub fn begin_credential_infos(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_credential_infos(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.user);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -276,7 +276,7 @@ impl<'a> DescribeUserScramCredentialsResult<'a> {
     }
 
     /// Writes what is behind the elements of `credential_infos`.
-    pub fn end_credential_infos(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_credential_infos(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -291,7 +291,7 @@ pub struct CredentialInfo {
 }
 
 impl CredentialInfo {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let mechanism = d.i8();
         let iterations = d.i32();
         d.skip_tags();
@@ -302,7 +302,7 @@ impl CredentialInfo {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i8(self.mechanism);
         e.i32(self.iterations);
         e.no_tags();

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -41,7 +41,7 @@ impl<'a> ElectLeadersRequest<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -51,7 +51,7 @@ impl<'a> ElectLeadersRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -72,7 +72,7 @@ impl<'a> ElectLeadersRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let election_type = if version >= 1 { d.i8() } else { 0 };
         let topic_partitions = d.nullable_array(3, version, TopicPartitions::read);
         let timeout_ms = d.i32();
@@ -84,7 +84,7 @@ impl<'a> ElectLeadersRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.i8(self.election_type);
         } else if self.election_type != 0 {
@@ -118,14 +118,14 @@ impl<'a> TopicPartitions<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = d.string();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
         Self { topic, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -152,7 +152,7 @@ impl<'a> ElectLeadersResponse<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -162,7 +162,7 @@ impl<'a> ElectLeadersResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -173,7 +173,7 @@ impl<'a> ElectLeadersResponse<'a> {
 
     /// Writes what is before the elements of `replica_election_results`, of which `count` are written next, and then
     /// what is behind them (`end_replica_election_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_replica_election_results(e, version, count);
     }
@@ -190,7 +190,7 @@ impl<'a> ElectLeadersResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = if version >= 1 { d.i16() } else { 0 };
         let replica_election_results = d.array(3, version, ReplicaElectionResult::read);
@@ -203,7 +203,7 @@ impl<'a> ElectLeadersResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         if version >= 1 {
             e.error_code(self.error_code);
@@ -219,7 +219,7 @@ impl<'a> ElectLeadersResponse<'a> {
     }
 
     /// Writes what is before the elements of `replica_election_results`, of which `count` are written next.
-    pub fn begin_replica_election_results(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_replica_election_results(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         if version >= 1 {
             e.error_code(self.error_code);
@@ -230,7 +230,7 @@ impl<'a> ElectLeadersResponse<'a> {
     }
 
     /// Writes what is behind the elements of `replica_election_results`.
-    pub fn end_replica_election_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_replica_election_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -253,7 +253,7 @@ impl<'a> ReplicaElectionResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = d.string();
         let partition_result = d.array(8, version, PartitionResult::read);
         d.skip_tags();
@@ -264,20 +264,20 @@ impl<'a> ReplicaElectionResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic);
         e.array(&self.partition_result, version, PartitionResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partition_result`, of which `count` are written next.
-    pub fn begin_partition_result(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partition_result(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.topic);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partition_result`.
-    pub fn end_partition_result(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partition_result(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -313,7 +313,7 @@ impl<'a> PartitionResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let partition_id = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -326,7 +326,7 @@ impl<'a> PartitionResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_id);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());

@@ -4,11 +4,11 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
 use crate::wire::Records;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -70,7 +70,7 @@ impl<'a> FetchRequest<'a> {
     pub const VERSION_MAX: i16 = 17;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -80,7 +80,7 @@ impl<'a> FetchRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -110,7 +110,7 @@ impl<'a> FetchRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let mut cluster_id = None;
         let replica_id = if version <= 14 { d.i32() } else { -1 };
         let mut replica_state = ReplicaState::default();
@@ -155,7 +155,7 @@ impl<'a> FetchRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 14 {
             e.i32(self.replica_id);
         } else if self.replica_id != -1 {
@@ -223,7 +223,7 @@ impl Default for ReplicaState {
 }
 
 impl ReplicaState {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let replica_id = d.i32();
         let replica_epoch = d.i64();
         d.skip_tags();
@@ -233,7 +233,7 @@ impl ReplicaState {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.replica_id);
         e.i64(self.replica_epoch);
         e.no_tags();
@@ -261,7 +261,7 @@ impl<'a> FetchTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = if version <= 12 {
             d.string()
         } else {
@@ -277,7 +277,7 @@ impl<'a> FetchTopic<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 12 {
             e.string(&self.topic);
         }
@@ -323,7 +323,7 @@ impl Default for FetchPartition {
 }
 
 impl FetchPartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition = d.i32();
         let current_leader_epoch = if version >= 9 { d.i32() } else { -1 };
         let fetch_offset = d.i64();
@@ -349,7 +349,7 @@ impl FetchPartition {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition);
         if version >= 9 {
             e.i32(self.current_leader_epoch);
@@ -397,7 +397,7 @@ impl<'a> ForgottenTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = if version <= 12 {
             d.string()
         } else {
@@ -413,7 +413,7 @@ impl<'a> ForgottenTopic<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 12 {
             e.string(&self.topic);
         }
@@ -428,7 +428,7 @@ impl<'a> ForgottenTopic<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::FetchRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
@@ -452,16 +452,16 @@ pub mod in_frame {
         /// Versions 7 to 17; default -1.
         pub session_epoch: i32,
         /// Versions 0 to 17.
-        pub topics: Elements<'a, FetchTopic<'a>>,
+        pub topics: LazilyDecodedWireArray<'a, FetchTopic<'a>>,
         /// Versions 7 to 17.
-        pub forgotten_topics_data: Elements<'a, ForgottenTopic<'a>>,
+        pub forgotten_topics_data: LazilyDecodedWireArray<'a, ForgottenTopic<'a>>,
         /// Versions 11 to 17.
         pub rack_id: Cow<'a, str>,
     }
 
     impl<'a> FetchRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::FetchRequest::VERSION_MIN..=super::FetchRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -472,7 +472,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let mut cluster_id = None;
             let replica_id = if version <= 14 { d.i32() } else { -1 };
             let mut replica_state = ReplicaState::default();
@@ -486,7 +486,7 @@ pub mod in_frame {
             let forgotten_topics_data = if version >= 7 {
                 d.elements(3, version, ForgottenTopic::read)
             } else {
-                Elements::empty()
+                LazilyDecodedWireArray::empty()
             };
             let rack_id = if version >= 11 {
                 d.string()
@@ -526,11 +526,11 @@ pub mod in_frame {
         /// Versions 13 to 17.
         pub topic_id: Uuid,
         /// Versions 0 to 17.
-        pub partitions: Elements<'a, FetchPartition>,
+        pub partitions: LazilyDecodedWireArray<'a, FetchPartition>,
     }
 
     impl<'a> FetchTopic<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topic = if version <= 12 {
                 d.string()
             } else {
@@ -555,11 +555,11 @@ pub mod in_frame {
         /// Versions 13 to 17.
         pub topic_id: Uuid,
         /// Versions 7 to 17.
-        pub partitions: Elements<'a, i32>,
+        pub partitions: LazilyDecodedWireArray<'a, i32>,
     }
 
     impl<'a> ForgottenTopic<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topic = if version <= 12 {
                 d.string()
             } else {
@@ -601,7 +601,7 @@ impl<'a> FetchResponse<'a> {
     pub const VERSION_MAX: i16 = 17;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -611,7 +611,7 @@ impl<'a> FetchResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -622,7 +622,7 @@ impl<'a> FetchResponse<'a> {
 
     /// Writes what is before the elements of `responses`, of which `count` are written next, and then
     /// what is behind them (`end_responses`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 12));
         self.begin_responses(e, version, count);
     }
@@ -638,7 +638,7 @@ impl<'a> FetchResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let error_code = if version >= 7 { d.i16() } else { 0 };
         let session_id = if version >= 7 { d.i32() } else { 0 };
@@ -661,7 +661,7 @@ impl<'a> FetchResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -689,7 +689,7 @@ impl<'a> FetchResponse<'a> {
     }
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
-    pub fn begin_responses(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_responses(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -705,7 +705,7 @@ impl<'a> FetchResponse<'a> {
     }
 
     /// Writes what is behind the elements of `responses`.
-    pub fn end_responses(&self, e: &mut Encoder, version: i16) {
+    pub fn end_responses(&self, e: &mut WireEncoder, version: i16) {
         if version < 16 && !self.node_endpoints.is_empty() {
             e.not_in_version("node_endpoints", version);
         }
@@ -742,7 +742,7 @@ impl<'a> FetchableTopicResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = if version <= 12 {
             d.string()
         } else {
@@ -759,7 +759,7 @@ impl<'a> FetchableTopicResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 12 {
             e.string(&self.topic);
         }
@@ -771,7 +771,7 @@ impl<'a> FetchableTopicResponse<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version <= 12 {
             e.string(&self.topic);
         }
@@ -782,7 +782,7 @@ impl<'a> FetchableTopicResponse<'a> {
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -850,7 +850,7 @@ impl<'a> PartitionData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         let high_watermark = d.i64();
@@ -891,7 +891,7 @@ impl<'a> PartitionData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.i64(self.high_watermark);
@@ -964,7 +964,7 @@ impl Default for EpochEndOffset {
 }
 
 impl EpochEndOffset {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let epoch = d.i32();
         let end_offset = d.i64();
         d.skip_tags();
@@ -972,7 +972,7 @@ impl EpochEndOffset {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.epoch);
         e.i64(self.end_offset);
         e.no_tags();
@@ -998,7 +998,7 @@ impl Default for LeaderIdAndEpoch {
 }
 
 impl LeaderIdAndEpoch {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let leader_id = d.i32();
         let leader_epoch = d.i32();
         d.skip_tags();
@@ -1009,7 +1009,7 @@ impl LeaderIdAndEpoch {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);
         e.no_tags();
@@ -1035,7 +1035,7 @@ impl Default for SnapshotId {
 }
 
 impl SnapshotId {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let end_offset = d.i64();
         let epoch = d.i32();
         d.skip_tags();
@@ -1043,7 +1043,7 @@ impl SnapshotId {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i64(self.end_offset);
         e.i32(self.epoch);
         e.no_tags();
@@ -1060,7 +1060,7 @@ pub struct AbortedTransaction {
 }
 
 impl AbortedTransaction {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let producer_id = d.i64();
         let first_offset = d.i64();
         d.skip_tags();
@@ -1071,7 +1071,7 @@ impl AbortedTransaction {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i64(self.producer_id);
         e.i64(self.first_offset);
         e.no_tags();
@@ -1102,7 +1102,7 @@ impl<'a> NodeEndpoint<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let node_id = d.i32();
         let host = d.string();
         let port = d.i32();
@@ -1117,7 +1117,7 @@ impl<'a> NodeEndpoint<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.node_id);
         e.string(&self.host);
         e.i32(self.port);

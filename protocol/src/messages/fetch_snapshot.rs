@@ -4,11 +4,11 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
 use crate::wire::Records;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -45,7 +45,7 @@ impl<'a> FetchSnapshotRequest<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> FetchSnapshotRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -74,7 +74,7 @@ impl<'a> FetchSnapshotRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let mut cluster_id = None;
         let replica_id = d.i32();
         let max_bytes = d.i32();
@@ -94,7 +94,7 @@ impl<'a> FetchSnapshotRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.replica_id);
         e.i32(self.max_bytes);
         e.array(&self.topics, version, RequestTopicSnapshot::write);
@@ -128,14 +128,14 @@ impl<'a> RequestTopicSnapshot<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(30, version, RequestPartitionSnapshot::read);
         d.skip_tags();
         Self { name, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partitions, version, RequestPartitionSnapshot::write);
         e.no_tags();
@@ -158,7 +158,7 @@ pub struct RequestPartitionSnapshot {
 }
 
 impl RequestPartitionSnapshot {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition = d.i32();
         let current_leader_epoch = d.i32();
         let snapshot_id = RequestSnapshotId::read(d, version);
@@ -180,7 +180,7 @@ impl RequestPartitionSnapshot {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition);
         e.i32(self.current_leader_epoch);
         self.snapshot_id.write(e, version);
@@ -207,14 +207,14 @@ pub struct RequestSnapshotId {
 }
 
 impl RequestSnapshotId {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let end_offset = d.i64();
         let epoch = d.i32();
         d.skip_tags();
         Self { end_offset, epoch }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i64(self.end_offset);
         e.i32(self.epoch);
         e.no_tags();
@@ -243,7 +243,7 @@ impl<'a> FetchSnapshotResponse<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -253,7 +253,7 @@ impl<'a> FetchSnapshotResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -264,7 +264,7 @@ impl<'a> FetchSnapshotResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_topics(e, version, count);
     }
@@ -279,7 +279,7 @@ impl<'a> FetchSnapshotResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let topics = d.array(3, version, ResponseTopicSnapshot::read);
@@ -300,7 +300,7 @@ impl<'a> FetchSnapshotResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array(&self.topics, version, ResponseTopicSnapshot::write);
@@ -319,14 +319,14 @@ impl<'a> FetchSnapshotResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, version: i16) {
         if version < 1 && !self.node_endpoints.is_empty() {
             e.not_in_version("node_endpoints", version);
         }
@@ -360,7 +360,7 @@ impl<'a> ResponseTopicSnapshot<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(37, version, ResponsePartitionSnapshot::read);
         d.skip_tags();
@@ -368,20 +368,20 @@ impl<'a> ResponseTopicSnapshot<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partitions, version, ResponsePartitionSnapshot::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -419,7 +419,7 @@ impl<'a> ResponsePartitionSnapshot<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let index = d.i32();
         let error_code = d.i16();
         let snapshot_id = ResponseSnapshotId::read(d, version);
@@ -449,7 +449,7 @@ impl<'a> ResponsePartitionSnapshot<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.index);
         e.error_code(self.error_code);
         self.snapshot_id.write(e, version);
@@ -481,7 +481,7 @@ pub struct ResponseSnapshotId {
 }
 
 impl ResponseSnapshotId {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let end_offset = d.i64();
         let epoch = d.i32();
         d.skip_tags();
@@ -489,7 +489,7 @@ impl ResponseSnapshotId {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i64(self.end_offset);
         e.i32(self.epoch);
         e.no_tags();
@@ -506,7 +506,7 @@ pub struct LeaderIdAndEpoch {
 }
 
 impl LeaderIdAndEpoch {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let leader_id = d.i32();
         let leader_epoch = d.i32();
         d.skip_tags();
@@ -517,7 +517,7 @@ impl LeaderIdAndEpoch {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);
         e.no_tags();
@@ -545,7 +545,7 @@ impl<'a> NodeEndpoint<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let node_id = d.i32();
         let host = d.string();
         let port = d.u16();
@@ -558,7 +558,7 @@ impl<'a> NodeEndpoint<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.node_id);
         e.string(&self.host);
         e.u16(self.port);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -31,7 +31,7 @@ impl<'a> FindCoordinatorRequest<'a> {
     pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -41,7 +41,7 @@ impl<'a> FindCoordinatorRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -59,7 +59,7 @@ impl<'a> FindCoordinatorRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let key = if version <= 3 {
             d.string()
         } else {
@@ -79,7 +79,7 @@ impl<'a> FindCoordinatorRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 3 {
             e.string(&self.key);
         } else if !self.key.is_empty() {
@@ -102,7 +102,7 @@ impl<'a> FindCoordinatorRequest<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::FindCoordinatorRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
@@ -112,12 +112,12 @@ pub mod in_frame {
         /// Versions 1 to 6; default 0.
         pub key_type: i8,
         /// Versions 4 to 6.
-        pub coordinator_keys: Elements<'a, Cow<'a, str>>,
+        pub coordinator_keys: LazilyDecodedWireArray<'a, Cow<'a, str>>,
     }
 
     impl<'a> FindCoordinatorRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::FindCoordinatorRequest::VERSION_MIN
                 ..=super::FindCoordinatorRequest::VERSION_MAX)
                 .contains(&version)
@@ -129,7 +129,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let key = if version <= 3 {
                 d.string()
             } else {
@@ -139,7 +139,7 @@ pub mod in_frame {
             let coordinator_keys = if version >= 4 {
                 d.elements(1, version, element::read_string)
             } else {
-                Elements::empty()
+                LazilyDecodedWireArray::empty()
             };
             d.skip_tags();
             Self {
@@ -193,7 +193,7 @@ impl<'a> FindCoordinatorResponse<'a> {
     pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -203,7 +203,7 @@ impl<'a> FindCoordinatorResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -214,7 +214,7 @@ impl<'a> FindCoordinatorResponse<'a> {
 
     /// Writes what is before the elements of `coordinators`, of which `count` are written next, and then
     /// what is behind them (`end_coordinators`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 3));
         self.begin_coordinators(e, version, count);
     }
@@ -232,7 +232,7 @@ impl<'a> FindCoordinatorResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let error_code = if version <= 3 { d.i16() } else { 0 };
         let error_message = if (1..=3).contains(&version) {
@@ -265,7 +265,7 @@ impl<'a> FindCoordinatorResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -301,7 +301,7 @@ impl<'a> FindCoordinatorResponse<'a> {
     }
 
     /// Writes what is before the elements of `coordinators`, of which `count` are written next.
-    pub fn begin_coordinators(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_coordinators(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -336,7 +336,7 @@ impl<'a> FindCoordinatorResponse<'a> {
     }
 
     /// Writes what is behind the elements of `coordinators`.
-    pub fn end_coordinators(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_coordinators(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -384,7 +384,7 @@ impl<'a> Coordinator<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let key = d.string();
         let node_id = d.i32();
         let host = d.string();
@@ -403,7 +403,7 @@ impl<'a> Coordinator<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.key);
         e.i32(self.node_id);
         e.string(&self.host);

@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -29,7 +29,7 @@ impl<'a> InitializeShareGroupStateRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -39,7 +39,7 @@ impl<'a> InitializeShareGroupStateRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -56,14 +56,14 @@ impl<'a> InitializeShareGroupStateRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let topics = d.array(18, version, InitializeStateData::read);
         d.skip_tags();
         Self { group_id, topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         e.array(&self.topics, version, InitializeStateData::write);
         e.no_tags();
@@ -80,7 +80,7 @@ pub struct InitializeStateData {
 }
 
 impl InitializeStateData {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(17, version, PartitionData::read);
         d.skip_tags();
@@ -90,7 +90,7 @@ impl InitializeStateData {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, PartitionData::write);
         e.no_tags();
@@ -109,7 +109,7 @@ pub struct PartitionData {
 }
 
 impl PartitionData {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition = d.i32();
         let state_epoch = d.i32();
         let start_offset = d.i64();
@@ -121,7 +121,7 @@ impl PartitionData {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition);
         e.i32(self.state_epoch);
         e.i64(self.start_offset);
@@ -145,7 +145,7 @@ impl<'a> InitializeShareGroupStateResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -155,7 +155,7 @@ impl<'a> InitializeShareGroupStateResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -166,7 +166,7 @@ impl<'a> InitializeShareGroupStateResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next, and then
     /// what is behind them (`end_results`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_results(e, version, count);
     }
@@ -178,25 +178,25 @@ impl<'a> InitializeShareGroupStateResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let results = d.array(18, version, InitializeStateResult::read);
         d.skip_tags();
         Self { results }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.results, version, InitializeStateResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
-    pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_results(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `results`.
-    pub fn end_results(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_results(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -219,7 +219,7 @@ impl<'a> InitializeStateResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(8, version, PartitionResult::read);
         d.skip_tags();
@@ -230,20 +230,20 @@ impl<'a> InitializeStateResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, PartitionResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.uuid(self.topic_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -269,7 +269,7 @@ impl<'a> PartitionResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let partition = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -282,7 +282,7 @@ impl<'a> PartitionResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());

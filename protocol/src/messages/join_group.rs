@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -55,7 +55,7 @@ impl<'a> JoinGroupRequest<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -65,7 +65,7 @@ impl<'a> JoinGroupRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -88,7 +88,7 @@ impl<'a> JoinGroupRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let session_timeout_ms = d.i32();
         let rebalance_timeout_ms = if version >= 1 { d.i32() } else { -1 };
@@ -118,7 +118,7 @@ impl<'a> JoinGroupRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         e.i32(self.session_timeout_ms);
         if version >= 1 {
@@ -157,14 +157,14 @@ impl<'a> JoinGroupRequestProtocol<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let metadata = d.bytes();
         d.skip_tags();
         Self { name, metadata }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.bytes(&self.metadata);
         e.no_tags();
@@ -219,7 +219,7 @@ impl<'a> JoinGroupResponse<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -229,7 +229,7 @@ impl<'a> JoinGroupResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -240,7 +240,7 @@ impl<'a> JoinGroupResponse<'a> {
 
     /// Writes what is before the elements of `members`, of which `count` are written next, and then
     /// what is behind them (`end_members`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 6));
         self.begin_members(e, version, count);
     }
@@ -260,7 +260,7 @@ impl<'a> JoinGroupResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 2 { d.i32() } else { 0 };
         let error_code = d.i16();
         let generation_id = d.i32();
@@ -292,7 +292,7 @@ impl<'a> JoinGroupResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -317,7 +317,7 @@ impl<'a> JoinGroupResponse<'a> {
     }
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
-    pub fn begin_members(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_members(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -341,7 +341,7 @@ impl<'a> JoinGroupResponse<'a> {
     }
 
     /// Writes what is behind the elements of `members`.
-    pub fn end_members(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_members(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -367,7 +367,7 @@ impl<'a> JoinGroupResponseMember<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let member_id = d.string();
         let group_instance_id = if version >= 5 {
             d.nullable_string()
@@ -384,7 +384,7 @@ impl<'a> JoinGroupResponseMember<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.member_id);
         if version >= 5 {
             e.nullable_string(self.group_instance_id.as_deref());

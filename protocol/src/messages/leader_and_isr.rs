@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -57,7 +57,7 @@ impl<'a> LeaderAndIsrRequest<'a> {
     pub const VERSION_MAX: i16 = 7;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -67,7 +67,7 @@ impl<'a> LeaderAndIsrRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -93,7 +93,7 @@ impl<'a> LeaderAndIsrRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let controller_id = d.i32();
         let is_kraft_controller = if version >= 7 { d.bool() } else { false };
         let controller_epoch = d.i32();
@@ -123,7 +123,7 @@ impl<'a> LeaderAndIsrRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.controller_id);
         if version >= 7 {
             e.bool(self.is_kraft_controller);
@@ -182,7 +182,7 @@ impl<'a> LeaderAndIsrTopicState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = d.string();
         let topic_id = if version >= 5 { d.uuid() } else { Uuid::ZERO };
         let partition_states = d.array(26, version, LeaderAndIsrPartitionState::read);
@@ -194,7 +194,7 @@ impl<'a> LeaderAndIsrTopicState<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic_name);
         if version >= 5 {
             e.uuid(self.topic_id);
@@ -229,7 +229,7 @@ impl<'a> LeaderAndIsrLiveLeader<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let broker_id = d.i32();
         let host_name = d.string();
         let port = d.i32();
@@ -241,7 +241,7 @@ impl<'a> LeaderAndIsrLiveLeader<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.broker_id);
         e.string(&self.host_name);
         e.i32(self.port);
@@ -297,7 +297,7 @@ impl<'a> LeaderAndIsrPartitionState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = if version <= 1 {
             d.string()
         } else {
@@ -339,7 +339,7 @@ impl<'a> LeaderAndIsrPartitionState<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 1 {
             e.string(&self.topic_name);
         }
@@ -388,7 +388,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
     pub const VERSION_MAX: i16 = 7;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -398,7 +398,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -409,7 +409,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 4));
         self.begin_topics(e, version, count);
     }
@@ -426,7 +426,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let partition_errors = if version <= 4 {
             d.array(7, version, LeaderAndIsrPartitionError::read)
@@ -447,7 +447,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         if version <= 4 {
             e.array(
@@ -467,7 +467,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.error_code(self.error_code);
         if version <= 4 {
             e.array(
@@ -486,7 +486,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -512,7 +512,7 @@ impl<'a> LeaderAndIsrTopicError<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partition_errors = d.array(7, version, LeaderAndIsrPartitionError::read);
         d.skip_tags();
@@ -523,7 +523,7 @@ impl<'a> LeaderAndIsrTopicError<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(
             &self.partition_errors,
@@ -534,13 +534,13 @@ impl<'a> LeaderAndIsrTopicError<'a> {
     }
 
     /// Writes what is before the elements of `partition_errors`, of which `count` are written next.
-    pub fn begin_partition_errors(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partition_errors(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.uuid(self.topic_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partition_errors`.
-    pub fn end_partition_errors(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partition_errors(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -566,7 +566,7 @@ impl<'a> LeaderAndIsrPartitionError<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = if version <= 4 {
             d.string()
         } else {
@@ -583,7 +583,7 @@ impl<'a> LeaderAndIsrPartitionError<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 4 {
             e.string(&self.topic_name);
         }

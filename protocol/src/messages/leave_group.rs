@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -30,7 +30,7 @@ impl<'a> LeaveGroupRequest<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -40,7 +40,7 @@ impl<'a> LeaveGroupRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -58,7 +58,7 @@ impl<'a> LeaveGroupRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let member_id = if version <= 2 {
             d.string()
@@ -78,7 +78,7 @@ impl<'a> LeaveGroupRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         if version <= 2 {
             e.string(&self.member_id);
@@ -115,7 +115,7 @@ impl<'a> MemberIdentity<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let member_id = d.string();
         let group_instance_id = d.nullable_string();
         let reason = if version >= 5 {
@@ -131,7 +131,7 @@ impl<'a> MemberIdentity<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.member_id);
         e.nullable_string(self.group_instance_id.as_deref());
         if version >= 5 {
@@ -161,7 +161,7 @@ impl<'a> LeaveGroupResponse<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -171,7 +171,7 @@ impl<'a> LeaveGroupResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -182,7 +182,7 @@ impl<'a> LeaveGroupResponse<'a> {
 
     /// Writes what is before the elements of `members`, of which `count` are written next, and then
     /// what is behind them (`end_members`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 4));
         self.begin_members(e, version, count);
     }
@@ -196,7 +196,7 @@ impl<'a> LeaveGroupResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let error_code = d.i16();
         let members = if version >= 3 {
@@ -213,7 +213,7 @@ impl<'a> LeaveGroupResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -227,7 +227,7 @@ impl<'a> LeaveGroupResponse<'a> {
     }
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
-    pub fn begin_members(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_members(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -240,7 +240,7 @@ impl<'a> LeaveGroupResponse<'a> {
     }
 
     /// Writes what is behind the elements of `members`.
-    pub fn end_members(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_members(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -276,7 +276,7 @@ impl<'a> MemberResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let member_id = d.string();
         let group_instance_id = d.nullable_string();
         let error_code = d.i16();
@@ -289,7 +289,7 @@ impl<'a> MemberResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.member_id);
         e.nullable_string(self.group_instance_id.as_deref());
         e.error_code(self.error_code);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -29,7 +29,7 @@ impl<'a> ListGroupsRequest<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -39,7 +39,7 @@ impl<'a> ListGroupsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -56,7 +56,7 @@ impl<'a> ListGroupsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let states_filter = if version >= 4 {
             d.array(1, version, element::read_string)
         } else {
@@ -74,7 +74,7 @@ impl<'a> ListGroupsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 4 {
             e.array(&self.states_filter, version, element::write_string);
         } else if !self.states_filter.is_empty() {
@@ -109,7 +109,7 @@ impl<'a> ListGroupsResponse<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -119,7 +119,7 @@ impl<'a> ListGroupsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -130,7 +130,7 @@ impl<'a> ListGroupsResponse<'a> {
 
     /// Writes what is before the elements of `groups`, of which `count` are written next, and then
     /// what is behind them (`end_groups`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 3));
         self.begin_groups(e, version, count);
     }
@@ -144,7 +144,7 @@ impl<'a> ListGroupsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let error_code = d.i16();
         let groups = d.array(3, version, ListedGroup::read);
@@ -157,7 +157,7 @@ impl<'a> ListGroupsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -167,7 +167,7 @@ impl<'a> ListGroupsResponse<'a> {
     }
 
     /// Writes what is before the elements of `groups`, of which `count` are written next.
-    pub fn begin_groups(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_groups(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -176,7 +176,7 @@ impl<'a> ListGroupsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `groups`.
-    pub fn end_groups(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_groups(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -205,7 +205,7 @@ impl<'a> ListedGroup<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let protocol_type = d.string();
         let group_state = if version >= 4 {
@@ -228,7 +228,7 @@ impl<'a> ListedGroup<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         e.string(&self.protocol_type);
         if version >= 4 {

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -31,7 +31,7 @@ impl<'a> ListOffsetsRequest<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -41,7 +41,7 @@ impl<'a> ListOffsetsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -59,7 +59,7 @@ impl<'a> ListOffsetsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let replica_id = d.i32();
         let isolation_level = if version >= 2 { d.i8() } else { 0 };
         let topics = d.array(3, version, ListOffsetsTopic::read);
@@ -71,7 +71,7 @@ impl<'a> ListOffsetsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.replica_id);
         if version >= 2 {
             e.i8(self.isolation_level);
@@ -101,14 +101,14 @@ impl<'a> ListOffsetsTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(12, version, ListOffsetsPartition::read);
         d.skip_tags();
         Self { name, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partitions, version, ListOffsetsPartition::write);
         e.no_tags();
@@ -140,7 +140,7 @@ impl Default for ListOffsetsPartition {
 }
 
 impl ListOffsetsPartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
         let current_leader_epoch = if version >= 4 { d.i32() } else { -1 };
         let timestamp = d.i64();
@@ -154,7 +154,7 @@ impl ListOffsetsPartition {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         if version >= 4 {
             e.i32(self.current_leader_epoch);
@@ -172,7 +172,7 @@ impl ListOffsetsPartition {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::ListOffsetsRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
@@ -182,12 +182,12 @@ pub mod in_frame {
         /// Versions 2 to 9.
         pub isolation_level: i8,
         /// Versions 0 to 9.
-        pub topics: Elements<'a, ListOffsetsTopic<'a>>,
+        pub topics: LazilyDecodedWireArray<'a, ListOffsetsTopic<'a>>,
     }
 
     impl<'a> ListOffsetsRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::ListOffsetsRequest::VERSION_MIN..=super::ListOffsetsRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -198,7 +198,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let replica_id = d.i32();
             let isolation_level = if version >= 2 { d.i8() } else { 0 };
             let topics = d.elements(3, version, ListOffsetsTopic::read);
@@ -217,11 +217,11 @@ pub mod in_frame {
         /// Versions 0 to 9.
         pub name: Cow<'a, str>,
         /// Versions 0 to 9.
-        pub partitions: Elements<'a, ListOffsetsPartition>,
+        pub partitions: LazilyDecodedWireArray<'a, ListOffsetsPartition>,
     }
 
     impl<'a> ListOffsetsTopic<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let name = d.string();
             let partitions = d.elements(12, version, ListOffsetsPartition::read);
             d.skip_tags();
@@ -248,7 +248,7 @@ impl<'a> ListOffsetsResponse<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -258,7 +258,7 @@ impl<'a> ListOffsetsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -269,7 +269,7 @@ impl<'a> ListOffsetsResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 6));
         self.begin_topics(e, version, count);
     }
@@ -282,7 +282,7 @@ impl<'a> ListOffsetsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 2 { d.i32() } else { 0 };
         let topics = d.array(3, version, ListOffsetsTopicResponse::read);
         d.skip_tags();
@@ -293,7 +293,7 @@ impl<'a> ListOffsetsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -302,7 +302,7 @@ impl<'a> ListOffsetsResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -310,7 +310,7 @@ impl<'a> ListOffsetsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -333,7 +333,7 @@ impl<'a> ListOffsetsTopicResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(10, version, ListOffsetsPartitionResponse::read);
         d.skip_tags();
@@ -341,7 +341,7 @@ impl<'a> ListOffsetsTopicResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -352,13 +352,13 @@ impl<'a> ListOffsetsTopicResponse<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -394,7 +394,7 @@ impl Default for ListOffsetsPartitionResponse {
 }
 
 impl ListOffsetsPartitionResponse {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         let old_style_offsets = if version <= 0 {
@@ -417,7 +417,7 @@ impl ListOffsetsPartitionResponse {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         if version <= 0 {

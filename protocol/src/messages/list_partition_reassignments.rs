@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -38,7 +38,7 @@ impl<'a> ListPartitionReassignmentsRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -48,7 +48,7 @@ impl<'a> ListPartitionReassignmentsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -68,14 +68,14 @@ impl<'a> ListPartitionReassignmentsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let timeout_ms = d.i32();
         let topics = d.nullable_array(3, version, ListPartitionReassignmentsTopics::read);
         d.skip_tags();
         Self { timeout_ms, topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.timeout_ms);
         e.nullable_array(
             self.topics.as_deref(),
@@ -104,7 +104,7 @@ impl<'a> ListPartitionReassignmentsTopics<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partition_indexes = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -114,7 +114,7 @@ impl<'a> ListPartitionReassignmentsTopics<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partition_indexes, version, element::write_i32);
         e.no_tags();
@@ -154,7 +154,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -164,7 +164,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -175,7 +175,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_topics(e, version, count);
     }
@@ -190,7 +190,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -205,7 +205,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -214,7 +214,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -222,7 +222,7 @@ impl<'a> ListPartitionReassignmentsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -245,7 +245,7 @@ impl<'a> OngoingTopicReassignment<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(8, version, OngoingPartitionReassignment::read);
         d.skip_tags();
@@ -253,7 +253,7 @@ impl<'a> OngoingTopicReassignment<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -264,13 +264,13 @@ impl<'a> OngoingTopicReassignment<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -289,7 +289,7 @@ pub struct OngoingPartitionReassignment {
 }
 
 impl OngoingPartitionReassignment {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
         let replicas = d.array(4, version, element::read_i32);
         let adding_replicas = d.array(4, version, element::read_i32);
@@ -304,7 +304,7 @@ impl OngoingPartitionReassignment {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.array(&self.replicas, version, element::write_i32);
         e.array(&self.adding_replicas, version, element::write_i32);

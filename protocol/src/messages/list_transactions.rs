@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -41,7 +41,7 @@ impl<'a> ListTransactionsRequest<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -51,7 +51,7 @@ impl<'a> ListTransactionsRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -69,7 +69,7 @@ impl<'a> ListTransactionsRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let state_filters = d.array(1, version, element::read_string);
         let producer_id_filters = d.array(8, version, element::read_i64);
         let duration_filter = if version >= 1 { d.i64() } else { -1 };
@@ -81,7 +81,7 @@ impl<'a> ListTransactionsRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.state_filters, version, element::write_string);
         e.array(&self.producer_id_filters, version, element::write_i64);
         if version >= 1 {
@@ -115,7 +115,7 @@ impl<'a> ListTransactionsResponse<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -125,7 +125,7 @@ impl<'a> ListTransactionsResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -136,7 +136,7 @@ impl<'a> ListTransactionsResponse<'a> {
 
     /// Writes what is before the elements of `transaction_states`, of which `count` are written next, and then
     /// what is behind them (`end_transaction_states`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_transaction_states(e, version, count);
     }
@@ -151,7 +151,7 @@ impl<'a> ListTransactionsResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let unknown_state_filters = d.array(1, version, element::read_string);
@@ -166,7 +166,7 @@ impl<'a> ListTransactionsResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array(&self.unknown_state_filters, version, element::write_string);
@@ -175,7 +175,7 @@ impl<'a> ListTransactionsResponse<'a> {
     }
 
     /// Writes what is before the elements of `transaction_states`, of which `count` are written next.
-    pub fn begin_transaction_states(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_transaction_states(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.array(&self.unknown_state_filters, version, element::write_string);
@@ -183,7 +183,7 @@ impl<'a> ListTransactionsResponse<'a> {
     }
 
     /// Writes what is behind the elements of `transaction_states`.
-    pub fn end_transaction_states(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_transaction_states(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -209,7 +209,7 @@ impl<'a> TransactionState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let transactional_id = d.string();
         let producer_id = d.i64();
         let transaction_state = d.string();
@@ -222,7 +222,7 @@ impl<'a> TransactionState<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.transactional_id);
         e.i64(self.producer_id);
         e.string(&self.transaction_state);

@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -45,7 +45,7 @@ impl<'a> MetadataRequest<'a> {
     pub const VERSION_MAX: i16 = 12;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> MetadataRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -74,7 +74,7 @@ impl<'a> MetadataRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.nullable_array(2, version, MetadataRequestTopic::read);
         if version < 1 && topics.is_none() {
             d.refuse_null();
@@ -95,7 +95,7 @@ impl<'a> MetadataRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version < 1 && self.topics.is_none() {
             e.unexpected_null("topics", version);
         }
@@ -146,7 +146,7 @@ impl<'a> MetadataRequestTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = if version >= 10 { d.uuid() } else { Uuid::ZERO };
         let name = d.nullable_string();
         if version < 10 && name.is_none() {
@@ -156,7 +156,7 @@ impl<'a> MetadataRequestTopic<'a> {
         Self { topic_id, name }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 10 {
             e.uuid(self.topic_id);
         }
@@ -171,13 +171,13 @@ impl<'a> MetadataRequestTopic<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::MetadataRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct MetadataRequest<'a> {
         /// Versions 0 to 12; nullable in 1 to 12.
-        pub topics: Option<Elements<'a, MetadataRequestTopic<'a>>>,
+        pub topics: Option<LazilyDecodedWireArray<'a, MetadataRequestTopic<'a>>>,
         /// Versions 4 to 12; default true.
         pub allow_auto_topic_creation: bool,
         /// Versions 8 to 10.
@@ -188,7 +188,7 @@ pub mod in_frame {
 
     impl<'a> MetadataRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::MetadataRequest::VERSION_MIN..=super::MetadataRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -199,7 +199,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topics = d.nullable_elements(2, version, MetadataRequestTopic::read);
             if version < 1 && topics.is_none() {
                 d.refuse_null();
@@ -261,7 +261,7 @@ impl<'a> MetadataResponse<'a> {
     pub const VERSION_MAX: i16 = 12;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -271,7 +271,7 @@ impl<'a> MetadataResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -282,7 +282,7 @@ impl<'a> MetadataResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 9));
         self.begin_topics(e, version, count);
     }
@@ -299,7 +299,7 @@ impl<'a> MetadataResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 3 { d.i32() } else { 0 };
         let brokers = d.array(10, version, MetadataResponseBroker::read);
         let cluster_id = if version >= 2 {
@@ -326,7 +326,7 @@ impl<'a> MetadataResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -347,7 +347,7 @@ impl<'a> MetadataResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 3 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -362,7 +362,7 @@ impl<'a> MetadataResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, version: i16) {
         if (8..=10).contains(&version) {
             e.i32(self.cluster_authorized_operations);
         } else if self.cluster_authorized_operations != -2147483648 {
@@ -396,7 +396,7 @@ impl<'a> MetadataResponseBroker<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let node_id = d.i32();
         let host = d.string();
         let port = d.i32();
@@ -415,7 +415,7 @@ impl<'a> MetadataResponseBroker<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.node_id);
         e.string(&self.host);
         e.i32(self.port);
@@ -469,7 +469,7 @@ impl<'a> MetadataResponseTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let name = d.nullable_string();
         if version < 12 && name.is_none() {
@@ -491,7 +491,7 @@ impl<'a> MetadataResponseTopic<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         if version < 12 && self.name.is_none() {
             e.unexpected_null("name", version);
@@ -513,7 +513,7 @@ impl<'a> MetadataResponseTopic<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.error_code(self.error_code);
         if version < 12 && self.name.is_none() {
             e.unexpected_null("name", version);
@@ -529,7 +529,7 @@ impl<'a> MetadataResponseTopic<'a> {
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, version: i16) {
         if version >= 8 {
             e.i32(self.topic_authorized_operations);
         } else if self.topic_authorized_operations != -2147483648 {
@@ -573,7 +573,7 @@ impl Default for MetadataResponsePartition {
 }
 
 impl MetadataResponsePartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let error_code = d.i16();
         let partition_index = d.i32();
         let leader_id = d.i32();
@@ -598,7 +598,7 @@ impl MetadataResponsePartition {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.i32(self.partition_index);
         e.i32(self.leader_id);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -49,7 +49,7 @@ impl<'a> OffsetCommitRequest<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -59,7 +59,7 @@ impl<'a> OffsetCommitRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -80,7 +80,7 @@ impl<'a> OffsetCommitRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let generation_id_or_member_epoch = if version >= 1 { d.i32() } else { -1 };
         let member_id = if version >= 1 {
@@ -110,7 +110,7 @@ impl<'a> OffsetCommitRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         if version >= 1 {
             e.i32(self.generation_id_or_member_epoch);
@@ -149,14 +149,14 @@ impl<'a> OffsetCommitRequestTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(14, version, OffsetCommitRequestPartition::read);
         d.skip_tags();
         Self { name, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -206,7 +206,7 @@ impl<'a> OffsetCommitRequestPartition<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let committed_offset = d.i64();
         let committed_leader_epoch = if version >= 6 { d.i32() } else { -1 };
@@ -222,7 +222,7 @@ impl<'a> OffsetCommitRequestPartition<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.i64(self.committed_offset);
         if version >= 6 {
@@ -256,7 +256,7 @@ impl<'a> OffsetCommitResponse<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -266,7 +266,7 @@ impl<'a> OffsetCommitResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -277,7 +277,7 @@ impl<'a> OffsetCommitResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 8));
         self.begin_topics(e, version, count);
     }
@@ -290,7 +290,7 @@ impl<'a> OffsetCommitResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 3 { d.i32() } else { 0 };
         let topics = d.array(3, version, OffsetCommitResponseTopic::read);
         d.skip_tags();
@@ -301,7 +301,7 @@ impl<'a> OffsetCommitResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -310,7 +310,7 @@ impl<'a> OffsetCommitResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 3 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -318,7 +318,7 @@ impl<'a> OffsetCommitResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -341,7 +341,7 @@ impl<'a> OffsetCommitResponseTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(6, version, OffsetCommitResponsePartition::read);
         d.skip_tags();
@@ -349,7 +349,7 @@ impl<'a> OffsetCommitResponseTopic<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -360,13 +360,13 @@ impl<'a> OffsetCommitResponseTopic<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -381,7 +381,7 @@ pub struct OffsetCommitResponsePartition {
 }
 
 impl OffsetCommitResponsePartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         d.skip_tags();
@@ -392,7 +392,7 @@ impl OffsetCommitResponsePartition {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.no_tags();

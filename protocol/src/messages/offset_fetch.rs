@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -44,7 +44,7 @@ impl<'a> OffsetFetchRequest<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -54,7 +54,7 @@ impl<'a> OffsetFetchRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -73,7 +73,7 @@ impl<'a> OffsetFetchRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = if version <= 7 {
             d.string()
         } else {
@@ -102,7 +102,7 @@ impl<'a> OffsetFetchRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 7 {
             e.string(&self.group_id);
         } else if !self.group_id.is_empty() {
@@ -152,7 +152,7 @@ impl<'a> OffsetFetchRequestTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partition_indexes = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -162,7 +162,7 @@ impl<'a> OffsetFetchRequestTopic<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partition_indexes, version, element::write_i32);
         e.no_tags();
@@ -204,7 +204,7 @@ impl<'a> OffsetFetchRequestGroup<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let member_id = if version >= 9 {
             d.nullable_string()
@@ -222,7 +222,7 @@ impl<'a> OffsetFetchRequestGroup<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         if version >= 9 {
             e.nullable_string(self.member_id.as_deref());
@@ -257,7 +257,7 @@ impl<'a> OffsetFetchRequestTopics<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partition_indexes = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -267,7 +267,7 @@ impl<'a> OffsetFetchRequestTopics<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partition_indexes, version, element::write_i32);
         e.no_tags();
@@ -296,7 +296,7 @@ impl<'a> OffsetFetchResponse<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -306,7 +306,7 @@ impl<'a> OffsetFetchResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -317,7 +317,7 @@ impl<'a> OffsetFetchResponse<'a> {
 
     /// Writes what is before the elements of `groups`, of which `count` are written next, and then
     /// what is behind them (`end_groups`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 6));
         self.begin_groups(e, version, count);
     }
@@ -332,7 +332,7 @@ impl<'a> OffsetFetchResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 3 { d.i32() } else { 0 };
         let topics = if version <= 7 {
             d.array(3, version, OffsetFetchResponseTopic::read)
@@ -359,7 +359,7 @@ impl<'a> OffsetFetchResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -380,7 +380,7 @@ impl<'a> OffsetFetchResponse<'a> {
     }
 
     /// Writes what is before the elements of `groups`, of which `count` are written next.
-    pub fn begin_groups(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_groups(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 3 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -400,7 +400,7 @@ impl<'a> OffsetFetchResponse<'a> {
     }
 
     /// Writes what is behind the elements of `groups`.
-    pub fn end_groups(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_groups(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -423,7 +423,7 @@ impl<'a> OffsetFetchResponseTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(16, version, OffsetFetchResponsePartition::read);
         d.skip_tags();
@@ -431,7 +431,7 @@ impl<'a> OffsetFetchResponseTopic<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -442,13 +442,13 @@ impl<'a> OffsetFetchResponseTopic<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -492,7 +492,7 @@ impl<'a> OffsetFetchResponsePartition<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let committed_offset = d.i64();
         let committed_leader_epoch = if version >= 5 { d.i32() } else { -1 };
@@ -509,7 +509,7 @@ impl<'a> OffsetFetchResponsePartition<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.i64(self.committed_offset);
         if version >= 5 {
@@ -542,7 +542,7 @@ impl<'a> OffsetFetchResponseGroup<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.string();
         let topics = d.array(3, version, OffsetFetchResponseTopics::read);
         let error_code = d.i16();
@@ -555,7 +555,7 @@ impl<'a> OffsetFetchResponseGroup<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.group_id);
         e.array(&self.topics, version, OffsetFetchResponseTopics::write);
         e.error_code(self.error_code);
@@ -563,13 +563,13 @@ impl<'a> OffsetFetchResponseGroup<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.group_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.error_code(self.error_code);
         e.no_tags();
     }
@@ -593,7 +593,7 @@ impl<'a> OffsetFetchResponseTopics<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(20, version, OffsetFetchResponsePartitions::read);
         d.skip_tags();
@@ -601,7 +601,7 @@ impl<'a> OffsetFetchResponseTopics<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -612,13 +612,13 @@ impl<'a> OffsetFetchResponseTopics<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -662,7 +662,7 @@ impl<'a> OffsetFetchResponsePartitions<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let partition_index = d.i32();
         let committed_offset = d.i64();
         let committed_leader_epoch = d.i32();
@@ -679,7 +679,7 @@ impl<'a> OffsetFetchResponsePartitions<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.i64(self.committed_offset);
         e.i32(self.committed_leader_epoch);

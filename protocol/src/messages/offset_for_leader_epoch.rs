@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -37,7 +37,7 @@ impl<'a> OffsetForLeaderEpochRequest<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -47,7 +47,7 @@ impl<'a> OffsetForLeaderEpochRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -64,14 +64,14 @@ impl<'a> OffsetForLeaderEpochRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let replica_id = if version >= 3 { d.i32() } else { -2 };
         let topics = d.array(3, version, OffsetForLeaderTopic::read);
         d.skip_tags();
         Self { replica_id, topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.i32(self.replica_id);
         }
@@ -98,14 +98,14 @@ impl<'a> OffsetForLeaderTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = d.string();
         let partitions = d.array(8, version, OffsetForLeaderPartition::read);
         d.skip_tags();
         Self { topic, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic);
         e.array(&self.partitions, version, OffsetForLeaderPartition::write);
         e.no_tags();
@@ -134,7 +134,7 @@ impl Default for OffsetForLeaderPartition {
 }
 
 impl OffsetForLeaderPartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition = d.i32();
         let current_leader_epoch = if version >= 2 { d.i32() } else { -1 };
         let leader_epoch = d.i32();
@@ -146,7 +146,7 @@ impl OffsetForLeaderPartition {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition);
         if version >= 2 {
             e.i32(self.current_leader_epoch);
@@ -159,7 +159,7 @@ impl OffsetForLeaderPartition {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::OffsetForLeaderEpochRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
@@ -167,12 +167,12 @@ pub mod in_frame {
         /// Versions 3 to 4; default -2.
         pub replica_id: i32,
         /// Versions 0 to 4.
-        pub topics: Elements<'a, OffsetForLeaderTopic<'a>>,
+        pub topics: LazilyDecodedWireArray<'a, OffsetForLeaderTopic<'a>>,
     }
 
     impl<'a> OffsetForLeaderEpochRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::OffsetForLeaderEpochRequest::VERSION_MIN
                 ..=super::OffsetForLeaderEpochRequest::VERSION_MAX)
                 .contains(&version)
@@ -184,7 +184,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let replica_id = if version >= 3 { d.i32() } else { -2 };
             let topics = d.elements(3, version, OffsetForLeaderTopic::read);
             d.skip_tags();
@@ -198,11 +198,11 @@ pub mod in_frame {
         /// Versions 0 to 4.
         pub topic: Cow<'a, str>,
         /// Versions 0 to 4.
-        pub partitions: Elements<'a, OffsetForLeaderPartition>,
+        pub partitions: LazilyDecodedWireArray<'a, OffsetForLeaderPartition>,
     }
 
     impl<'a> OffsetForLeaderTopic<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let topic = d.string();
             let partitions = d.elements(8, version, OffsetForLeaderPartition::read);
             d.skip_tags();
@@ -229,7 +229,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -239,7 +239,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -250,7 +250,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 4));
         self.begin_topics(e, version, count);
     }
@@ -263,7 +263,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = if version >= 2 { d.i32() } else { 0 };
         let topics = d.array(3, version, OffsetForLeaderTopicResult::read);
         d.skip_tags();
@@ -274,7 +274,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -283,7 +283,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, version: i16, count: usize) {
         if version >= 2 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -291,7 +291,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -314,7 +314,7 @@ impl<'a> OffsetForLeaderTopicResult<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic = d.string();
         let partitions = d.array(14, version, EpochEndOffset::read);
         d.skip_tags();
@@ -322,20 +322,20 @@ impl<'a> OffsetForLeaderTopicResult<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic);
         e.array(&self.partitions, version, EpochEndOffset::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.topic);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -365,7 +365,7 @@ impl Default for EpochEndOffset {
 }
 
 impl EpochEndOffset {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let error_code = d.i16();
         let partition = d.i32();
         let leader_epoch = if version >= 1 { d.i32() } else { -1 };
@@ -380,7 +380,7 @@ impl EpochEndOffset {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.i32(self.partition);
         if version >= 1 {

@@ -3,11 +3,11 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
 use crate::wire::Records;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -33,7 +33,7 @@ impl<'a> ProduceRequest<'a> {
     pub const VERSION_MAX: i16 = 11;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -43,7 +43,7 @@ impl<'a> ProduceRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -62,7 +62,7 @@ impl<'a> ProduceRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let transactional_id = if version >= 3 {
             d.nullable_string()
         } else {
@@ -80,7 +80,7 @@ impl<'a> ProduceRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version >= 3 {
             e.nullable_string(self.transactional_id.as_deref());
         } else if self.transactional_id.is_some() {
@@ -111,7 +111,7 @@ impl<'a> TopicProduceData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partition_data = d.array(6, version, PartitionProduceData::read);
         d.skip_tags();
@@ -121,7 +121,7 @@ impl<'a> TopicProduceData<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partition_data, version, PartitionProduceData::write);
         e.no_tags();
@@ -146,14 +146,14 @@ impl<'a> PartitionProduceData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let index = d.i32();
         let records = d.records();
         d.skip_tags();
         Self { index, records }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.index);
         e.records(self.records.as_ref());
         e.no_tags();
@@ -163,7 +163,7 @@ impl<'a> PartitionProduceData<'a> {
 /// The request, its arrays left in the frame: to hold one costs no memory.
 pub mod in_frame {
     use super::*;
-    use crate::wire::Elements;
+    use crate::wire::LazilyDecodedWireArray;
 
     /// [`super::ProduceRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
@@ -175,12 +175,12 @@ pub mod in_frame {
         /// Versions 0 to 11.
         pub timeout_ms: i32,
         /// Versions 0 to 11.
-        pub topic_data: Elements<'a, TopicProduceData<'a>>,
+        pub topic_data: LazilyDecodedWireArray<'a, TopicProduceData<'a>>,
     }
 
     impl<'a> ProduceRequest<'a> {
         /// Reads a message of this version.
-        pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+        pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
             if !(super::ProduceRequest::VERSION_MIN..=super::ProduceRequest::VERSION_MAX)
                 .contains(&version)
             {
@@ -191,7 +191,7 @@ pub mod in_frame {
             d.finish(message)
         }
 
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let transactional_id = if version >= 3 {
                 d.nullable_string()
             } else {
@@ -216,11 +216,11 @@ pub mod in_frame {
         /// Versions 0 to 11.
         pub name: Cow<'a, str>,
         /// Versions 0 to 11.
-        pub partition_data: Elements<'a, PartitionProduceData<'a>>,
+        pub partition_data: LazilyDecodedWireArray<'a, PartitionProduceData<'a>>,
     }
 
     impl<'a> TopicProduceData<'a> {
-        pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+        pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
             let name = d.string();
             let partition_data = d.elements(6, version, PartitionProduceData::read);
             d.skip_tags();
@@ -252,7 +252,7 @@ impl<'a> ProduceResponse<'a> {
     pub const VERSION_MAX: i16 = 11;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -262,7 +262,7 @@ impl<'a> ProduceResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -273,7 +273,7 @@ impl<'a> ProduceResponse<'a> {
 
     /// Writes what is before the elements of `responses`, of which `count` are written next, and then
     /// what is behind them (`end_responses`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 9));
         self.begin_responses(e, version, count);
     }
@@ -287,7 +287,7 @@ impl<'a> ProduceResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let responses = d.array(3, version, TopicProduceResponse::read);
         let throttle_time_ms = if version >= 1 { d.i32() } else { 0 };
         let mut node_endpoints = Vec::new();
@@ -306,7 +306,7 @@ impl<'a> ProduceResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.responses, version, TopicProduceResponse::write);
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
@@ -326,12 +326,12 @@ impl<'a> ProduceResponse<'a> {
     }
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
-    pub fn begin_responses(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_responses(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `responses`.
-    pub fn end_responses(&self, e: &mut Encoder, version: i16) {
+    pub fn end_responses(&self, e: &mut WireEncoder, version: i16) {
         if version >= 1 {
             e.throttle_time_ms(self.throttle_time_ms);
         }
@@ -371,7 +371,7 @@ impl<'a> TopicProduceResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partition_responses = d.array(14, version, PartitionProduceResponse::read);
         d.skip_tags();
@@ -382,7 +382,7 @@ impl<'a> TopicProduceResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partition_responses,
@@ -393,13 +393,13 @@ impl<'a> TopicProduceResponse<'a> {
     }
 
     /// Writes what is before the elements of `partition_responses`, of which `count` are written next.
-    pub fn begin_partition_responses(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partition_responses(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partition_responses`.
-    pub fn end_partition_responses(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partition_responses(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -455,7 +455,7 @@ impl<'a> PartitionProduceResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let index = d.i32();
         let error_code = d.i16();
         let base_offset = d.i64();
@@ -492,7 +492,7 @@ impl<'a> PartitionProduceResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.index);
         e.error_code(self.error_code);
         e.i64(self.base_offset);
@@ -527,7 +527,7 @@ impl<'a> PartitionProduceResponse<'a> {
     }
 
     /// Writes what is before the elements of `record_errors`, of which `count` are written next.
-    pub fn begin_record_errors(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_record_errors(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.i32(self.index);
         e.error_code(self.error_code);
         e.i64(self.base_offset);
@@ -543,7 +543,7 @@ impl<'a> PartitionProduceResponse<'a> {
     }
 
     /// Writes what is behind the elements of `record_errors`.
-    pub fn end_record_errors(&self, e: &mut Encoder, version: i16) {
+    pub fn end_record_errors(&self, e: &mut WireEncoder, version: i16) {
         if version >= 8 {
             e.nullable_string(self.error_message.as_deref());
         }
@@ -580,7 +580,7 @@ impl<'a> BatchIndexAndErrorMessage<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let batch_index = d.i32();
         let batch_index_error_message = d.nullable_string();
         d.skip_tags();
@@ -591,7 +591,7 @@ impl<'a> BatchIndexAndErrorMessage<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.batch_index);
         e.nullable_string(self.batch_index_error_message.as_deref());
         e.no_tags();
@@ -617,7 +617,7 @@ impl Default for LeaderIdAndEpoch {
 }
 
 impl LeaderIdAndEpoch {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let leader_id = d.i32();
         let leader_epoch = d.i32();
         d.skip_tags();
@@ -628,7 +628,7 @@ impl LeaderIdAndEpoch {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);
         e.no_tags();
@@ -659,7 +659,7 @@ impl<'a> NodeEndpoint<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let node_id = d.i32();
         let host = d.string();
         let port = d.i32();
@@ -674,7 +674,7 @@ impl<'a> NodeEndpoint<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.node_id);
         e.string(&self.host);
         e.i32(self.port);

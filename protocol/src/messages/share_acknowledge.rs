@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -45,7 +45,7 @@ impl<'a> ShareAcknowledgeRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> ShareAcknowledgeRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -74,7 +74,7 @@ impl<'a> ShareAcknowledgeRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.nullable_string();
         let member_id = d.nullable_string();
         let share_session_epoch = d.i32();
@@ -88,7 +88,7 @@ impl<'a> ShareAcknowledgeRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_string(self.group_id.as_deref());
         e.nullable_string(self.member_id.as_deref());
         e.i32(self.share_session_epoch);
@@ -107,7 +107,7 @@ pub struct AcknowledgeTopic {
 }
 
 impl AcknowledgeTopic {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(6, version, AcknowledgePartition::read);
         d.skip_tags();
@@ -117,7 +117,7 @@ impl AcknowledgeTopic {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, AcknowledgePartition::write);
         e.no_tags();
@@ -134,7 +134,7 @@ pub struct AcknowledgePartition {
 }
 
 impl AcknowledgePartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
         let acknowledgement_batches = d.array(18, version, AcknowledgementBatch::read);
         d.skip_tags();
@@ -144,7 +144,7 @@ impl AcknowledgePartition {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.array(
             &self.acknowledgement_batches,
@@ -167,7 +167,7 @@ pub struct AcknowledgementBatch {
 }
 
 impl AcknowledgementBatch {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let first_offset = d.i64();
         let last_offset = d.i64();
         let acknowledge_types = d.array(1, version, element::read_i8);
@@ -179,7 +179,7 @@ impl AcknowledgementBatch {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i64(self.first_offset);
         e.i64(self.last_offset);
         e.array(&self.acknowledge_types, version, element::write_i8);
@@ -211,7 +211,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -221,7 +221,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -232,7 +232,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
 
     /// Writes what is before the elements of `node_endpoints`, of which `count` are written next, and then
     /// what is behind them (`end_node_endpoints`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_node_endpoints(e, version, count);
     }
@@ -248,7 +248,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -265,7 +265,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -279,7 +279,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     }
 
     /// Writes what is before the elements of `node_endpoints`, of which `count` are written next.
-    pub fn begin_node_endpoints(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_node_endpoints(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -292,7 +292,7 @@ impl<'a> ShareAcknowledgeResponse<'a> {
     }
 
     /// Writes what is behind the elements of `node_endpoints`.
-    pub fn end_node_endpoints(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_node_endpoints(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -315,7 +315,7 @@ impl<'a> ShareAcknowledgeTopicResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(17, version, PartitionData::read);
         d.skip_tags();
@@ -326,20 +326,20 @@ impl<'a> ShareAcknowledgeTopicResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, PartitionData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.uuid(self.topic_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -368,7 +368,7 @@ impl<'a> PartitionData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -383,7 +383,7 @@ impl<'a> PartitionData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -402,7 +402,7 @@ pub struct LeaderIdAndEpoch {
 }
 
 impl LeaderIdAndEpoch {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let leader_id = d.i32();
         let leader_epoch = d.i32();
         d.skip_tags();
@@ -413,7 +413,7 @@ impl LeaderIdAndEpoch {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);
         e.no_tags();
@@ -444,7 +444,7 @@ impl<'a> NodeEndpoint<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let node_id = d.i32();
         let host = d.string();
         let port = d.i32();
@@ -459,7 +459,7 @@ impl<'a> NodeEndpoint<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.node_id);
         e.string(&self.host);
         e.i32(self.port);

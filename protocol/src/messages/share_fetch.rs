@@ -4,11 +4,11 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
 use crate::wire::Records;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -58,7 +58,7 @@ impl<'a> ShareFetchRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -68,7 +68,7 @@ impl<'a> ShareFetchRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -91,7 +91,7 @@ impl<'a> ShareFetchRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_id = d.nullable_string();
         let member_id = d.nullable_string();
         let share_session_epoch = d.i32();
@@ -113,7 +113,7 @@ impl<'a> ShareFetchRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_string(self.group_id.as_deref());
         e.nullable_string(self.member_id.as_deref());
         e.i32(self.share_session_epoch);
@@ -136,7 +136,7 @@ pub struct FetchTopic {
 }
 
 impl FetchTopic {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(10, version, FetchPartition::read);
         d.skip_tags();
@@ -146,7 +146,7 @@ impl FetchTopic {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, FetchPartition::write);
         e.no_tags();
@@ -165,7 +165,7 @@ pub struct FetchPartition {
 }
 
 impl FetchPartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
         let partition_max_bytes = d.i32();
         let acknowledgement_batches = d.array(18, version, AcknowledgementBatch::read);
@@ -177,7 +177,7 @@ impl FetchPartition {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.i32(self.partition_max_bytes);
         e.array(
@@ -201,7 +201,7 @@ pub struct AcknowledgementBatch {
 }
 
 impl AcknowledgementBatch {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let first_offset = d.i64();
         let last_offset = d.i64();
         let acknowledge_types = d.array(1, version, element::read_i8);
@@ -213,7 +213,7 @@ impl AcknowledgementBatch {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i64(self.first_offset);
         e.i64(self.last_offset);
         e.array(&self.acknowledge_types, version, element::write_i8);
@@ -231,7 +231,7 @@ pub struct ForgottenTopic {
 }
 
 impl ForgottenTopic {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -241,7 +241,7 @@ impl ForgottenTopic {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -272,7 +272,7 @@ impl<'a> ShareFetchResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -282,7 +282,7 @@ impl<'a> ShareFetchResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -293,7 +293,7 @@ impl<'a> ShareFetchResponse<'a> {
 
     /// Writes what is before the elements of `node_endpoints`, of which `count` are written next, and then
     /// what is behind them (`end_node_endpoints`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_node_endpoints(e, version, count);
     }
@@ -309,7 +309,7 @@ impl<'a> ShareFetchResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -326,7 +326,7 @@ impl<'a> ShareFetchResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -336,7 +336,7 @@ impl<'a> ShareFetchResponse<'a> {
     }
 
     /// Writes what is before the elements of `node_endpoints`, of which `count` are written next.
-    pub fn begin_node_endpoints(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_node_endpoints(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -345,7 +345,7 @@ impl<'a> ShareFetchResponse<'a> {
     }
 
     /// Writes what is behind the elements of `node_endpoints`.
-    pub fn end_node_endpoints(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_node_endpoints(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -368,7 +368,7 @@ impl<'a> ShareFetchableTopicResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(22, version, PartitionData::read);
         d.skip_tags();
@@ -379,20 +379,20 @@ impl<'a> ShareFetchableTopicResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, PartitionData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.uuid(self.topic_id);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -433,7 +433,7 @@ impl<'a> PartitionData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
@@ -456,7 +456,7 @@ impl<'a> PartitionData<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -469,7 +469,7 @@ impl<'a> PartitionData<'a> {
     }
 
     /// Writes what is before the elements of `acquired_records`, of which `count` are written next.
-    pub fn begin_acquired_records(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin_acquired_records(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
@@ -481,7 +481,7 @@ impl<'a> PartitionData<'a> {
     }
 
     /// Writes what is behind the elements of `acquired_records`.
-    pub fn end_acquired_records(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_acquired_records(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -496,7 +496,7 @@ pub struct LeaderIdAndEpoch {
 }
 
 impl LeaderIdAndEpoch {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let leader_id = d.i32();
         let leader_epoch = d.i32();
         d.skip_tags();
@@ -507,7 +507,7 @@ impl LeaderIdAndEpoch {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);
         e.no_tags();
@@ -526,7 +526,7 @@ pub struct AcquiredRecords {
 }
 
 impl AcquiredRecords {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let first_offset = d.i64();
         let last_offset = d.i64();
         let delivery_count = d.i16();
@@ -539,7 +539,7 @@ impl AcquiredRecords {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i64(self.first_offset);
         e.i64(self.last_offset);
         e.i16(self.delivery_count);
@@ -571,7 +571,7 @@ impl<'a> NodeEndpoint<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let node_id = d.i32();
         let host = d.string();
         let port = d.i32();
@@ -586,7 +586,7 @@ impl<'a> NodeEndpoint<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.node_id);
         e.string(&self.host);
         e.i32(self.port);

@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -30,7 +30,7 @@ impl<'a> ShareGroupDescribeRequest<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -40,7 +40,7 @@ impl<'a> ShareGroupDescribeRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -57,7 +57,7 @@ impl<'a> ShareGroupDescribeRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let group_ids = d.array(1, version, element::read_string);
         let include_authorized_operations = d.bool();
         d.skip_tags();
@@ -67,7 +67,7 @@ impl<'a> ShareGroupDescribeRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.group_ids, version, element::write_string);
         e.bool(self.include_authorized_operations);
         e.no_tags();
@@ -92,7 +92,7 @@ impl<'a> ShareGroupDescribeResponse<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -102,7 +102,7 @@ impl<'a> ShareGroupDescribeResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -113,7 +113,7 @@ impl<'a> ShareGroupDescribeResponse<'a> {
 
     /// Writes what is before the elements of `groups`, of which `count` are written next, and then
     /// what is behind them (`end_groups`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::Flexible);
         self.begin_groups(e, version, count);
     }
@@ -126,7 +126,7 @@ impl<'a> ShareGroupDescribeResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let groups = d.array(20, version, DescribedGroup::read);
         d.skip_tags();
@@ -137,20 +137,20 @@ impl<'a> ShareGroupDescribeResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.groups, version, DescribedGroup::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `groups`, of which `count` are written next.
-    pub fn begin_groups(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_groups(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `groups`.
-    pub fn end_groups(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_groups(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -210,7 +210,7 @@ impl<'a> DescribedGroup<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let group_id = d.string();
@@ -235,7 +235,7 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.string(&self.group_id);
@@ -249,7 +249,7 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
-    pub fn begin_members(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_members(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.string(&self.group_id);
@@ -261,7 +261,7 @@ impl<'a> DescribedGroup<'a> {
     }
 
     /// Writes what is behind the elements of `members`.
-    pub fn end_members(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_members(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.authorized_operations);
         e.no_tags();
     }
@@ -300,7 +300,7 @@ impl<'a> Member<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let member_id = d.string();
         let rack_id = d.nullable_string();
         let member_epoch = d.i32();
@@ -321,7 +321,7 @@ impl<'a> Member<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.member_id);
         e.nullable_string(self.rack_id.as_deref());
         e.i32(self.member_epoch);
@@ -354,7 +354,7 @@ impl<'a> TopicPartitions<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let topic_name = d.string();
         let partitions = d.array(4, version, element::read_i32);
@@ -367,7 +367,7 @@ impl<'a> TopicPartitions<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.string(&self.topic_name);
         e.array(&self.partitions, version, element::write_i32);
@@ -390,25 +390,25 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_partitions = d.array(19, version, TopicPartitions::read);
         d.skip_tags();
         Self { topic_partitions }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topic_partitions, version, TopicPartitions::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `topic_partitions`, of which `count` are written next.
-    pub fn begin_topic_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topic_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topic_partitions`.
-    pub fn end_topic_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topic_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -56,7 +56,7 @@ impl<'a> StopReplicaRequest<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -66,7 +66,7 @@ impl<'a> StopReplicaRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -92,7 +92,7 @@ impl<'a> StopReplicaRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let controller_id = d.i32();
         let is_kraft_controller = if version >= 4 { d.bool() } else { false };
         let controller_epoch = d.i32();
@@ -126,7 +126,7 @@ impl<'a> StopReplicaRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.controller_id);
         if version >= 4 {
             e.bool(self.is_kraft_controller);
@@ -183,7 +183,7 @@ impl<'a> StopReplicaPartitionV0<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let topic_name = d.string();
         let partition_index = d.i32();
         d.skip_tags();
@@ -193,7 +193,7 @@ impl<'a> StopReplicaPartitionV0<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.topic_name);
         e.i32(self.partition_index);
         e.no_tags();
@@ -218,7 +218,7 @@ impl<'a> StopReplicaTopicV1<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partition_indexes = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -228,7 +228,7 @@ impl<'a> StopReplicaTopicV1<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(&self.partition_indexes, version, element::write_i32);
         e.no_tags();
@@ -253,7 +253,7 @@ impl<'a> StopReplicaTopicState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = d.string();
         let partition_states = d.array(10, version, StopReplicaPartitionState::read);
         d.skip_tags();
@@ -263,7 +263,7 @@ impl<'a> StopReplicaTopicState<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic_name);
         e.array(
             &self.partition_states,
@@ -296,7 +296,7 @@ impl Default for StopReplicaPartitionState {
 }
 
 impl StopReplicaPartitionState {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let leader_epoch = d.i32();
         let delete_partition = d.bool();
@@ -308,7 +308,7 @@ impl StopReplicaPartitionState {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.i32(self.leader_epoch);
         e.bool(self.delete_partition);
@@ -334,7 +334,7 @@ impl<'a> StopReplicaResponse<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -344,7 +344,7 @@ impl<'a> StopReplicaResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -355,7 +355,7 @@ impl<'a> StopReplicaResponse<'a> {
 
     /// Writes what is before the elements of `partition_errors`, of which `count` are written next, and then
     /// what is behind them (`end_partition_errors`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 2));
         self.begin_partition_errors(e, version, count);
     }
@@ -371,7 +371,7 @@ impl<'a> StopReplicaResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let error_code = d.i16();
         let partition_errors = d.array(8, version, StopReplicaPartitionError::read);
         d.skip_tags();
@@ -382,7 +382,7 @@ impl<'a> StopReplicaResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.error_code(self.error_code);
         e.array(
             &self.partition_errors,
@@ -393,13 +393,13 @@ impl<'a> StopReplicaResponse<'a> {
     }
 
     /// Writes what is before the elements of `partition_errors`, of which `count` are written next.
-    pub fn begin_partition_errors(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partition_errors(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partition_errors`.
-    pub fn end_partition_errors(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partition_errors(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -425,7 +425,7 @@ impl<'a> StopReplicaPartitionError<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let topic_name = d.string();
         let partition_index = d.i32();
         let error_code = d.i16();
@@ -438,7 +438,7 @@ impl<'a> StopReplicaPartitionError<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.topic_name);
         e.i32(self.partition_index);
         e.error_code(self.error_code);

@@ -3,10 +3,10 @@
 
 use crate::api::ApiKey;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -55,7 +55,7 @@ impl<'a> TxnOffsetCommitRequest<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -65,7 +65,7 @@ impl<'a> TxnOffsetCommitRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -88,7 +88,7 @@ impl<'a> TxnOffsetCommitRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let transactional_id = d.string();
         let group_id = d.string();
         let producer_id = d.i64();
@@ -118,7 +118,7 @@ impl<'a> TxnOffsetCommitRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.transactional_id);
         e.string(&self.group_id);
         e.i64(self.producer_id);
@@ -161,14 +161,14 @@ impl<'a> TxnOffsetCommitRequestTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(14, version, TxnOffsetCommitRequestPartition::read);
         d.skip_tags();
         Self { name, partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -214,7 +214,7 @@ impl<'a> TxnOffsetCommitRequestPartition<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition_index = d.i32();
         let committed_offset = d.i64();
         let committed_leader_epoch = if version >= 2 { d.i32() } else { -1 };
@@ -228,7 +228,7 @@ impl<'a> TxnOffsetCommitRequestPartition<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
         e.i64(self.committed_offset);
         if version >= 2 {
@@ -257,7 +257,7 @@ impl<'a> TxnOffsetCommitResponse<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -267,7 +267,7 @@ impl<'a> TxnOffsetCommitResponse<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -278,7 +278,7 @@ impl<'a> TxnOffsetCommitResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next, and then
     /// what is behind them (`end_topics`). The message's own are not written.
-    pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {
+    pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {
         e.set_layout(Layout::of(version, 3));
         self.begin_topics(e, version, count);
     }
@@ -291,7 +291,7 @@ impl<'a> TxnOffsetCommitResponse<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
         let topics = d.array(3, version, TxnOffsetCommitResponseTopic::read);
         d.skip_tags();
@@ -302,20 +302,20 @@ impl<'a> TxnOffsetCommitResponse<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.topics, version, TxnOffsetCommitResponseTopic::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
-    pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_topics(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `topics`.
-    pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_topics(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -338,7 +338,7 @@ impl<'a> TxnOffsetCommitResponseTopic<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let name = d.string();
         let partitions = d.array(6, version, TxnOffsetCommitResponsePartition::read);
         d.skip_tags();
@@ -346,7 +346,7 @@ impl<'a> TxnOffsetCommitResponseTopic<'a> {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.name);
         e.array(
             &self.partitions,
@@ -357,13 +357,13 @@ impl<'a> TxnOffsetCommitResponseTopic<'a> {
     }
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
-    pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
+    pub fn begin_partitions(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.string(&self.name);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `partitions`.
-    pub fn end_partitions(&self, e: &mut Encoder, _version: i16) {
+    pub fn end_partitions(&self, e: &mut WireEncoder, _version: i16) {
         e.no_tags();
     }
 }
@@ -378,7 +378,7 @@ pub struct TxnOffsetCommitResponsePartition {
 }
 
 impl TxnOffsetCommitResponsePartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let partition_index = d.i32();
         let error_code = d.i16();
         d.skip_tags();
@@ -389,7 +389,7 @@ impl TxnOffsetCommitResponsePartition {
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.partition_index);
         e.error_code(self.error_code);
         e.no_tags();

@@ -4,10 +4,10 @@
 use crate::api::ApiKey;
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -57,7 +57,7 @@ impl<'a> UpdateMetadataRequest<'a> {
     pub const VERSION_MAX: i16 = 8;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -67,7 +67,7 @@ impl<'a> UpdateMetadataRequest<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -93,7 +93,7 @@ impl<'a> UpdateMetadataRequest<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let controller_id = d.i32();
         let is_kraft_controller = if version >= 8 { d.bool() } else { false };
         let mut r#type = 0;
@@ -129,7 +129,7 @@ impl<'a> UpdateMetadataRequest<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.controller_id);
         if version >= 8 {
             e.bool(self.is_kraft_controller);
@@ -194,7 +194,7 @@ impl<'a> UpdateMetadataTopicState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = d.string();
         let topic_id = if version >= 7 { d.uuid() } else { Uuid::ZERO };
         let partition_states = d.array(24, version, UpdateMetadataPartitionState::read);
@@ -206,7 +206,7 @@ impl<'a> UpdateMetadataTopicState<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.topic_name);
         if version >= 7 {
             e.uuid(self.topic_id);
@@ -259,7 +259,7 @@ impl<'a> UpdateMetadataBroker<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let id = d.i32();
         let v0_host = if version <= 0 {
             d.string()
@@ -287,7 +287,7 @@ impl<'a> UpdateMetadataBroker<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.id);
         if version <= 0 {
             e.string(&self.v0_host);
@@ -329,7 +329,7 @@ impl<'a> UpdateMetadataEndpoint<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let port = d.i32();
         let host = d.string();
         let listener = if version >= 3 {
@@ -347,7 +347,7 @@ impl<'a> UpdateMetadataEndpoint<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.port);
         e.string(&self.host);
         if version >= 3 {
@@ -397,7 +397,7 @@ impl<'a> UpdateMetadataPartitionState<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_name = if version <= 4 {
             d.string()
         } else {
@@ -429,7 +429,7 @@ impl<'a> UpdateMetadataPartitionState<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         if version <= 4 {
             e.string(&self.topic_name);
         }
@@ -463,7 +463,7 @@ impl UpdateMetadataResponse {
     pub const VERSION_MAX: i16 = 8;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -473,7 +473,7 @@ impl UpdateMetadataResponse {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -482,14 +482,14 @@ impl UpdateMetadataResponse {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let error_code = d.i16();
         d.skip_tags();
         Self { error_code }
     }
 
     /// Writes it as this version.
-    pub fn write(&self, e: &mut Encoder, _version: i16) {
+    pub fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.error_code(self.error_code);
         e.no_tags();
     }

@@ -2,7 +2,7 @@
 //! A record of the cluster's metadata, of whatever kind.
 
 use super::metadata;
-use crate::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use crate::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 
 /// A record of the cluster's metadata, of whatever kind.
 #[derive(Clone, PartialEq, Debug)]
@@ -61,7 +61,7 @@ pub enum AnyMetadataRecord<'a> {
 
 impl<'a> AnyMetadataRecord<'a> {
     /// Reads the message that has this key, as this version.
-    pub fn decode(key: i16, d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(key: i16, d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         match key {
             0 => metadata::RegisterBrokerRecord::decode(d, version)
                 .map(AnyMetadataRecord::RegisterBroker),
@@ -118,7 +118,7 @@ impl<'a> AnyMetadataRecord<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         match self {
             AnyMetadataRecord::RegisterBroker(message) => message.encode(e, version),
             AnyMetadataRecord::UnregisterBroker(message) => message.encode(e, version),

@@ -3,10 +3,10 @@
 
 use crate::ids::Uuid;
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
@@ -27,7 +27,7 @@ impl<'a> ConsumerGroupCurrentMemberAssignmentKey<'a> {
     pub const VERSION_MAX: i16 = 8;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -37,7 +37,7 @@ impl<'a> ConsumerGroupCurrentMemberAssignmentKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -54,7 +54,7 @@ impl<'a> ConsumerGroupCurrentMemberAssignmentKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         let member_id = d.string();
         Self {
@@ -63,7 +63,7 @@ impl<'a> ConsumerGroupCurrentMemberAssignmentKey<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
         e.string(&self.member_id);
     }
@@ -91,7 +91,7 @@ impl ConsumerGroupCurrentMemberAssignmentValue {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -101,7 +101,7 @@ impl ConsumerGroupCurrentMemberAssignmentValue {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -110,7 +110,7 @@ impl ConsumerGroupCurrentMemberAssignmentValue {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let member_epoch = d.i32();
         let previous_member_epoch = d.i32();
         let state = d.i8();
@@ -126,7 +126,7 @@ impl ConsumerGroupCurrentMemberAssignmentValue {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.member_epoch);
         e.i32(self.previous_member_epoch);
         e.i8(self.state);
@@ -150,7 +150,7 @@ pub struct TopicPartitions {
 }
 
 impl TopicPartitions {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -160,7 +160,7 @@ impl TopicPartitions {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -183,7 +183,7 @@ impl<'a> ConsumerGroupMemberMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 5;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -193,7 +193,7 @@ impl<'a> ConsumerGroupMemberMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -210,7 +210,7 @@ impl<'a> ConsumerGroupMemberMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         let member_id = d.string();
         Self {
@@ -219,7 +219,7 @@ impl<'a> ConsumerGroupMemberMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
         e.string(&self.member_id);
     }
@@ -271,7 +271,7 @@ impl<'a> ConsumerGroupMemberMetadataValue<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -281,7 +281,7 @@ impl<'a> ConsumerGroupMemberMetadataValue<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -307,7 +307,7 @@ impl<'a> ConsumerGroupMemberMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let instance_id = d.nullable_string();
         let rack_id = d.nullable_string();
         let client_id = d.string();
@@ -340,7 +340,7 @@ impl<'a> ConsumerGroupMemberMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_string(self.instance_id.as_deref());
         e.nullable_string(self.rack_id.as_deref());
         e.string(&self.client_id);
@@ -386,7 +386,7 @@ impl<'a> ClassicMemberMetadata<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let session_timeout_ms = d.i32();
         let supported_protocols = d.array(3, version, ClassicProtocol::read);
         d.skip_tags();
@@ -396,7 +396,7 @@ impl<'a> ClassicMemberMetadata<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.session_timeout_ms);
         e.array(&self.supported_protocols, version, ClassicProtocol::write);
         e.no_tags();
@@ -421,14 +421,14 @@ impl<'a> ClassicProtocol<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let name = d.string();
         let metadata = d.bytes();
         d.skip_tags();
         Self { name, metadata }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.name);
         e.bytes(&self.metadata);
         e.no_tags();
@@ -449,7 +449,7 @@ impl<'a> ConsumerGroupMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 3;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -459,7 +459,7 @@ impl<'a> ConsumerGroupMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -475,12 +475,12 @@ impl<'a> ConsumerGroupMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         Self { group_id }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
     }
 }
@@ -499,7 +499,7 @@ impl ConsumerGroupMetadataValue {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -509,7 +509,7 @@ impl ConsumerGroupMetadataValue {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -518,13 +518,13 @@ impl ConsumerGroupMetadataValue {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let epoch = d.i32();
         d.skip_tags();
         Self { epoch }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.epoch);
         e.no_tags();
     }
@@ -544,7 +544,7 @@ impl<'a> ConsumerGroupPartitionMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -554,7 +554,7 @@ impl<'a> ConsumerGroupPartitionMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -570,12 +570,12 @@ impl<'a> ConsumerGroupPartitionMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         Self { group_id }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
     }
 }
@@ -594,7 +594,7 @@ impl<'a> ConsumerGroupPartitionMetadataValue<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -604,7 +604,7 @@ impl<'a> ConsumerGroupPartitionMetadataValue<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -620,13 +620,13 @@ impl<'a> ConsumerGroupPartitionMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topics = d.array(23, version, TopicMetadata::read);
         d.skip_tags();
         Self { topics }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topics, version, TopicMetadata::write);
         e.no_tags();
     }
@@ -659,7 +659,7 @@ impl<'a> TopicMetadata<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let topic_name = d.string();
         let num_partitions = d.i32();
@@ -673,7 +673,7 @@ impl<'a> TopicMetadata<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.string(&self.topic_name);
         e.i32(self.num_partitions);
@@ -700,14 +700,14 @@ impl<'a> PartitionMetadata<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let partition = d.i32();
         let racks = d.array(1, version, element::read_string);
         d.skip_tags();
         Self { partition, racks }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition);
         e.array(&self.racks, version, element::write_string);
         e.no_tags();
@@ -730,7 +730,7 @@ impl<'a> ConsumerGroupTargetAssignmentMemberKey<'a> {
     pub const VERSION_MAX: i16 = 7;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -740,7 +740,7 @@ impl<'a> ConsumerGroupTargetAssignmentMemberKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -757,7 +757,7 @@ impl<'a> ConsumerGroupTargetAssignmentMemberKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         let member_id = d.string();
         Self {
@@ -766,7 +766,7 @@ impl<'a> ConsumerGroupTargetAssignmentMemberKey<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
         e.string(&self.member_id);
     }
@@ -786,7 +786,7 @@ impl ConsumerGroupTargetAssignmentMemberValue {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -796,7 +796,7 @@ impl ConsumerGroupTargetAssignmentMemberValue {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -805,13 +805,13 @@ impl ConsumerGroupTargetAssignmentMemberValue {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_partitions = d.array(18, version, TopicPartition::read);
         d.skip_tags();
         Self { topic_partitions }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(&self.topic_partitions, version, TopicPartition::write);
         e.no_tags();
     }
@@ -827,7 +827,7 @@ pub struct TopicPartition {
 }
 
 impl TopicPartition {
-    pub(crate) fn read(d: &mut Decoder<'_>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
         let partitions = d.array(4, version, element::read_i32);
         d.skip_tags();
@@ -837,7 +837,7 @@ impl TopicPartition {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.array(&self.partitions, version, element::write_i32);
         e.no_tags();
@@ -858,7 +858,7 @@ impl<'a> ConsumerGroupTargetAssignmentMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 6;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -868,7 +868,7 @@ impl<'a> ConsumerGroupTargetAssignmentMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -884,12 +884,12 @@ impl<'a> ConsumerGroupTargetAssignmentMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         Self { group_id }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
     }
 }
@@ -908,7 +908,7 @@ impl ConsumerGroupTargetAssignmentMetadataValue {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -918,7 +918,7 @@ impl ConsumerGroupTargetAssignmentMetadataValue {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -927,13 +927,13 @@ impl ConsumerGroupTargetAssignmentMetadataValue {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let assignment_epoch = d.i32();
         d.skip_tags();
         Self { assignment_epoch }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.assignment_epoch);
         e.no_tags();
     }
@@ -953,7 +953,7 @@ impl<'a> GroupMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -963,7 +963,7 @@ impl<'a> GroupMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -979,12 +979,12 @@ impl<'a> GroupMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group = d.string();
         Self { group }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group);
     }
 }
@@ -1026,7 +1026,7 @@ impl<'a> GroupMetadataValue<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1036,7 +1036,7 @@ impl<'a> GroupMetadataValue<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1057,7 +1057,7 @@ impl<'a> GroupMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let protocol_type = d.string();
         let generation = d.i32();
         let protocol = d.nullable_string();
@@ -1075,7 +1075,7 @@ impl<'a> GroupMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.protocol_type);
         e.i32(self.generation);
         e.nullable_string(self.protocol.as_deref());
@@ -1139,7 +1139,7 @@ impl<'a> MemberMetadata<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let member_id = d.string();
         let group_instance_id = if version >= 3 {
             d.nullable_string()
@@ -1165,7 +1165,7 @@ impl<'a> MemberMetadata<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.string(&self.member_id);
         if version >= 3 {
             e.nullable_string(self.group_instance_id.as_deref());
@@ -1200,7 +1200,7 @@ impl<'a> OffsetCommitKey<'a> {
     pub const VERSION_MAX: i16 = 1;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1210,7 +1210,7 @@ impl<'a> OffsetCommitKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1228,7 +1228,7 @@ impl<'a> OffsetCommitKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group = d.string();
         let topic = d.string();
         let partition = d.i32();
@@ -1239,7 +1239,7 @@ impl<'a> OffsetCommitKey<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group);
         e.string(&self.topic);
         e.i32(self.partition);
@@ -1280,7 +1280,7 @@ impl<'a> OffsetCommitValue<'a> {
     pub const VERSION_MAX: i16 = 4;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1290,7 +1290,7 @@ impl<'a> OffsetCommitValue<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1310,7 +1310,7 @@ impl<'a> OffsetCommitValue<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let offset = d.i64();
         let leader_epoch = if version >= 3 { d.i32() } else { -1 };
         let metadata = d.string();
@@ -1326,7 +1326,7 @@ impl<'a> OffsetCommitValue<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i64(self.offset);
         if version >= 3 {
             e.i32(self.leader_epoch);
@@ -1356,7 +1356,7 @@ impl<'a> ShareGroupMemberMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 10;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1366,7 +1366,7 @@ impl<'a> ShareGroupMemberMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1383,7 +1383,7 @@ impl<'a> ShareGroupMemberMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         let member_id = d.string();
         Self {
@@ -1392,7 +1392,7 @@ impl<'a> ShareGroupMemberMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
         e.string(&self.member_id);
     }
@@ -1429,7 +1429,7 @@ impl<'a> ShareGroupMemberMetadataValue<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1439,7 +1439,7 @@ impl<'a> ShareGroupMemberMetadataValue<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1458,7 +1458,7 @@ impl<'a> ShareGroupMemberMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let rack_id = d.nullable_string();
         let client_id = d.string();
         let client_host = d.string();
@@ -1472,7 +1472,7 @@ impl<'a> ShareGroupMemberMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.nullable_string(self.rack_id.as_deref());
         e.string(&self.client_id);
         e.string(&self.client_host);
@@ -1495,7 +1495,7 @@ impl<'a> ShareGroupMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 11;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1505,7 +1505,7 @@ impl<'a> ShareGroupMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1521,12 +1521,12 @@ impl<'a> ShareGroupMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         Self { group_id }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
     }
 }
@@ -1545,7 +1545,7 @@ impl ShareGroupMetadataValue {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'_>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'_>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1555,7 +1555,7 @@ impl ShareGroupMetadataValue {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1564,13 +1564,13 @@ impl ShareGroupMetadataValue {
         e.status()
     }
 
-    pub(crate) fn read(d: &mut Decoder<'_>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
         let epoch = d.i32();
         d.skip_tags();
         Self { epoch }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.i32(self.epoch);
         e.no_tags();
     }
@@ -1590,7 +1590,7 @@ impl<'a> ShareGroupPartitionMetadataKey<'a> {
     pub const VERSION_MAX: i16 = 9;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1600,7 +1600,7 @@ impl<'a> ShareGroupPartitionMetadataKey<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1616,12 +1616,12 @@ impl<'a> ShareGroupPartitionMetadataKey<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let group_id = d.string();
         Self { group_id }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.group_id);
     }
 }
@@ -1642,7 +1642,7 @@ impl<'a> ShareGroupPartitionMetadataValue<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -1652,7 +1652,7 @@ impl<'a> ShareGroupPartitionMetadataValue<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -1672,7 +1672,7 @@ impl<'a> ShareGroupPartitionMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let initialized_topics = d.array(19, version, TopicPartitionsInfo::read);
         let deleting_topics = d.array(18, version, TopicInfo::read);
         d.skip_tags();
@@ -1682,7 +1682,7 @@ impl<'a> ShareGroupPartitionMetadataValue<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.array(
             &self.initialized_topics,
             version,
@@ -1714,7 +1714,7 @@ impl<'a> TopicPartitionsInfo<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let topic_id = d.uuid();
         let topic_name = d.string();
         let partitions = d.array(4, version, element::read_i32);
@@ -1726,7 +1726,7 @@ impl<'a> TopicPartitionsInfo<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.uuid(self.topic_id);
         e.string(&self.topic_name);
         e.array(&self.partitions, version, element::write_i32);
@@ -1752,7 +1752,7 @@ impl<'a> TopicInfo<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let topic_id = d.uuid();
         let topic_name = d.string();
         d.skip_tags();
@@ -1762,7 +1762,7 @@ impl<'a> TopicInfo<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.uuid(self.topic_id);
         e.string(&self.topic_name);
         e.no_tags();

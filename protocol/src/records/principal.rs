@@ -2,10 +2,10 @@
 //! `DefaultPrincipalData`.
 
 use crate::wire::DecodeError;
-use crate::wire::Decoder;
 use crate::wire::EncodeError;
-use crate::wire::Encoder;
 use crate::wire::Layout;
+use crate::wire::WireDecoder;
+use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
@@ -27,7 +27,7 @@ impl<'a> DefaultPrincipalData<'a> {
     pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
-    pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
+    pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(DecodeError::UnsupportedVersion(version));
         }
@@ -37,7 +37,7 @@ impl<'a> DefaultPrincipalData<'a> {
     }
 
     /// Writes the message as this version.
-    pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+    pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
         if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {
             return Err(EncodeError::UnsupportedVersion(version));
         }
@@ -55,7 +55,7 @@ impl<'a> DefaultPrincipalData<'a> {
         }
     }
 
-    pub(crate) fn read(d: &mut Decoder<'a>, _version: i16) -> Self {
+    pub(crate) fn read(d: &mut WireDecoder<'a>, _version: i16) -> Self {
         let r#type = d.string();
         let name = d.string();
         let token_authenticated = d.bool();
@@ -67,7 +67,7 @@ impl<'a> DefaultPrincipalData<'a> {
         }
     }
 
-    pub(crate) fn write(&self, e: &mut Encoder, _version: i16) {
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
         e.string(&self.r#type);
         e.string(&self.name);
         e.bool(self.token_authenticated);

@@ -13,9 +13,9 @@ mod tagged;
 pub use tagged::TaggedFieldsReader;
 
 use super::varint::{unzigzag32, unzigzag64};
-use super::{DecodeError, Elements, Layout, Records};
+use super::{DecodeError, Layout, LazilyDecodedWireArray, Records};
 use crate::ids::Uuid;
-use budget::DecodeBudget;
+use budget::DecodeMemoryBudget;
 use std::borrow::Cow;
 
 /// The memory budget for arrays, per byte of the frame.
@@ -26,18 +26,18 @@ const BUDGET_PER_PEER_FRAME_BYTE: usize = 16;
 const BUDGET_BASE_BYTES: usize = 64 * 1024;
 /// Reads a frame from the beginning.
 ///
-/// Errors are kept, as described in [`wire`](super). Check [`Decoder::status`] once, after reading.
+/// Errors are kept, as described in [`wire`](super). Check [`WireDecoder::status`] once, after reading.
 #[derive(Clone, Debug)]
-pub struct Decoder<'a> {
+pub struct WireDecoder<'a> {
     rest: &'a [u8],
-    budget: DecodeBudget,
+    budget: DecodeMemoryBudget,
     elements: usize,
     unknown_tags: u32,
     layout: Layout,
     error: Option<DecodeError>,
 }
 
-impl<'a> Decoder<'a> {
+impl<'a> WireDecoder<'a> {
     /// A decoder for frames from clients. Arrays may use four times the frame's size plus 64 KiB of
     /// memory.
     #[must_use]
@@ -59,7 +59,7 @@ impl<'a> Decoder<'a> {
     pub fn with_budget(frame: &'a [u8], budget_bytes: usize) -> Self {
         Self {
             rest: frame,
-            budget: DecodeBudget::new(budget_bytes),
+            budget: DecodeMemoryBudget::new(budget_bytes),
             elements: 0,
             unknown_tags: 0,
             layout: Layout::Fixed,
@@ -67,7 +67,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Like [`Decoder::with_budget`], but each element uses `times` its size plus `beyond` bytes of
+    /// Like [`WireDecoder::with_budget`], but each element uses `times` its size plus `beyond` bytes of
     /// the budget, for memory that the caller allocates per element.
     #[must_use]
     pub fn with_weights(frame: &'a [u8], budget_bytes: usize, times: usize, beyond: usize) -> Self {
@@ -369,7 +369,7 @@ impl<'a> Decoder<'a> {
         &mut self,
         least: usize,
         version: i16,
-        read: fn(&mut Decoder<'a>, i16) -> T,
+        read: fn(&mut WireDecoder<'a>, i16) -> T,
     ) -> Vec<T> {
         let value = self.nullable_array(least, version, read);
         self.not_null(value)
@@ -380,7 +380,7 @@ impl<'a> Decoder<'a> {
         &mut self,
         least: usize,
         version: i16,
-        read: fn(&mut Decoder<'a>, i16) -> T,
+        read: fn(&mut WireDecoder<'a>, i16) -> T,
     ) -> Option<Vec<T>> {
         let count = self.len()?;
         if !self.admit(count, least, size_of::<T>()) {
@@ -402,12 +402,12 @@ impl<'a> Decoder<'a> {
         &mut self,
         least: usize,
         version: i16,
-        read: fn(&mut Decoder<'a>, i16) -> T,
-    ) -> Elements<'a, T> {
+        read: fn(&mut WireDecoder<'a>, i16) -> T,
+    ) -> LazilyDecodedWireArray<'a, T> {
         self.nullable_elements(least, version, read)
             .unwrap_or_else(|| {
                 self.fail(DecodeError::UnexpectedNull);
-                Elements::empty()
+                LazilyDecodedWireArray::empty()
             })
     }
 
@@ -416,22 +416,28 @@ impl<'a> Decoder<'a> {
         &mut self,
         least: usize,
         version: i16,
-        read: fn(&mut Decoder<'a>, i16) -> T,
-    ) -> Option<Elements<'a, T>> {
+        read: fn(&mut WireDecoder<'a>, i16) -> T,
+    ) -> Option<LazilyDecodedWireArray<'a, T>> {
         let count = self.len()?;
         if !self.fits(count, least) {
-            return Some(Elements::empty());
+            return Some(LazilyDecodedWireArray::empty());
         }
         self.elements += count;
         let bytes = self.rest;
         for _ in 0..count {
             drop(read(self, version));
             if self.error.is_some() {
-                return Some(Elements::empty());
+                return Some(LazilyDecodedWireArray::empty());
             }
         }
         let bytes = &bytes[..bytes.len() - self.rest.len()];
-        Some(Elements::new(bytes, count, version, self.layout, read))
+        Some(LazilyDecodedWireArray::new(
+            bytes,
+            count,
+            version,
+            self.layout,
+            read,
+        ))
     }
 
     /// The number of elements in all arrays that stayed in the frame.
@@ -444,7 +450,7 @@ impl<'a> Decoder<'a> {
     pub fn nullable_struct<T>(
         &mut self,
         version: i16,
-        read: fn(&mut Decoder<'a>, i16) -> T,
+        read: fn(&mut WireDecoder<'a>, i16) -> T,
     ) -> Option<T> {
         if self.i8() < 0 {
             None
@@ -457,7 +463,7 @@ impl<'a> Decoder<'a> {
     pub fn nullable_tagged_struct<T>(
         &mut self,
         version: i16,
-        read: fn(&mut Decoder<'a>, i16) -> T,
+        read: fn(&mut WireDecoder<'a>, i16) -> T,
     ) -> Option<T> {
         if self.unsigned_varint() == 0 {
             None

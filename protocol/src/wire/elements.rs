@@ -4,13 +4,13 @@
 //! This saves memory: a client can send millions of elements of two bytes, each of which would take
 //! forty bytes when decoded. Invariant: decoding the elements again cannot fail.
 
-use super::{Decoder, Layout};
+use super::{Layout, WireDecoder};
 use std::fmt;
 
-type ElementDecoder<'a, T> = fn(&mut Decoder<'a>, i16) -> T;
+type ElementDecoder<'a, T> = fn(&mut WireDecoder<'a>, i16) -> T;
 
 /// An array of `T` in a frame.
-pub struct Elements<'a, T> {
+pub struct LazilyDecodedWireArray<'a, T> {
     bytes: &'a [u8],
     count: usize,
     version: i16,
@@ -18,7 +18,7 @@ pub struct Elements<'a, T> {
     read: ElementDecoder<'a, T>,
 }
 
-impl<'a, T> Elements<'a, T> {
+impl<'a, T> LazilyDecodedWireArray<'a, T> {
     /// An array without elements.
     #[must_use]
     pub fn empty() -> Self {
@@ -64,10 +64,10 @@ impl<'a, T> Elements<'a, T> {
     /// Returns an iterator that decodes the elements.
     #[inline]
     #[must_use]
-    pub fn iter(&self) -> ElementIter<'a, T> {
-        let mut decoder = Decoder::new(self.bytes);
+    pub fn iter(&self) -> WireArrayElementIter<'a, T> {
+        let mut decoder = WireDecoder::new(self.bytes);
         decoder.set_layout(self.layout);
-        ElementIter {
+        WireArrayElementIter {
             decoder,
             left: self.count,
             version: self.version,
@@ -75,7 +75,7 @@ impl<'a, T> Elements<'a, T> {
         }
     }
 
-    /// The element before which [`ElementIter::bytes_left`] returned `bytes_left`.
+    /// The element before which [`WireArrayElementIter::bytes_left`] returned `bytes_left`.
     ///
     /// # Panics
     ///
@@ -88,39 +88,39 @@ impl<'a, T> Elements<'a, T> {
     }
 }
 
-impl<T> Clone for Elements<'_, T> {
+impl<T> Clone for LazilyDecodedWireArray<'_, T> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<T> Copy for Elements<'_, T> {}
+impl<T> Copy for LazilyDecodedWireArray<'_, T> {}
 
 /// Formatted like a `Vec` of the elements.
-impl<T: fmt::Debug> fmt::Debug for Elements<'_, T> {
+impl<T: fmt::Debug> fmt::Debug for LazilyDecodedWireArray<'_, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.iter()).finish()
     }
 }
 
-impl<'a, T> IntoIterator for &Elements<'a, T> {
+impl<'a, T> IntoIterator for &LazilyDecodedWireArray<'a, T> {
     type Item = T;
-    type IntoIter = ElementIter<'a, T>;
+    type IntoIter = WireArrayElementIter<'a, T>;
 
-    fn into_iter(self) -> ElementIter<'a, T> {
+    fn into_iter(self) -> WireArrayElementIter<'a, T> {
         self.iter()
     }
 }
 
 /// An iterator that decodes the elements of an array.
-pub struct ElementIter<'a, T> {
-    decoder: Decoder<'a>,
+pub struct WireArrayElementIter<'a, T> {
+    decoder: WireDecoder<'a>,
     left: usize,
     version: i16,
     read: ElementDecoder<'a, T>,
 }
 
-impl<T> Clone for ElementIter<'_, T> {
+impl<T> Clone for WireArrayElementIter<'_, T> {
     fn clone(&self) -> Self {
         Self {
             decoder: self.decoder.clone(),
@@ -129,7 +129,7 @@ impl<T> Clone for ElementIter<'_, T> {
     }
 }
 
-impl<T> ElementIter<'_, T> {
+impl<T> WireArrayElementIter<'_, T> {
     /// The number of remaining bytes, which identifies the next element. Frames are smaller than 2
     /// GiB.
     #[must_use]
@@ -138,7 +138,7 @@ impl<T> ElementIter<'_, T> {
     }
 }
 
-impl<T> Iterator for ElementIter<'_, T> {
+impl<T> Iterator for WireArrayElementIter<'_, T> {
     type Item = T;
 
     #[inline]
@@ -152,4 +152,4 @@ impl<T> Iterator for ElementIter<'_, T> {
     }
 }
 
-impl<T> ExactSizeIterator for ElementIter<'_, T> {}
+impl<T> ExactSizeIterator for WireArrayElementIter<'_, T> {}

@@ -1,7 +1,7 @@
 //! Writes the primitives of the wire format to a buffer.
 //!
 //! Record batches need not be in memory: the encoder writes their length and records their position
-//! as a [`FrameSplice`], so that they can be sent from a file to a socket without being copied to the
+//! as a [`ExternalBytesInsertionPoint`], so that they can be sent from a file to a socket without being copied to the
 //! frame. It also notes where a response has its throttle time, and which error codes it has, so that
 //! the server handles both in one place for all APIs.
 
@@ -12,9 +12,9 @@ use crate::ids::Uuid;
 
 /// Writes a frame. Errors are kept, as described in [`wire`](super).
 #[derive(Debug, Default)]
-pub struct Encoder {
+pub struct WireEncoder {
     bytes: Vec<u8>,
-    splices: Vec<FrameSplice>,
+    splices: Vec<ExternalBytesInsertionPoint>,
     layout: Layout,
     error: Option<EncodeError>,
     throttle_time_at: Option<usize>,
@@ -27,12 +27,12 @@ pub struct EncodedFrame {
     /// The bytes of the frame, without spliced ones.
     pub bytes: Vec<u8>,
     /// The spliced bytes, in ascending order.
-    pub splices: Vec<FrameSplice>,
+    pub splices: Vec<ExternalBytesInsertionPoint>,
 }
 
 /// Bytes that must be sent before `bytes[at]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct FrameSplice {
+pub struct ExternalBytesInsertionPoint {
     /// The position, as an index into [`EncodedFrame::bytes`].
     pub at: usize,
     /// Identifies the bytes, as in [`Records::External`].
@@ -57,7 +57,7 @@ impl EncodedFrame {
 /// The tagged fields of a struct that is being written.
 #[derive(Debug)]
 #[must_use]
-pub struct OpenTaggedFields {
+pub struct UnfinishedTaggedFieldSection {
     /// The position of their number.
     at: usize,
     count: u8,
@@ -66,12 +66,12 @@ pub struct OpenTaggedFields {
 /// A tagged field that is being written.
 #[derive(Debug)]
 #[must_use]
-pub struct OpenTaggedField {
+pub struct UnfinishedTaggedField {
     /// The position where the value begins and the size is inserted.
     at: usize,
 }
 
-impl Encoder {
+impl WireEncoder {
     /// Creates an empty encoder.
     #[must_use]
     pub fn new() -> Self {
@@ -167,7 +167,7 @@ impl Encoder {
         self.error_codes
     }
 
-    /// Returns the frame, which is complete if [`Encoder::status`] returns no error.
+    /// Returns the frame, which is complete if [`WireEncoder::status`] returns no error.
     #[must_use]
     pub fn finish(self) -> EncodedFrame {
         EncodedFrame {
@@ -319,7 +319,7 @@ impl Encoder {
             Some(Records::Bytes(bytes)) => self.bytes(bytes),
             Some(&Records::External { token, len }) => {
                 self.write_len(Some(len as usize));
-                self.splices.push(FrameSplice {
+                self.splices.push(ExternalBytesInsertionPoint {
                     at: self.bytes.len(),
                     token,
                     len,
@@ -361,7 +361,7 @@ impl Encoder {
     }
 
     /// An array whose elements are written by `write`.
-    pub fn array<T>(&mut self, elements: &[T], version: i16, write: fn(&T, &mut Encoder, i16)) {
+    pub fn array<T>(&mut self, elements: &[T], version: i16, write: fn(&T, &mut WireEncoder, i16)) {
         self.write_len(Some(elements.len()));
         for element in elements {
             write(element, self, version);
@@ -373,7 +373,7 @@ impl Encoder {
         &mut self,
         elements: Option<&[T]>,
         version: i16,
-        write: fn(&T, &mut Encoder, i16),
+        write: fn(&T, &mut WireEncoder, i16),
     ) {
         match elements {
             Some(elements) => self.array(elements, version, write),
@@ -386,7 +386,7 @@ impl Encoder {
         &mut self,
         value: Option<&T>,
         version: i16,
-        write: fn(&T, &mut Encoder, i16),
+        write: fn(&T, &mut WireEncoder, i16),
     ) {
         match value {
             None => self.i8(-1),
@@ -402,7 +402,7 @@ impl Encoder {
         &mut self,
         value: Option<&T>,
         version: i16,
-        write: fn(&T, &mut Encoder, i16),
+        write: fn(&T, &mut WireEncoder, i16),
     ) {
         match value {
             None => self.unsigned_varint(0),
@@ -435,7 +435,7 @@ impl Encoder {
 
     /// Begins the tagged fields of a struct, in the flexible layout only.
     #[inline]
-    pub fn begin_tags(&mut self) -> OpenTaggedFields {
+    pub fn begin_tags(&mut self) -> UnfinishedTaggedFieldSection {
         debug_assert_eq!(
             self.layout,
             Layout::Flexible,
@@ -443,20 +443,24 @@ impl Encoder {
         );
         let at = self.bytes.len();
         self.bytes.push(0);
-        OpenTaggedFields { at, count: 0 }
+        UnfinishedTaggedFieldSection { at, count: 0 }
     }
 
     /// Begins a tagged field, whose value the caller writes next. Tags must ascend.
-    pub fn begin_tag(&mut self, tags: &mut OpenTaggedFields, tag: u32) -> OpenTaggedField {
+    pub fn begin_tag(
+        &mut self,
+        tags: &mut UnfinishedTaggedFieldSection,
+        tag: u32,
+    ) -> UnfinishedTaggedField {
         tags.count += 1;
         self.unsigned_varint(tag);
-        OpenTaggedField {
+        UnfinishedTaggedField {
             at: self.bytes.len(),
         }
     }
 
     /// Ends a tagged field and inserts its size.
-    pub fn end_tag(&mut self, tag: OpenTaggedField) {
+    pub fn end_tag(&mut self, tag: UnfinishedTaggedField) {
         let size = self.bytes.len() - tag.at;
         let Ok(size) = u32::try_from(size) else {
             return self.fail(EncodeError::TooLong);
@@ -471,7 +475,7 @@ impl Encoder {
     }
 
     /// Ends the tagged fields of a struct.
-    pub fn end_tags(&mut self, tags: OpenTaggedFields) {
+    pub fn end_tags(&mut self, tags: UnfinishedTaggedFieldSection) {
         assert!(tags.count < 0x80, "a struct has at most 127 tagged fields");
         self.bytes[tags.at] = tags.count;
     }

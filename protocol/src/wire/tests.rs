@@ -4,8 +4,8 @@ use super::*;
 use crate::ids::Uuid;
 use proptest::prelude::*;
 
-fn encoded(layout: Layout, write: impl FnOnce(&mut Encoder)) -> Vec<u8> {
-    let mut e = Encoder::new();
+fn encoded(layout: Layout, write: impl FnOnce(&mut WireEncoder)) -> Vec<u8> {
+    let mut e = WireEncoder::new();
     e.set_layout(layout);
     write(&mut e);
     e.status().unwrap();
@@ -15,9 +15,9 @@ fn encoded(layout: Layout, write: impl FnOnce(&mut Encoder)) -> Vec<u8> {
 fn decoded<'a, T>(
     frame: &'a [u8],
     layout: Layout,
-    read: impl FnOnce(&mut Decoder<'a>) -> T,
+    read: impl FnOnce(&mut WireDecoder<'a>) -> T,
 ) -> Result<T, DecodeError> {
-    let mut d = Decoder::new(frame);
+    let mut d = WireDecoder::new(frame);
     d.set_layout(layout);
     let value = read(&mut d);
     d.expect_end()?;
@@ -100,7 +100,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(frame in proptest::collection::vec(any::<u8>(), 0..64), order in any::<[u8; 12]>()) {
         for layout in LAYOUTS {
-            let mut d = Decoder::new(&frame);
+            let mut d = WireDecoder::new(&frame);
             d.set_layout(layout);
             for step in order {
                 match step % 10 {
@@ -168,7 +168,7 @@ fn varints_that_are_too_long_are_refused() {
 
 #[test]
 fn the_first_error_is_kept() {
-    let mut d = Decoder::new(&[0, 5, b'a', 1, 2, 3]);
+    let mut d = WireDecoder::new(&[0, 5, b'a', 1, 2, 3]);
     assert_eq!(d.string(), "");
     assert_eq!(d.i32(), 0);
     assert_eq!(d.array(4, 0, element::read_i32), []);
@@ -189,7 +189,7 @@ fn lengths_are_checked() {
     assert_eq!(flexible(&long), Err(DecodeError::StringTooLong));
     assert_eq!(flexible(&[0]), Err(DecodeError::UnexpectedNull));
 
-    let mut e = Encoder::new();
+    let mut e = WireEncoder::new();
     e.string(&"a".repeat(0x8000));
     assert_eq!(e.status(), Err(EncodeError::TooLong));
 }
@@ -200,7 +200,7 @@ fn an_array_is_bounded_by_the_frame_and_the_budget() {
     let read = |budget: usize, len: usize| {
         let mut frame = frame.clone();
         frame.resize(4 + len, 0);
-        let mut d = Decoder::with_budget(&frame, budget);
+        let mut d = WireDecoder::with_budget(&frame, budget);
         let array = d.array(2, 0, |d, _| d.i16());
         d.finish(array.len())
     };
@@ -254,7 +254,7 @@ fn long_tagged_values_have_longer_sizes() {
             }
             e.end_tags(tags);
         });
-        let mut d = Decoder::new(&frame);
+        let mut d = WireDecoder::new(&frame);
         d.set_layout(Layout::Flexible);
         let mut tags = d.tags();
         for number in [0, 200] {
@@ -274,7 +274,7 @@ fn external_records_become_splices() {
             e.records(Some(&Records::Bytes(Cow::Borrowed(&[9; 300]))));
             e.i32(2);
         });
-        let mut e = Encoder::new();
+        let mut e = WireEncoder::new();
         e.set_layout(layout);
         e.i32(1);
         e.records(Some(&Records::External {
@@ -323,7 +323,7 @@ fn throttle_time_is_set_after_the_response_is_written() {
 fn written_error_codes_are_noted() {
     use crate::error::ErrorCode;
     for &written in ErrorCode::ALL {
-        let mut e = Encoder::new();
+        let mut e = WireEncoder::new();
         e.error_code(0);
         e.error_code(written.code());
         for &code in ErrorCode::ALL {
@@ -331,7 +331,7 @@ fn written_error_codes_are_noted() {
             assert_eq!(e.error_codes().contains(code), expected, "{written} {code}");
         }
     }
-    let mut e = Encoder::new();
+    let mut e = WireEncoder::new();
     e.error_code(30_000);
     assert!(e.error_codes().contains(ErrorCode::UnknownServerError));
 }

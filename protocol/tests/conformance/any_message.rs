@@ -4,7 +4,7 @@ use protocol::api::{AnyRequest, AnyResponse, ApiKey};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::records::any::AnyMetadataRecord;
 use protocol::records::{consumer_protocol, group, principal, raft, transaction};
-use protocol::wire::{DecodeError, Decoder, Encoder};
+use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
 /// Decodes a frame and encodes it again, with and without conversion to an owned message.
 pub fn recode(
@@ -14,8 +14,8 @@ pub fn recode(
     version: i16,
     frame: &[u8],
 ) -> Result<Vec<u8>, DecodeError> {
-    let mut d = Decoder::new(frame);
-    let mut e = Encoder::new();
+    let mut d = WireDecoder::new(frame);
+    let mut e = WireEncoder::new();
     macro_rules! whole {
         ($message:expr, $owned:ident => $into_owned:expr) => {{
             let message = $message?;

@@ -3,7 +3,7 @@
 
 use crate::layout::{self, Fill};
 use protocol::api::{AnyRequest, AnyResponse, ApiKey};
-use protocol::wire::{DecodeError, Decoder};
+use protocol::wire::{DecodeError, WireDecoder};
 use test_rng::Rng;
 
 const MANY: usize = 1_000;
@@ -27,7 +27,7 @@ fn long_lists_are_within_the_budget() {
             let frame = layout.frame(version, Fill::Many(MANY), &mut Rng::new(1));
             let is_from_peer = layout.kind == "response" || BETWEEN_BROKERS.contains(&key);
             let budget_bytes = frame.len() * if is_from_peer { 16 } else { 4 };
-            let mut d = Decoder::with_budget(&frame, budget_bytes);
+            let mut d = WireDecoder::with_budget(&frame, budget_bytes);
             let result: Result<(), DecodeError> = match layout.kind.as_str() {
                 "request" => AnyRequest::decode(key, &mut d, version).map(drop),
                 "response" => AnyResponse::decode(key, &mut d, version).map(drop),

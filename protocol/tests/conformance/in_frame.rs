@@ -2,7 +2,7 @@
 //! truncated frames, and on frames with a changed byte.
 
 use protocol::messages as m;
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
 use crate::layout::{self, Fill};
 use test_rng::Rng;
@@ -17,10 +17,10 @@ fn both(api: &str, version: i16, frame: &[u8]) -> Option<[Option<String>; 2]> {
         ($($module:ident :: $request:ident),* $(,)?) => {
             match api {
                 $(stringify!($request) => {
-                    let mut whole = Decoder::with_budget(frame, usize::MAX);
+                    let mut whole = WireDecoder::with_budget(frame, usize::MAX);
                     let whole = m::$module::$request::decode(&mut whole, version);
                     let in_frame =
-                        m::$module::in_frame::$request::decode(&mut Decoder::new(frame), version);
+                        m::$module::in_frame::$request::decode(&mut WireDecoder::new(frame), version);
                     Some([
                         whole.ok().map(|request| format!("{request:?}")),
                         in_frame.ok().map(|request| format!("{request:?}")),

@@ -6,7 +6,7 @@ use protocol::messages::fetch::{FetchRequest, FetchResponse};
 use protocol::messages::header::RequestHeader;
 use protocol::messages::metadata::MetadataRequest;
 use protocol::messages::produce::ProduceRequest;
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 use std::borrow::Cow;
 
 #[test]
@@ -15,9 +15,9 @@ fn unsupported_fields_are_refused() {
         transactional_id: Some(Cow::Borrowed("t")),
         ..Default::default()
     };
-    assert!(request.encode(&mut Encoder::new(), 3).is_ok());
+    assert!(request.encode(&mut WireEncoder::new(), 3).is_ok());
     assert_eq!(
-        request.encode(&mut Encoder::new(), 2),
+        request.encode(&mut WireEncoder::new(), 2),
         Err(EncodeError::NotInVersion {
             field: "transactional_id",
             version: 2
@@ -31,9 +31,9 @@ fn ignorable_fields_are_dropped() {
         max_bytes: 5,
         ..Default::default()
     };
-    let mut plain = Encoder::new();
+    let mut plain = WireEncoder::new();
     FetchRequest::default().encode(&mut plain, 2).unwrap();
-    let mut e = Encoder::new();
+    let mut e = WireEncoder::new();
     request.encode(&mut e, 2).unwrap();
     assert_eq!(e.finish(), plain.finish());
 }
@@ -44,16 +44,16 @@ fn null_is_refused_in_versions_without_it() {
         topics: None,
         ..Default::default()
     };
-    assert!(request.encode(&mut Encoder::new(), 1).is_ok());
+    assert!(request.encode(&mut WireEncoder::new(), 1).is_ok());
     assert_eq!(
-        request.encode(&mut Encoder::new(), 0),
+        request.encode(&mut WireEncoder::new(), 0),
         Err(EncodeError::UnexpectedNull {
             field: "topics",
             version: 0
         })
     );
     let frame = [0xff; 4];
-    let decode = |version| MetadataRequest::decode(&mut Decoder::new(&frame), version);
+    let decode = |version| MetadataRequest::decode(&mut WireDecoder::new(&frame), version);
     assert_eq!(decode(0), Err(DecodeError::UnexpectedNull));
     assert_eq!(decode(1).map(|request| request.topics), Ok(None));
 }
@@ -62,11 +62,11 @@ fn null_is_refused_in_versions_without_it() {
 fn unknown_versions_are_refused() {
     for version in [-1, 5, i16::MAX] {
         assert_eq!(
-            ApiVersionsResponse::decode(&mut Decoder::new(&[0; 100]), version),
+            ApiVersionsResponse::decode(&mut WireDecoder::new(&[0; 100]), version),
             Err(DecodeError::UnsupportedVersion(version))
         );
         assert_eq!(
-            ApiVersionsResponse::default().encode(&mut Encoder::new(), version),
+            ApiVersionsResponse::default().encode(&mut WireEncoder::new(), version),
             Err(EncodeError::UnsupportedVersion(version))
         );
     }
@@ -75,7 +75,7 @@ fn unknown_versions_are_refused() {
 #[test]
 fn default_tagged_fields_are_not_written() {
     // librdkafka 2.0.2 cannot read them.
-    let mut e = Encoder::new();
+    let mut e = WireEncoder::new();
     ApiVersionsResponse::default().encode(&mut e, 3).unwrap();
     assert_eq!(e.finish().bytes, [0, 0, 1, 0, 0, 0, 0, 0]);
 }
@@ -88,7 +88,7 @@ fn client_ids_have_the_fixed_layout() {
         correlation_id: 7,
         client_id: Some(Cow::Borrowed("me")),
     };
-    let mut e = Encoder::new();
+    let mut e = WireEncoder::new();
     header.encode(&mut e, 2).unwrap();
     assert_eq!(
         e.finish().bytes,

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
-use replication::control_request::{LocalReplica, ReplicaLogState, RoleAssignment};
-use replication::role_change_effects::{RoleChangeEffect, RoleKind};
-use replication::{FollowerState, LeaderState, ReplicaRole};
+use replication::control_request::{
+    LeaderAndIsrRoleAssignment, ReplicaLogOnlineStatus, ReplicaTopicIdAndLogStatus,
+};
+use replication::role_change_effects::{ReplicaRoleChangeAction, ReplicaRoleKind};
+use replication::{LocalFollowerReplicaState, LocalLeaderReplicaState, ReplicaRole};
 
 use crate::cluster::LogBackup;
 use crate::controller_interface::PartitionState;
@@ -102,21 +104,21 @@ impl BrokerProcess {
 
     /// Takes another role. Writes that wait get no acknowledgement, unless it leads again.
     pub fn change_role(&mut self, change: impl FnOnce(&mut ReplicaRole)) {
-        let before = RoleKind::of(&self.role);
+        let before = ReplicaRoleKind::of(&self.role);
         change(&mut self.role);
-        self.change_duty(before, RoleKind::of(&self.role));
+        self.change_duty(before, ReplicaRoleKind::of(&self.role));
         if self.role.leader().is_none() {
             self.writes.clear();
         }
     }
 
-    fn change_duty(&mut self, before: RoleKind, next: RoleKind) {
+    fn change_duty(&mut self, before: ReplicaRoleKind, next: ReplicaRoleKind) {
         for change in before.changes_to(next) {
             match change {
-                RoleChangeEffect::BeginLeading => self.is_coordinator = true,
-                RoleChangeEffect::EndLeading => self.is_coordinator = false,
-                RoleChangeEffect::BeginFollowing => self.awaits_epoch = false,
-                RoleChangeEffect::EndFollowing => self.awaits_epoch = true,
+                ReplicaRoleChangeAction::BeginLeading => self.is_coordinator = true,
+                ReplicaRoleChangeAction::EndLeading => self.is_coordinator = false,
+                ReplicaRoleChangeAction::BeginFollowing => self.awaits_epoch = false,
+                ReplicaRoleChangeAction::EndFollowing => self.awaits_epoch = true,
             }
         }
     }
@@ -153,7 +155,7 @@ impl Broker {
         process.filter(|process| process.paused_until <= now)
     }
 
-    pub fn leader(&self) -> Option<&LeaderState> {
+    pub fn leader(&self) -> Option<&LocalLeaderReplicaState> {
         self.process.as_ref()?.role.leader()
     }
 
@@ -170,7 +172,8 @@ impl Broker {
     fn no_role(&self) -> ReplicaRole {
         let log = self.log.range();
         let high_watermark = self.checkpoint.clamp(log.start, log.end);
-        let follower = FollowerState::new(LeaderEpoch::NONE, None, high_watermark, log.end);
+        let follower =
+            LocalFollowerReplicaState::new(LeaderEpoch::NONE, None, high_watermark, log.end);
         ReplicaRole::Following(follower)
     }
 
@@ -207,7 +210,7 @@ impl Broker {
         let (Some(process), Some(replica)) = (&self.process, self.replica()) else {
             return false;
         };
-        let assignment = RoleAssignment {
+        let assignment = LeaderAndIsrRoleAssignment {
             topic_id: None,
             epoch: state.leader_epoch,
             is_replica: state.assigned.contains(&self.me),
@@ -236,7 +239,7 @@ impl Broker {
                 }
                 let log_end = self.log.end();
                 let epoch = state.leader_epoch;
-                ReplicaRole::Following(FollowerState::new(
+                ReplicaRole::Following(LocalFollowerReplicaState::new(
                     epoch,
                     state.leader,
                     high_watermark,
@@ -250,13 +253,13 @@ impl Broker {
         true
     }
 
-    fn replica(&self) -> Option<LocalReplica> {
+    fn replica(&self) -> Option<ReplicaTopicIdAndLogStatus> {
         let process = self.process.as_ref()?;
-        Some(LocalReplica {
+        Some(ReplicaTopicIdAndLogStatus {
             topic_id: None,
             log: match self.is_offline() {
-                true => ReplicaLogState::Offline,
-                false => ReplicaLogState::Online(process.role.epoch()),
+                true => ReplicaLogOnlineStatus::Offline,
+                false => ReplicaLogOnlineStatus::Online(process.role.epoch()),
             },
         })
     }
@@ -273,7 +276,7 @@ impl Broker {
         (self.flushed, self.checkpoint) = (Offset::ZERO, Offset::ZERO);
         let (role, process) = (self.no_role(), self.process.as_mut().expect("checked"));
         if self.fault != Some(Fault::CoordinatesAfterDeletion) {
-            process.change_duty(RoleKind::of(&process.role), RoleKind::None);
+            process.change_duty(ReplicaRoleKind::of(&process.role), ReplicaRoleKind::None);
         }
         process.role = role;
         process.writes.clear();

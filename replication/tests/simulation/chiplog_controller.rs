@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::zk_control::{ControllerEvent, ControllerTermSettings, ElectionType};
+use controller::zk_control::{ControllerEvent, ElectionType, ZkControllerDecisionSettings};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use crate::controller_driver::{ControlRequest, ControllerDriver};
@@ -18,14 +18,14 @@ pub struct ChiplogController {
     pub zookeeper: ZooKeeper,
     pub present: ControllerDriver,
     pub earlier: Option<ControllerDriver>,
-    rules: ControllerTermSettings,
+    rules: ZkControllerDecisionSettings,
     registered: Vec<Option<BrokerEpoch>>,
     shutting_down: BTreeSet<BrokerEpoch>,
 }
 
 impl ChiplogController {
     pub fn new(brokers: usize, min_insync_replicas: usize) -> ChiplogController {
-        let rules = ControllerTermSettings {
+        let rules = ZkControllerDecisionSettings {
             unclean_election: false,
             has_recovery_state: true,
             deletes_topics: true,

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use controller::image::LeaderRecoveryState;
 use controller::zk_control::{
-    self, BrokerControlRequests, ControllerAction, ControllerEvent, ControllerRequestId,
-    ControllerTerm, ControllerTermSettings, IsrProposalRequest, LogEndQuery, TopicNameOrId,
+    self, ActiveZkControllerStateMachine, BrokerControlRequests, ControllerAction, ControllerEvent,
+    IsrProposalRequest, PendingControllerRequestId, ReplicaLogEndOffsetsRequest, TopicNameOrId,
+    ZkControllerDecisionSettings,
 };
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex};
@@ -32,7 +33,7 @@ pub enum ControlCommand {
     TakeRole(PartitionState),
     Stop(LeaderEpoch),
     Delete(LeaderEpoch),
-    ReportLogEnd(LogEndQuery),
+    ReportLogEnd(ReplicaLogEndOffsetsRequest),
 }
 
 pub struct ControllerDriver {
@@ -40,22 +41,26 @@ pub struct ControllerDriver {
     /// The partition in the last UpdateMetadata request.
     pub published: Option<PartitionState>,
     pub has_resigned: bool,
-    term: ControllerTerm,
+    term: ActiveZkControllerStateMachine,
     epoch: ControllerEpoch,
     /// The zxid at which the registrations were read.
     known: i64,
     /// Each with `known` at the time of its decision.
     operations: VecDeque<(ControllerAction, i64)>,
     requests: Vec<ControlRequest>,
-    proposals: BTreeMap<ControllerRequestId, AlterPartitionRequest>,
+    proposals: BTreeMap<PendingControllerRequestId, AlterPartitionRequest>,
     last_number: u64,
 }
 
 impl ControllerDriver {
-    pub fn begin(zookeeper: &mut ZooKeeper, rules: ControllerTermSettings) -> ControllerDriver {
+    pub fn begin(
+        zookeeper: &mut ZooKeeper,
+        rules: ZkControllerDecisionSettings,
+    ) -> ControllerDriver {
         zookeeper.controller_epoch.0 += 1;
         let epoch = zookeeper.controller_epoch;
-        let (term, actions) = ControllerTerm::begin(epoch, rules, zookeeper.found());
+        let (term, actions) =
+            ActiveZkControllerStateMachine::begin(epoch, rules, zookeeper.found());
         let mut driver = ControllerDriver {
             events: Vec::new(),
             published: None,
@@ -134,9 +139,9 @@ impl ControllerDriver {
         }
     }
 
-    pub fn request_id(&mut self) -> ControllerRequestId {
+    pub fn request_id(&mut self) -> PendingControllerRequestId {
         self.last_number += 1;
-        ControllerRequestId(self.last_number)
+        PendingControllerRequestId(self.last_number)
     }
 
     /// The request in flight to a broker.

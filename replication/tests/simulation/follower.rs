@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::{FetchPosition, FetchResultAction, ReplicaRole};
+use replication::{FollowerActionAfterFetch, FollowerFetchPosition, ReplicaRole};
 
 use crate::broker::Broker;
 use crate::fault::Fault;
@@ -20,12 +20,12 @@ pub struct FetchRequest {
     pub broker_epoch: BrokerEpoch,
     /// The connection: once it is closed, the response is lost.
     pub connection: u64,
-    pub position: FetchPosition,
+    pub position: FollowerFetchPosition,
 }
 
 impl Broker {
     /// The next request to the leader: a fetch, or ListOffsets if a log without leader epochs has to be truncated
-    /// first. The server decides this in `FollowerPartition::permitted`.
+    /// first. The server decides this in `ReplicaFetcherPartition::permitted`.
     pub fn fetch(&mut self, connection: u64) -> Option<Message> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &process.role else {
@@ -50,7 +50,7 @@ impl Broker {
     }
 
     /// Takes the leader's response.
-    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<FetchResultAction> {
+    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<FollowerActionAfterFetch> {
         let process = self.process.as_mut()?;
         if process.fetching != Some(fetched.fetch.connection) {
             return None;
@@ -74,9 +74,9 @@ impl Broker {
     /// makes the same calls in `Partition::step_in_range`.
     pub fn on_leader_range(
         &mut self,
-        requested: &FetchPosition,
+        requested: &FollowerFetchPosition,
         range: Range<Offset>,
-    ) -> Option<FetchResultAction> {
+    ) -> Option<FollowerActionAfterFetch> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &mut process.role else {
             return None;
@@ -88,8 +88,8 @@ impl Broker {
         Some(step)
     }
 
-    fn take_step(&mut self, step: FetchResultAction, fetched: Option<&FetchResponse>) {
-        let writes = matches!(step, FetchResultAction::Append { .. })
+    fn take_step(&mut self, step: FollowerActionAfterFetch, fetched: Option<&FetchResponse>) {
+        let writes = matches!(step, FollowerActionAfterFetch::Append { .. })
             && fetched.is_some_and(|fetched| !fetched.records.is_empty());
         if writes && self.write_to_disk().is_err() {
             return;
@@ -101,7 +101,7 @@ impl Broker {
             unreachable!("it follows");
         };
         match step {
-            FetchResultAction::Append { epoch_max } => {
+            FollowerActionAfterFetch::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch returns records");
                 let (records, leaders) = (&fetched.records, &fetched.offsets);
                 let is_later = |record: &Record| record.epoch > epoch_max && !appends_all;
@@ -112,7 +112,7 @@ impl Broker {
                 follower.on_fetched(leaders.end, self.log.range());
                 self.log.delete_before(follower.log_start(leaders.start));
             }
-            FetchResultAction::Truncate(end) => {
+            FollowerActionAfterFetch::Truncate(end) => {
                 if commits_first
                     && let Some(fetched) = fetched
                     && follower
@@ -124,14 +124,14 @@ impl Broker {
                 self.log.truncate(end);
                 follower.on_truncated(self.log.range());
             }
-            FetchResultAction::BeginAt(start) => {
+            FollowerActionAfterFetch::BeginAt(start) => {
                 self.log.begin_at(start);
                 follower.on_truncated(self.log.range());
             }
-            FetchResultAction::AwaitEpoch => process.awaits_epoch = true,
-            FetchResultAction::RequestRange
-            | FetchResultAction::Fetch
-            | FetchResultAction::Pause => {}
+            FollowerActionAfterFetch::AwaitEpoch => process.awaits_epoch = true,
+            FollowerActionAfterFetch::RequestRange
+            | FollowerActionAfterFetch::Fetch
+            | FollowerActionAfterFetch::Pause => {}
         }
         self.flushed = self.flushed.min(self.log.end());
     }

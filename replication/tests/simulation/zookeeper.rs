@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use controller::zk_control::{
-    ClusterSnapshot, ControllerAction, ControllerEvent, LiveBroker, StateWriteOutcome,
-    TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
+    ControllerAction, ControllerEvent, LiveBroker, PartitionZnodeWriteOutcome, TopicZnodeSnapshot,
+    VersionedPartitionState, ZkClusterMetadataSnapshot, ZkTopicPartition,
 };
-use controller::zookeeper::recover_from_logs::{TopicBeforeRecovery, recover_topic};
+use controller::zookeeper::recover_from_logs::{TopicMetadataBeforeZkRebuild, recover_topic};
 use controller::zookeeper::{
-    ControllerEpoch, LogCondition, LogConditions, ReplicaAssignment, ReportedLog, TopicAssignment,
-    ZkBrokerRegistration,
+    BrokerLogDataLossStatuses, ControllerEpoch, ReplicaAssignment, ReplicaLogDataLossStatus,
+    TopicAssignment, ZkBrokerRegistration, ZkRebuildReplicaLogSummary,
 };
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionEpoch, PartitionIndex, TimestampMs, Uuid};
 
@@ -32,7 +32,7 @@ pub struct ZooKeeper {
     pub brokers: Vec<LiveBroker>,
     /// The change count of each broker.
     pub change_counts: Vec<i64>,
-    topic: TopicSnapshot,
+    topic: TopicZnodeSnapshot,
     /// With the zxid of its last change.
     stored: Option<(VersionedPartitionState, i64)>,
     /// What the last two say together.
@@ -54,7 +54,7 @@ impl ZooKeeper {
             controller_epoch: ControllerEpoch(0),
             brokers: Vec::new(),
             change_counts: vec![0; brokers],
-            topic: TopicSnapshot {
+            topic: TopicZnodeSnapshot {
                 name,
                 assignment: TopicAssignment {
                     topic_id: Some(TOPIC),
@@ -80,10 +80,12 @@ impl ZooKeeper {
             features: Vec::new(),
             jmx_port: -1,
             registered_at: TimestampMs(0),
-            logs: LogConditions::all(match start {
-                BrokerStartKind::Clean => LogCondition::Intact,
-                BrokerStartKind::Unclean | BrokerStartKind::WithLoss => LogCondition::Unclean,
-                BrokerStartKind::Incomplete => LogCondition::Incomplete,
+            logs: BrokerLogDataLossStatuses::all(match start {
+                BrokerStartKind::Clean => ReplicaLogDataLossStatus::Intact,
+                BrokerStartKind::Unclean | BrokerStartKind::WithLoss => {
+                    ReplicaLogDataLossStatus::Unclean
+                }
+                BrokerStartKind::Incomplete => ReplicaLogDataLossStatus::Incomplete,
             }),
             adoptable_logs: None,
         });
@@ -132,17 +134,18 @@ impl ZooKeeper {
                     self.hides_restart = restarted.any(|it| {
                         let log = it.registration.logs.condition("t", partition.index);
                         (state.leader.is_some() && state.isr.contains(&it.id))
-                            || (log == LogCondition::Incomplete && state.eligible.contains(&it.id))
+                            || (log == ReplicaLogDataLossStatus::Incomplete
+                                && state.eligible.contains(&it.id))
                     });
                     self.zxid += 1;
                     self.stored = Some((VersionedPartitionState { state, epoch }, self.zxid));
                 }
                 let outcome = match fate {
-                    ZkWriteFate::Succeeds => StateWriteOutcome::Written(epoch),
+                    ZkWriteFate::Succeeds => PartitionZnodeWriteOutcome::Written(epoch),
                     ZkWriteFate::RequestLost | ZkWriteFate::ResponseLost => {
-                        StateWriteOutcome::Unknown
+                        PartitionZnodeWriteOutcome::Unknown
                     }
-                    ZkWriteFate::Repeated => StateWriteOutcome::Rejected,
+                    ZkWriteFate::Repeated => PartitionZnodeWriteOutcome::Rejected,
                 };
                 ControllerEvent::Written(partition, attempt, outcome)
             }
@@ -166,9 +169,9 @@ impl ZooKeeper {
     }
 
     /// Writes what `chiplog recover-zookeeper` decides for these logs.
-    pub fn recover(&mut self, logs: &[(BrokerId, ReportedLog)]) {
+    pub fn recover(&mut self, logs: &[(BrokerId, ZkRebuildReplicaLogSummary)]) {
         let before = self.stored.take().map(|(stored, _)| stored);
-        let stored = before.as_ref().map(|before| TopicBeforeRecovery {
+        let stored = before.as_ref().map(|before| TopicMetadataBeforeZkRebuild {
             assignment: self.topic.assignment.clone(),
             leader_epochs: [(partition().index, before.state.leader_epoch)].into(),
         });
@@ -188,15 +191,15 @@ impl ZooKeeper {
     }
 
     /// What a new controller reads.
-    pub fn found(&self) -> ClusterSnapshot {
+    pub fn found(&self) -> ZkClusterMetadataSnapshot {
         let states = self.stored.iter().cloned();
-        ClusterSnapshot {
+        ZkClusterMetadataSnapshot {
             brokers: self.brokers.clone(),
             topics: vec![self.topic.clone()],
             states: states
                 .map(|(stored, zxid)| (partition(), stored, zxid))
                 .collect(),
-            ..ClusterSnapshot::default()
+            ..ZkClusterMetadataSnapshot::default()
         }
     }
 }

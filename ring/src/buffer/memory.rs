@@ -13,17 +13,17 @@ const UNIT_BYTES: usize = 4096;
 /// when bytes arrive.
 const HEAP_BYTES_MAX: usize = 1 << 20;
 
-pub(super) struct BufferMemory {
+pub(super) struct RawBufferAllocation {
     start: NonNull<u8>,
     len: usize,
 }
 
 // SAFETY: the block is uniquely owned plain bytes; the heap and munmap take it from any thread.
-unsafe impl Send for BufferMemory {}
+unsafe impl Send for RawBufferAllocation {}
 // SAFETY: shared access only reads the bytes.
-unsafe impl Sync for BufferMemory {}
+unsafe impl Sync for RawBufferAllocation {}
 
-impl BufferMemory {
+impl RawBufferAllocation {
     /// # Panics
     /// If the system is out of memory, or `len` is not a multiple of 4 KiB.
     pub(super) fn new(len: usize) -> Self {
@@ -79,7 +79,7 @@ impl BufferMemory {
     }
 }
 
-impl Drop for BufferMemory {
+impl Drop for RawBufferAllocation {
     fn drop(&mut self) {
         if self.is_mapped() {
             // SAFETY: start and len are those of a mapping of ours that nothing uses any more.

@@ -4,7 +4,7 @@
 //! memory would accumulate in writing threads, while receiving threads allocate new memory.
 
 use super::CLASS_BYTES;
-use super::memory::BufferMemory;
+use super::memory::RawBufferAllocation;
 use std::cell::{Cell, RefCell};
 use std::ptr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,8 +17,8 @@ const DEFAULT_LIMIT_BYTES: usize = 256 << 20;
 const DEFAULT_CACHED_BYTES_MAX: usize = 64 << 20;
 
 /// The memory and state of a buffer. Boxed once and reused as a whole.
-pub(super) struct BufferBlock {
-    pub(super) memory: BufferMemory,
+pub(super) struct PooledBufferBlock {
+    pub(super) memory: RawBufferAllocation,
     /// Start of the contents.
     pub(super) start: usize,
     /// End of the contents.
@@ -36,35 +36,35 @@ struct BufferPoolState {
     in_use_elsewhere_bytes: AtomicUsize,
     limit_bytes: AtomicUsize,
     cached_bytes_max: AtomicUsize,
-    returned: Mutex<BlocksFreedElsewhere>,
+    returned: Mutex<BuffersReturnedByOtherThreads>,
 }
 
 #[derive(Default)]
-struct BlocksFreedElsewhere {
+struct BuffersReturnedByOtherThreads {
     #[allow(
         clippy::vec_box,
         reason = "blocks move between lists, buffers and operations"
     )]
-    blocks: Vec<Box<BufferBlock>>,
+    blocks: Vec<Box<PooledBufferBlock>>,
     bytes: usize,
     closed: bool,
 }
 
 /// The unused memory of this thread.
-struct ThreadBlockCache {
+struct ThreadLocalFreeBufferCache {
     home: &'static BufferPoolState,
     #[allow(
         clippy::vec_box,
         reason = "blocks move between lists, buffers and operations"
     )]
-    classes: [Vec<Box<BufferBlock>>; CLASS_BYTES.len()],
+    classes: [Vec<Box<PooledBufferBlock>>; CLASS_BYTES.len()],
     cached_bytes: usize,
 }
 
 thread_local! {
     /// The calling thread's account, once it exists.
     static HOME: Cell<*const BufferPoolState> = const { Cell::new(ptr::null()) };
-    static LOCAL: RefCell<ThreadBlockCache> = RefCell::new(ThreadBlockCache::new());
+    static LOCAL: RefCell<ThreadLocalFreeBufferCache> = RefCell::new(ThreadLocalFreeBufferCache::new());
 }
 
 /// The counters of the calling thread's pool.
@@ -108,12 +108,12 @@ impl BufferPoolCounters {
 
 /// Counts other memory, such as a response in a `Vec`, as in use by the pool of the thread that
 /// created this, until it is dropped on any thread.
-pub struct MemoryCharge {
+pub struct BufferPoolAccountingGuard {
     home: &'static BufferPoolState,
     bytes: usize,
 }
 
-impl MemoryCharge {
+impl BufferPoolAccountingGuard {
     /// Counts `bytes` as in use.
     pub fn new(bytes: usize) -> Self {
         let BufferPoolCounters(home) = pool();
@@ -133,20 +133,20 @@ impl MemoryCharge {
     }
 }
 
-impl Drop for MemoryCharge {
+impl Drop for BufferPoolAccountingGuard {
     fn drop(&mut self) {
         self.resize(0);
     }
 }
 
 /// An empty block of `capacity` bytes: an unused one of this thread, or a new one.
-pub(super) fn take(capacity: usize) -> Box<BufferBlock> {
+pub(super) fn take(capacity: usize) -> Box<PooledBufferBlock> {
     LOCAL.with_borrow_mut(|local| {
         local.home.account(capacity);
         let home = local.home;
         local.take(capacity).unwrap_or_else(|| {
-            Box::new(BufferBlock {
-                memory: BufferMemory::new(capacity),
+            Box::new(PooledBufferBlock {
+                memory: RawBufferAllocation::new(capacity),
                 start: 0,
                 filled: 0,
                 home,
@@ -156,7 +156,7 @@ pub(super) fn take(capacity: usize) -> Box<BufferBlock> {
 }
 
 /// Returns memory to its pool, or frees it if the pool is full or its thread has ended.
-pub(super) fn give_back(mut block: Box<BufferBlock>) {
+pub(super) fn give_back(mut block: Box<PooledBufferBlock>) {
     let home = block.home;
     home.account(block.memory.len().wrapping_neg());
     (block.start, block.filled) = (0, 0);
@@ -171,7 +171,7 @@ pub(super) fn give_back(mut block: Box<BufferBlock>) {
     let _ = LOCAL.try_with(|local| local.borrow_mut().keep(block));
 }
 
-impl BufferBlock {
+impl PooledBufferBlock {
     /// Grows mapped memory in place.
     pub(super) fn grow(&mut self, capacity: usize) {
         self.home.account(capacity - self.memory.len());
@@ -196,7 +196,7 @@ impl BufferPoolState {
         }
     }
 
-    fn accept(&self, block: Box<BufferBlock>) {
+    fn accept(&self, block: Box<PooledBufferBlock>) {
         let mut returned = self.returned();
         let bytes = returned.bytes + block.memory.len();
         let fits = bytes <= self.cached_bytes_max.load(Ordering::Relaxed);
@@ -206,12 +206,12 @@ impl BufferPoolState {
         }
     }
 
-    fn returned(&self) -> MutexGuard<'_, BlocksFreedElsewhere> {
+    fn returned(&self) -> MutexGuard<'_, BuffersReturnedByOtherThreads> {
         self.returned.lock().expect("lock poisoned")
     }
 }
 
-impl ThreadBlockCache {
+impl ThreadLocalFreeBufferCache {
     fn new() -> Self {
         let home = Box::leak(Box::new(BufferPoolState {
             in_use_here_bytes: AtomicUsize::new(0),
@@ -228,7 +228,7 @@ impl ThreadBlockCache {
         }
     }
 
-    fn take(&mut self, capacity: usize) -> Option<Box<BufferBlock>> {
+    fn take(&mut self, capacity: usize) -> Option<Box<PooledBufferBlock>> {
         let class = class_index(capacity)?;
         if self.classes[class].is_empty() {
             self.collect_returned();
@@ -238,7 +238,7 @@ impl ThreadBlockCache {
         Some(block)
     }
 
-    fn keep(&mut self, block: Box<BufferBlock>) {
+    fn keep(&mut self, block: Box<PooledBufferBlock>) {
         let bytes = self.cached_bytes + block.memory.len();
         if let Some(class) = class_index(block.memory.len())
             && bytes <= self.home.cached_bytes_max.load(Ordering::Relaxed)
@@ -258,7 +258,7 @@ impl ThreadBlockCache {
     }
 }
 
-impl Drop for ThreadBlockCache {
+impl Drop for ThreadLocalFreeBufferCache {
     fn drop(&mut self) {
         let mut returned = self.home.returned();
         returned.closed = true;

@@ -8,12 +8,12 @@
 mod file_calls;
 mod socket;
 
-use super::PollTimeout;
+use super::IoDriverWaitTimeout;
 use super::syscall::{Syscall, read_if_cached};
 use crate::descriptor::{SharedFd, owned_or_errno};
-use crate::in_flight::OperationKey;
+use crate::in_flight::IoOperationKey;
 use crate::uring_setup::UringSetupError;
-use file_calls::FileCallDispatcher;
+use file_calls::EpollFileSyscallDispatcher;
 use socket::{EpollSocket, error_of};
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -32,8 +32,8 @@ pub(super) struct EpollDriver {
     events: Vec<libc::epoll_event>,
     /// Indexed by the number of the descriptor.
     sockets: Vec<Option<EpollSocket>>,
-    file_calls: FileCallDispatcher,
-    completions: VecDeque<(OperationKey, i32)>,
+    file_calls: EpollFileSyscallDispatcher,
+    completions: VecDeque<(IoOperationKey, i32)>,
 }
 
 impl EpollDriver {
@@ -41,7 +41,7 @@ impl EpollDriver {
         let set_up = || {
             // SAFETY: epoll_create1 takes no pointers.
             let epoll = owned_or_errno(unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) })?;
-            let file_calls = FileCallDispatcher::new()?;
+            let file_calls = EpollFileSyscallDispatcher::new()?;
             register(&epoll, notifier, libc::EPOLLIN, NOTIFIER)?;
             register(
                 &epoll,
@@ -61,7 +61,7 @@ impl EpollDriver {
         })
     }
 
-    pub(super) fn submit(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) {
+    pub(super) fn submit(&mut self, key: IoOperationKey, descriptor: &SharedFd, call: Syscall) {
         let outcome = match call {
             Syscall::Connect { .. } => self.connect(key, descriptor, call),
             Syscall::Accept { .. } | Syscall::Receive { .. } | Syscall::WaitReady { .. } => {
@@ -76,7 +76,7 @@ impl EpollDriver {
     }
 
     /// A call that waits for its socket ends with ECANCELED; a call on a helper thread continues.
-    pub(super) fn cancel(&mut self, key: OperationKey, descriptor: &SharedFd) {
+    pub(super) fn cancel(&mut self, key: IoOperationKey, descriptor: &SharedFd) {
         let socket = self.sockets.get_mut(descriptor.raw() as usize);
         if let Some(Some(socket)) = socket
             && socket.unpark(key)
@@ -86,12 +86,12 @@ impl EpollDriver {
     }
 
     /// Processes events, and waits for them if no result is available.
-    pub(super) fn enter(&mut self, wait: PollTimeout) {
+    pub(super) fn enter(&mut self, wait: IoDriverWaitTimeout) {
         self.file_calls.start_writes();
         let wait = if self.completions.is_empty() {
             wait
         } else {
-            PollTimeout::No
+            IoDriverWaitTimeout::No
         };
         wait_for_events(&self.epoll, &mut self.events, wait);
         for n in 0..self.events.len() {
@@ -112,14 +112,14 @@ impl EpollDriver {
         self.completions.len()
     }
 
-    pub(super) fn next_completion(&mut self) -> Option<(OperationKey, i32)> {
+    pub(super) fn next_completion(&mut self) -> Option<(IoOperationKey, i32)> {
         self.completions.pop_front()
     }
 
     /// Returns the result of the call, or stores the call until its socket is ready.
     fn try_or_park(
         &mut self,
-        key: OperationKey,
+        key: IoOperationKey,
         descriptor: &SharedFd,
         call: Syscall,
     ) -> Option<i32> {
@@ -131,7 +131,12 @@ impl EpollDriver {
 
     /// Registers the socket only after the connect has started: epoll would report it as hung up
     /// before.
-    fn connect(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) -> Option<i32> {
+    fn connect(
+        &mut self,
+        key: IoOperationKey,
+        descriptor: &SharedFd,
+        call: Syscall,
+    ) -> Option<i32> {
         match socket::begin_connect(descriptor, call) {
             Some(outcome) => Some(outcome),
             None => self.try_or_park(key, descriptor, call),
@@ -181,14 +186,21 @@ static HAS_NANOSECONDS: AtomicBool = AtomicBool::new(true);
 /// The number of epoll_pwait2, the same on all architectures.
 const SYS_EPOLL_PWAIT2: libc::c_long = 441;
 
-fn wait_for_events(epoll: &OwnedFd, events: &mut Vec<libc::epoll_event>, wait: PollTimeout) {
+fn wait_for_events(
+    epoll: &OwnedFd,
+    events: &mut Vec<libc::epoll_event>,
+    wait: IoDriverWaitTimeout,
+) {
     events.clear();
     let left = match wait {
-        PollTimeout::No => Some(Duration::ZERO),
-        PollTimeout::Until(deadline) => Some(deadline.saturating_duration_since(Instant::now())),
-        PollTimeout::Forever => None,
+        IoDriverWaitTimeout::No => Some(Duration::ZERO),
+        IoDriverWaitTimeout::Until(deadline) => {
+            Some(deadline.saturating_duration_since(Instant::now()))
+        }
+        IoDriverWaitTimeout::Forever => None,
     };
-    let precise = matches!(wait, PollTimeout::Until(_)) && HAS_NANOSECONDS.load(Ordering::Relaxed);
+    let precise =
+        matches!(wait, IoDriverWaitTimeout::Until(_)) && HAS_NANOSECONDS.load(Ordering::Relaxed);
     let got = match left {
         Some(left) if precise => wait_nanoseconds(epoll, events, left),
         _ => wait_milliseconds(epoll, events, left),

@@ -5,10 +5,10 @@
 
 mod chains;
 
-use super::PollTimeout;
+use super::IoDriverWaitTimeout;
 use super::syscall::{Syscall, read_if_cached};
 use crate::descriptor::SharedFd;
-use crate::in_flight::OperationKey;
+use crate::in_flight::IoOperationKey;
 use crate::uring_setup::{UringSetupError, UringTaskWorkMode, set_up};
 use chains::DiskOperationQueues;
 use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
@@ -31,7 +31,7 @@ pub(super) struct UringDriver {
     ring: IoUring,
     chains: DiskOperationQueues,
     /// Results that needed no operation of the ring.
-    immediate: VecDeque<(OperationKey, i32)>,
+    immediate: VecDeque<(IoOperationKey, i32)>,
     /// Operations that did not fit into the queue because the kernel accepts no more until its
     /// completions are taken; submitted first, in order.
     backlog: VecDeque<squeue::Entry>,
@@ -63,7 +63,7 @@ impl UringDriver {
         })
     }
 
-    pub(super) fn submit(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) {
+    pub(super) fn submit(&mut self, key: IoOperationKey, descriptor: &SharedFd, call: Syscall) {
         let entry = entry(Fd(descriptor.raw()), call).user_data(key.user_data());
         let Some(disk) = descriptor.disk() else {
             return self.push(entry);
@@ -75,7 +75,7 @@ impl UringDriver {
     }
 
     /// An operation on a file continues if it was submitted.
-    pub(super) fn cancel(&mut self, key: OperationKey, descriptor: &SharedFd) {
+    pub(super) fn cancel(&mut self, key: IoOperationKey, descriptor: &SharedFd) {
         if descriptor.disk().is_none() {
             self.push_cancel(key.user_data());
         } else if self.chains.remove(key) {
@@ -84,14 +84,14 @@ impl UringDriver {
     }
 
     /// Submits queued operations, and waits if no completion is available.
-    pub(super) fn enter(&mut self, wait: PollTimeout) {
+    pub(super) fn enter(&mut self, wait: IoDriverWaitTimeout) {
         self.arm_notifier();
         self.push_backlog();
         self.push_chains();
         let is_behind = !self.backlog.is_empty() || self.chains.has_next();
         let ready = self.completions() > 0 || is_behind;
         if !ready || !self.ring.submission().is_empty() {
-            self.hand_over(if ready { PollTimeout::No } else { wait });
+            self.hand_over(if ready { IoDriverWaitTimeout::No } else { wait });
         }
     }
 
@@ -101,7 +101,7 @@ impl UringDriver {
     }
 
     /// The next completion, unless it is for the driver itself.
-    pub(super) fn next_completion(&mut self) -> Option<(OperationKey, i32)> {
+    pub(super) fn next_completion(&mut self) -> Option<(IoOperationKey, i32)> {
         if let Some(outcome) = self.immediate.pop_front() {
             return Some(outcome);
         }
@@ -113,7 +113,7 @@ impl UringDriver {
                 None
             }
             key => {
-                let key = OperationKey::from_user_data(key);
+                let key = IoOperationKey::from_user_data(key);
                 self.chains.on_completion(key);
                 Some((key, entry.result()))
             }
@@ -131,8 +131,8 @@ impl UringDriver {
     pub(super) fn enter_at_end(&mut self, deadline: Instant) {
         self.push_backlog();
         match self.immediate.is_empty() {
-            true => self.hand_over(PollTimeout::Until(deadline)),
-            false => self.hand_over(PollTimeout::No),
+            true => self.hand_over(IoDriverWaitTimeout::Until(deadline)),
+            false => self.hand_over(IoDriverWaitTimeout::No),
         }
     }
 
@@ -155,7 +155,7 @@ impl UringDriver {
             if self.try_push(&entry) {
                 return;
             }
-            self.hand_over(PollTimeout::No);
+            self.hand_over(IoDriverWaitTimeout::No);
             if self.try_push(&entry) {
                 return;
             }
@@ -205,15 +205,15 @@ impl UringDriver {
     }
 
     /// Submits the queue, and waits. Completions stay in the queue.
-    fn hand_over(&mut self, wait: PollTimeout) {
+    fn hand_over(&mut self, wait: IoDriverWaitTimeout) {
         let queued = self.ring.submission().len() as u32;
-        let waits = wait != PollTimeout::No;
+        let waits = wait != IoDriverWaitTimeout::No;
         let mut flags = EnterFlags::empty();
         if waits || self.ring.submission().cq_overflow() {
             flags |= EnterFlags::GETEVENTS;
         }
         let submitter = self.ring.submitter();
-        let entered = if let PollTimeout::Until(deadline) = wait {
+        let entered = if let IoDriverWaitTimeout::Until(deadline) = wait {
             let left = Timespec::from(deadline.saturating_duration_since(Instant::now()));
             let args = SubmitArgs::new().timespec(&left);
             flags |= EnterFlags::EXT_ARG;

@@ -12,7 +12,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair
 use inputs::{SampleCertificate, der, find, parts, sample_certificates};
 use libfuzzer_sys::fuzz_target;
 use rustls_pki_types::{CertificateDer, UnixTime};
-use security::tls::{PeerRole, TrustedCertificates};
+use security::tls::{TlsPeerRole, TrustedCertificates};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// A time in 2033.
@@ -41,7 +41,7 @@ fuzz_target!(|input: &[u8]| {
     if chain.len() < 2 {
         return;
     }
-    if is_accepted(&ROOT, &chain, PeerRole::Client, None) {
+    if is_accepted(&ROOT, &chain, TlsPeerRole::Client, None) {
         let own = parsed(&chain[0]);
         let signed = own.tbs_certificate.as_ref();
         assert!(SAMPLES.iter().any(|it| find(&it.der, signed).is_some()));
@@ -53,7 +53,7 @@ fuzz_target!(|input: &[u8]| {
     }
     let (sent, anchor) = chain.split_at(chain.len() - 1);
     let trusted = TrustedCertificates::new(anchor);
-    if !is_accepted(&trusted, sent, PeerRole::Server, Some(&host)) {
+    if !is_accepted(&trusted, sent, TlsPeerRole::Server, Some(&host)) {
         return;
     }
     let (own, anchor) = (parsed(&sent[0]), parsed(&anchor[0]));
@@ -67,7 +67,7 @@ fuzz_target!(|input: &[u8]| {
 fn is_accepted(
     trusted: &TrustedCertificates,
     chain: &[CertificateDer<'_>],
-    peer: PeerRole,
+    peer: TlsPeerRole,
     host: Option<&str>,
 ) -> bool {
     let now = UnixTime::since_unix_epoch(Duration::from_secs(NOW_SECONDS as u64));

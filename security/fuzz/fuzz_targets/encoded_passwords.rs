@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use security::password_encoder::{self, EncodingParameters};
+use security::password_encoder::{self, PasswordEncoderParameters};
 use security::secret::Secret;
 
 /// Iterations that are allowed, but would take much of a fuzzer's time. The seeds have 1024.
@@ -25,7 +25,7 @@ fuzz_target!(|input: &[u8]| {
         assert!(has_cbc || password.0 == "pass,wörd:𝄞");
     }
     let cipher = ["AES/CBC/PKCS5Padding", "AES/GCM/NoPadding"][input.len() % 2];
-    let parameters = EncodingParameters::new(None, cipher, 128, 1).expect("they are valid");
+    let parameters = PasswordEncoderParameters::new(None, cipher, 128, 1).expect("they are valid");
     let password = Secret(text.into_owned());
     let encoded = parameters.encode(&secret, &password);
     assert_eq!(password_encoder::decode(&secret, &encoded), Ok(password));

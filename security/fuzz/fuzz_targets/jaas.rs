@@ -5,7 +5,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
-use text::jaas::{self, LoginModule};
+use text::jaas::{self, JaasLoginModuleEntry};
 
 const OPTIONS: &str = "-Djava.security.auth.login.config=/jaas -Da=b";
 
@@ -34,7 +34,7 @@ fuzz_target!(|input: &[u8]| {
     }
 });
 
-fn written(module: &LoginModule) -> String {
+fn written(module: &JaasLoginModuleEntry) -> String {
     let quoted = |text: &str| {
         let escaped = text.replace('\\', r"\\").replace('"', "\\\"");
         format!("\"{}\"", escaped.replace('\n', r"\n"))

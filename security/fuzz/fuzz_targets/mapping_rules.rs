@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use security::tls::{PrincipalError, SslPrincipalMapper};
+use security::tls::{SslPrincipalMappingError, SslPrincipalMapper};
 
 fuzz_target!(|input: &[u8]| {
     let input = String::from_utf8_lossy(input);
@@ -13,7 +13,7 @@ fuzz_target!(|input: &[u8]| {
         return;
     };
     let expected = match mapper.name(subject) {
-        Err(PrincipalError::NoRule(_)) => Ok(subject.to_owned()),
+        Err(SslPrincipalMappingError::NoRule(_)) => Ok(subject.to_owned()),
         other => other,
     };
     let extended = SslPrincipalMapper::parse(&format!("{rules},DEFAULT"));

@@ -8,11 +8,11 @@ use std::sync::LazyLock;
 
 use inputs::{find, parts, with_nonce, without_size};
 use libfuzzer_sys::fuzz_target;
-use security::sasl::{ClientLogin, JaasFile, LoginStep, SaslClient, SaslClientSettings};
+use security::sasl::{SaslClientLoginStateMachine, JaasFile, SaslClientLoginStepResult, SaslMechanismAndCredentials, SaslClientSettings};
 
 const PASSWORD_ENTRY: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required username=ann password=secret;";
 
-static CLIENTS: LazyLock<[SaslClient; 3]> = LazyLock::new(|| {
+static CLIENTS: LazyLock<[SaslMechanismAndCredentials; 3]> = LazyLock::new(|| {
     let module = security::oauth::LOGIN_MODULE;
     let unsigned = format!("{module} required unsecuredLoginStringClaim_sub=ann;");
     [
@@ -25,7 +25,7 @@ static CLIENTS: LazyLock<[SaslClient; 3]> = LazyLock::new(|| {
 fuzz_target!(|input: &[u8]| {
     let [choice, rest @ ..] = input else { return };
     let client = &CLIENTS[usize::from(*choice) % CLIENTS.len()];
-    let (mut login, mut request) = ClientLogin::begin(client, "fuzz");
+    let (mut login, mut request) = SaslClientLoginStateMachine::begin(client, "fuzz");
     for part in parts(rest) {
         let [kind, rest @ ..] = part else { continue };
         if has_slow_iterations(rest) {
@@ -33,25 +33,25 @@ fuzz_target!(|input: &[u8]| {
         }
         let sent = without_size(&request);
         match login.on_response(&response(sent, *kind, &with_nonce(rest, sent))) {
-            Ok(LoginStep::Send(next)) => request = next,
-            Ok(LoginStep::Done(session)) => {
+            Ok(SaslClientLoginStepResult::Send(next)) => request = next,
+            Ok(SaslClientLoginStepResult::Done(session)) => {
                 assert!(!client.mechanism().name().starts_with("SCRAM"));
                 assert!(session.reauthenticate_after <= session.lifetime);
-                (login, request) = ClientLogin::reauthenticate(client, "fuzz", &session);
+                (login, request) = SaslClientLoginStateMachine::reauthenticate(client, "fuzz", &session);
             }
             Err(error) => return assert!(!error.to_string().contains(char::is_control)),
         }
     }
 });
 
-fn client(mechanism: &str, entry: &str) -> SaslClient {
+fn client(mechanism: &str, entry: &str) -> SaslMechanismAndCredentials {
     let lookup = |key: &str| match key {
         "sasl.mechanism" => Some(mechanism.to_owned()),
         "sasl.jaas.config" => Some(entry.to_owned()),
         _ => None,
     };
     let settings = SaslClientSettings::parse(&lookup, &JaasFile::default());
-    SaslClient::load(&settings.expect("they are valid")).expect("they name no file")
+    SaslMechanismAndCredentials::load(&settings.expect("they are valid")).expect("they name no file")
 }
 
 /// A response with the correlation id of the request.

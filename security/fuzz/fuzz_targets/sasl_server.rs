@@ -11,8 +11,8 @@ use libfuzzer_sys::fuzz_target;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use security::principal::KafkaPrincipal;
 use security::sasl::{
-    CredentialQuery, JaasFile, SaslServer, SaslServerContext, SaslServerSession,
-    SaslServerSettings, SaslSessionStep, ScramCredential,
+    ScramCredentialQuery, JaasFile, SharedSaslListenerMechanisms, SaslClockAndApiVersionsSource, SaslServerSession,
+    SaslServerSettings, SaslServerFrameAction, ScramCredential,
 };
 
 const MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER";
@@ -20,7 +20,7 @@ const PLAIN_ENTRY: &str = "org.apache.kafka.common.security.plain.PlainLoginModu
 const SESSION: Duration = Duration::from_secs(3);
 const BETWEEN_FRAMES: Duration = Duration::from_millis(600);
 
-static SERVER: LazyLock<SaslServer> = LazyLock::new(|| {
+static SERVER: LazyLock<SharedSaslListenerMechanisms> = LazyLock::new(|| {
     let lookup = |key: &str| match key {
         "sasl.enabled.mechanisms" => Some(MECHANISMS.to_owned()),
         "connections.max.reauth.ms" => Some(SESSION.as_millis().to_string()),
@@ -31,14 +31,14 @@ static SERVER: LazyLock<SaslServer> = LazyLock::new(|| {
         _ => None,
     };
     let settings = SaslServerSettings::parse("IN", &lookup, &JaasFile::default());
-    SaslServer::load(&settings.expect("they are valid")).expect("they name no file")
+    SharedSaslListenerMechanisms::load(&settings.expect("they are valid")).expect("they name no file")
 });
 
 struct FuzzContext {
     now: Instant,
 }
 
-impl SaslServerContext for FuzzContext {
+impl SaslClockAndApiVersionsSource for FuzzContext {
     fn now(&self) -> Instant {
         self.now
     }
@@ -64,19 +64,19 @@ fuzz_target!(|input: &[u8]| {
         let frame = frame(*kind, &with_nonce(rest, &challenge));
         context.now += BETWEEN_FRAMES;
         let step = session.on_frame(&frame, &context);
-        assert!(!has_failed || matches!(step, SaslSessionStep::Fail(None, _)));
+        assert!(!has_failed || matches!(step, SaslServerFrameAction::Fail(None, _)));
         match step {
-            SaslSessionStep::Serve => {
+            SaslServerFrameAction::Serve => {
                 assert!(
                     login
                         .as_ref()
                         .is_some_and(|(_, at)| context.now < *at + SESSION)
                 );
             }
-            SaslSessionStep::LookUp(query) => {
+            SaslServerFrameAction::LookUp(query) => {
                 challenge = without_size(&session.on_credential(credential(&query))).to_vec();
             }
-            SaslSessionStep::Authenticated(_, principal) => {
+            SaslServerFrameAction::Authenticated(_, principal) => {
                 let proof = format!("\0{}\0secret", principal.name());
                 let has_password =
                     principal.name() == "ann" && find(&frame, proof.as_bytes()).is_some();
@@ -86,10 +86,10 @@ fuzz_target!(|input: &[u8]| {
                 assert!(login.is_none_or(|(before, _)| before == principal));
                 login = Some((principal, context.now));
             }
-            SaslSessionStep::Respond(response) | SaslSessionStep::Reject(response, _) => {
+            SaslServerFrameAction::Respond(response) | SaslServerFrameAction::Reject(response, _) => {
                 assert!(!without_size(&response).is_empty() && !session.is_open());
             }
-            SaslSessionStep::Fail(..) | SaslSessionStep::Expired(_) => has_failed = true,
+            SaslServerFrameAction::Fail(..) | SaslServerFrameAction::Expired(_) => has_failed = true,
         }
     }
 });
@@ -104,7 +104,7 @@ fn frame(kind: u8, rest: &[u8]) -> Vec<u8> {
     }
 }
 
-fn credential(query: &CredentialQuery) -> Option<ScramCredential> {
+fn credential(query: &ScramCredentialQuery) -> Option<ScramCredential> {
     (query.name == "ann").then(|| ScramCredential {
         principal: KafkaPrincipal::user("ann"),
         expires_at_ms: None,

@@ -7,13 +7,13 @@ use std::sync::LazyLock;
 
 use inputs::{der, pem, sample_certificates};
 use libfuzzer_sys::fuzz_target;
-use security::tls::{ServerTls, TlsSettings};
+use security::tls::{TlsServerContext, TlsSettings};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 const ED25519: &[u8] = b"\x30\x05\x06\x03\x2b\x65\x70";
 const TIME: &[u8] = b"\x17\x0d200101000000Z";
 
-static SERVER: LazyLock<ServerTls> = LazyLock::new(|| {
+static SERVER: LazyLock<TlsServerContext> = LazyLock::new(|| {
     let own = sample_certificates().next().expect("there are samples");
     let lookup = |key: &str| match key {
         "ssl.keystore.type" => Some("PEM".to_owned()),
@@ -22,7 +22,7 @@ static SERVER: LazyLock<ServerTls> = LazyLock::new(|| {
         _ => None,
     };
     let settings = TlsSettings::parse(&lookup).expect("they are valid");
-    ServerTls::load(&settings).expect("they name no file")
+    TlsServerContext::load(&settings).expect("they name no file")
 });
 
 fuzz_target!(|input: &[u8]| {

@@ -13,7 +13,7 @@ use rustls::crypto::cipher::{self, make_tls12_aad};
 use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, UnbufferedStatus};
 use rustls::{ConnectionTrafficSecrets, ProtocolVersion};
-use security::tls::{ClientTls, ServerTls, TlsFailure, TlsRecordLayer, TlsSettings};
+use security::tls::{TlsClientContext, TlsServerContext, TlsFailure, TlsRecordLayer, TlsSettings};
 
 const APPLICATION_DATA: u8 = 23;
 /// The bits of an action: the peer first changes its key, a bit of the record is changed, data is sent back.
@@ -25,7 +25,7 @@ const RESPOND: u8 = 4;
 type SendingKey = (u64, ConnectionTrafficSecrets);
 
 /// Both ends for TLS 1.2 and for TLS 1.3.
-static ENDS: LazyLock<[(ClientTls, ServerTls); 2]> = LazyLock::new(|| {
+static ENDS: LazyLock<[(TlsClientContext, TlsServerContext); 2]> = LazyLock::new(|| {
     let sample = |name| sample_certificates().find(|it| it.name == name).unwrap();
     let (own, root) = (sample("plain"), sample("root"));
     let tls12 = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
@@ -38,7 +38,7 @@ static ENDS: LazyLock<[(ClientTls, ServerTls); 2]> = LazyLock::new(|| {
             "ssl.cipher.suites" => Some(suite.to_owned()),
             _ => None,
         });
-        let server = ServerTls::load(&settings.unwrap()).unwrap();
+        let server = TlsServerContext::load(&settings.unwrap()).unwrap();
         (server.client().unwrap(), server)
     })
 });
@@ -137,7 +137,7 @@ fn sealed(key: &mut SendingKey, is_tls13: bool, kind: u8, plaintext: &[u8]) -> V
 }
 
 fn connected(
-    (client, server): &(ClientTls, ServerTls),
+    (client, server): &(TlsClientContext, TlsServerContext),
 ) -> (UnbufferedClientConnection, UnbufferedServerConnection) {
     let name = client.server_name("kafka.test").unwrap();
     let mut client = UnbufferedClientConnection::new(client.config(), name).unwrap();

@@ -10,7 +10,7 @@ use data_encoding::BASE64URL_NOPAD;
 use inputs::find;
 use libfuzzer_sys::fuzz_target;
 use protocol::scram_formatter::ScramMechanism;
-use security::oauth::{OAuthServer, OAuthStep, OAuthTokenValidator, OAuthValidatorSettings};
+use security::oauth::{OAuthBearerServerExchange, OAuthBearerServerStepResult, OAuthTokenValidator, OAuthValidatorSettings};
 
 const NOW_MS: i64 = 2_000_000;
 const CLOCK_SKEW_MS: i64 = 30_000;
@@ -61,20 +61,20 @@ fn validator(keys: &str, audience: &str) -> OAuthTokenValidator {
 
 /// The user whom the message proves.
 fn user(validator: &OAuthTokenValidator, message: &[u8]) -> Option<String> {
-    let mut server = OAuthServer::new(validator.clone());
+    let mut server = OAuthBearerServerExchange::new(validator.clone());
     match server.step(message, NOW_MS) {
-        OAuthStep::Authenticated {
+        OAuthBearerServerStepResult::Authenticated {
             user,
             expires_at_ms,
         } => {
             assert!(!user.is_empty() && expires_at_ms > NOW_MS - CLOCK_SKEW_MS);
             Some(user)
         }
-        OAuthStep::Challenge(_) => {
+        OAuthBearerServerStepResult::Challenge(_) => {
             let next = server.step(message, NOW_MS);
-            assert!(matches!(next, OAuthStep::Failed { .. }));
+            assert!(matches!(next, OAuthBearerServerStepResult::Failed { .. }));
             None
         }
-        OAuthStep::Failed { .. } => None,
+        OAuthBearerServerStepResult::Failed { .. } => None,
     }
 }

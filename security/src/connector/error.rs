@@ -2,12 +2,12 @@
 
 use std::io::{self, ErrorKind};
 
-use crate::sasl::{LoginError, SaslSettingsError};
+use crate::sasl::{SaslClientLoginError, SaslSettingsError};
 use crate::tls::TlsConfigError;
 
 /// A client's security settings cannot be used. The message names key and cause, and no secret.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum ConnectorSettingsError {
+pub enum ClientSecuritySettingsError {
     /// The value of `security.protocol` is none of Kafka's.
     #[error("security.protocol: '{0}' is none of PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL")]
     UnknownProtocol(String),
@@ -24,7 +24,7 @@ pub enum ConnectorSettingsError {
 /// It is returned inside an [`io::Error`], because any call may cause it: with TLS 1.3 a broker refuses a client's
 /// certificate after the client has finished the handshake.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum AuthenticationError {
+pub enum ClientSideAuthenticationError {
     /// The TLS handshake failed, for this reason.
     #[error("SSL handshake failed: {0}")]
     Tls(String),
@@ -33,18 +33,18 @@ pub enum AuthenticationError {
     TlsRequired,
     /// The SASL login failed.
     #[error(transparent)]
-    Sasl(LoginError),
+    Sasl(SaslClientLoginError),
 }
 
-impl AuthenticationError {
+impl ClientSideAuthenticationError {
     /// Returns the cause of `error`, if it is one of these.
     pub fn of(error: &io::Error) -> Option<&Self> {
         error.get_ref()?.downcast_ref()
     }
 }
 
-impl From<AuthenticationError> for io::Error {
-    fn from(error: AuthenticationError) -> Self {
+impl From<ClientSideAuthenticationError> for io::Error {
+    fn from(error: ClientSideAuthenticationError) -> Self {
         io::Error::new(ErrorKind::PermissionDenied, error)
     }
 }

@@ -4,11 +4,12 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use super::error::{AuthenticationError, closed_during};
+use super::error::{ClientSideAuthenticationError, closed_during};
 use super::partial_frame::PartialFrame;
-use super::transport::ClientTransport;
+use super::transport::PlainOrTlsClientSocket;
 use crate::sasl::{
-    ClientLogin, LOGIN_RESPONSE_BYTES_MAX, LoginError, LoginStep, SaslClient, SaslClientSession,
+    LOGIN_RESPONSE_BYTES_MAX, SaslClientLoginError, SaslClientLoginStateMachine,
+    SaslClientLoginStepResult, SaslClientSessionLifetime, SaslMechanismAndCredentials,
 };
 
 /// Called whenever the timeout of a blocking socket has passed, with the time waited so far. If it returns false,
@@ -17,41 +18,43 @@ pub type TimeoutCallback<'a> = &'a dyn Fn(Duration) -> bool;
 
 /// A connection that reads and writes like its socket, except that written bytes are only sure to be sent after
 /// `flush`.
-pub struct ClientStream {
-    transport: ClientTransport,
-    sasl: Option<Box<SaslConnectionState>>,
+pub struct BlockingClientStream {
+    transport: PlainOrTlsClientSocket,
+    sasl: Option<Box<SaslClientConnectionState>>,
 }
 
-struct SaslConnectionState {
-    client: SaslClient,
+struct SaslClientConnectionState {
+    client: SaslMechanismAndCredentials,
     client_id: String,
     /// The login that is under way.
-    login: Option<LoginInProgress>,
+    login: Option<SaslClientLoginInProgress>,
     /// The result of the last login, and when it was complete.
-    session: Option<(SaslClientSession, Instant)>,
+    session: Option<(SaslClientSessionLifetime, Instant)>,
 }
 
-struct LoginInProgress {
-    exchange: ClientLogin,
+struct SaslClientLoginInProgress {
+    exchange: SaslClientLoginStateMachine,
     unsent: Vec<u8>,
     response: PartialFrame,
 }
 
-impl ClientStream {
+impl BlockingClientStream {
     /// A connection without TLS and SASL.
     pub fn plain(socket: TcpStream) -> Self {
-        Self::new(ClientTransport::plain(socket), None, "")
+        Self::new(PlainOrTlsClientSocket::plain(socket), None, "")
     }
 
     pub(super) fn new(
-        transport: ClientTransport,
-        sasl: Option<&SaslClient>,
+        transport: PlainOrTlsClientSocket,
+        sasl: Option<&SaslMechanismAndCredentials>,
         client_id: &str,
     ) -> Self {
-        let state = |client: &SaslClient| SaslConnectionState {
+        let state = |client: &SaslMechanismAndCredentials| SaslClientConnectionState {
             client: client.clone(),
             client_id: client_id.to_owned(),
-            login: Some(LoginInProgress::new(ClientLogin::begin(client, client_id))),
+            login: Some(SaslClientLoginInProgress::new(
+                SaslClientLoginStateMachine::begin(client, client_id),
+            )),
             session: None,
         };
         Self {
@@ -91,8 +94,9 @@ impl ClientStream {
         if let Some(sasl) = &mut self.sasl
             && let Some((session, _)) = &sasl.session
         {
-            let begun = ClientLogin::reauthenticate(&sasl.client, &sasl.client_id, session);
-            sasl.login = Some(LoginInProgress::new(begun));
+            let begun =
+                SaslClientLoginStateMachine::reauthenticate(&sasl.client, &sasl.client_id, session);
+            sasl.login = Some(SaslClientLoginInProgress::new(begun));
         }
         self.finish_setup(keeps_waiting)
     }
@@ -127,7 +131,7 @@ impl ClientStream {
         }
     }
 
-    /// From when on the next request must wait for [`ClientStream::reauthenticate`]; `None` if the session has no end.
+    /// From when on the next request must wait for [`BlockingClientStream::reauthenticate`]; `None` if the session has no end.
     pub fn reauthenticate_at(&self) -> Option<Instant> {
         let (session, begin) = self.sasl.as_ref()?.session.as_ref()?;
         begin.checked_add(session.reauthenticate_after?)
@@ -144,13 +148,13 @@ impl ClientStream {
     }
 }
 
-impl Read for ClientStream {
+impl Read for BlockingClientStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.transport.read(buffer)
     }
 }
 
-impl Write for ClientStream {
+impl Write for BlockingClientStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.transport.write(bytes)
     }
@@ -164,8 +168,8 @@ impl Write for ClientStream {
     }
 }
 
-impl LoginInProgress {
-    fn new((exchange, first_request): (ClientLogin, Vec<u8>)) -> Self {
+impl SaslClientLoginInProgress {
+    fn new((exchange, first_request): (SaslClientLoginStateMachine, Vec<u8>)) -> Self {
         Self {
             exchange,
             unsent: first_request,
@@ -173,7 +177,10 @@ impl LoginInProgress {
         }
     }
 
-    fn finish(&mut self, transport: &mut ClientTransport) -> io::Result<SaslClientSession> {
+    fn finish(
+        &mut self,
+        transport: &mut PlainOrTlsClientSocket,
+    ) -> io::Result<SaslClientSessionLifetime> {
         loop {
             while !self.unsent.is_empty() {
                 match transport.write(&self.unsent)? {
@@ -184,16 +191,16 @@ impl LoginInProgress {
             transport.flush()?;
             let response = self.response.receive(transport, LOGIN_RESPONSE_BYTES_MAX)?;
             match self.exchange.on_response(&response).map_err(login_failed)? {
-                LoginStep::Send(request) => self.unsent = request,
-                LoginStep::Done(session) => return Ok(session),
+                SaslClientLoginStepResult::Send(request) => self.unsent = request,
+                SaslClientLoginStepResult::Done(session) => return Ok(session),
             }
         }
     }
 }
 
-fn login_failed(error: LoginError) -> io::Error {
+fn login_failed(error: SaslClientLoginError) -> io::Error {
     match error.is_final() {
-        true => AuthenticationError::Sasl(error).into(),
+        true => ClientSideAuthenticationError::Sasl(error).into(),
         false => io::Error::other(error),
     }
 }

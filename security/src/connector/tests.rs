@@ -10,14 +10,16 @@ use super::*;
 const PLAIN_LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required \
                            username=\"alice\" password=\"not-to-be-seen\";";
 
-fn connector(properties: &[(&str, &str)]) -> Result<ClientConnector, ConnectorSettingsError> {
-    ClientConnector::from_properties(&|key| {
+fn connector(
+    properties: &[(&str, &str)],
+) -> Result<ClientSecurityConnector, ClientSecuritySettingsError> {
+    ClientSecurityConnector::from_properties(&|key| {
         let found = properties.iter().find(|(name, _)| *name == key);
         found.map(|(_, value)| (*value).to_owned())
     })
 }
 
-fn sasl_connector() -> ClientConnector {
+fn sasl_connector() -> ClientSecurityConnector {
     let properties = [
         ("security.protocol", " sasl_plaintext "),
         ("sasl.mechanism", "PLAIN"),
@@ -39,7 +41,7 @@ fn first_frame_of(bytes: &[u8]) -> io::Result<Vec<u8>> {
     let (client, mut broker) = sockets();
     broker.write_all(bytes).unwrap();
     drop(broker);
-    ClientStream::plain(client).receive_frame(8, &|_| true)
+    BlockingClientStream::plain(client).receive_frame(8, &|_| true)
 }
 
 #[test]
@@ -74,7 +76,7 @@ fn a_frame_is_received_across_timeouts() {
         }
         true
     };
-    let mut stream = ClientStream::plain(client);
+    let mut stream = BlockingClientStream::plain(client);
     assert_eq!(stream.receive_frame(2, &send_one_byte).unwrap(), [7, 8]);
     assert!(stream.receive_frame(2, &send_one_byte).unwrap().is_empty());
     let late = stream.receive_frame(2, &|_| false).unwrap_err();
@@ -94,8 +96,11 @@ fn cut_and_oversized_frames_are_errors() {
 #[test]
 fn a_tls_alert_is_recognized_by_a_plain_client() {
     let error = first_frame_of(&[0x15, 3, 3, 0, 2, 2, 50]).unwrap_err();
-    let cause = AuthenticationError::of(&error);
-    assert!(matches!(cause, Some(AuthenticationError::TlsRequired)));
+    let cause = ClientSideAuthenticationError::of(&error);
+    assert!(matches!(
+        cause,
+        Some(ClientSideAuthenticationError::TlsRequired)
+    ));
 }
 
 #[test]
@@ -104,7 +109,7 @@ fn a_connection_that_closes_during_the_login_may_be_tried_again() {
     drop(broker);
     let result = sasl_connector().establish(client, "localhost", "test", &|_| true);
     let error = result.err().unwrap();
-    assert!(AuthenticationError::of(&error).is_none());
+    assert!(ClientSideAuthenticationError::of(&error).is_none());
     assert!(error.to_string().ends_with("during the SASL login"));
 }
 

@@ -5,30 +5,30 @@ use std::net::TcpStream;
 
 use rustls::ClientConnection;
 
-use super::error::{AuthenticationError, closed_during, is_closed};
-use crate::tls::{PeerRole, explain};
+use super::error::{ClientSideAuthenticationError, closed_during, is_closed};
+use crate::tls::{TlsPeerRole, explain};
 
 /// The most encrypted bytes in one system call. rustls alone would read 4 KiB at a time.
 const ENCRYPTED_BYTES_MAX: usize = 256 * 1024;
 /// How a TLS alert begins. As the size of a frame it would be more than 352 MB, which no first response has.
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
 
-pub(super) enum ClientTransport {
+pub(super) enum PlainOrTlsClientSocket {
     Plain {
         socket: TcpStream,
         has_received: bool,
     },
-    Tls(Box<TlsSocket>),
+    Tls(Box<BlockingTlsClientSocket>),
 }
 
-pub(super) struct TlsSocket {
+pub(super) struct BlockingTlsClientSocket {
     socket: BufReader<TcpStream>,
     session: ClientConnection,
     /// Whether the broker has sent data, and so has accepted the handshake.
     has_received: bool,
 }
 
-impl ClientTransport {
+impl PlainOrTlsClientSocket {
     pub fn plain(socket: TcpStream) -> Self {
         Self::Plain {
             socket,
@@ -38,7 +38,7 @@ impl ClientTransport {
 
     pub fn tls(socket: TcpStream, mut session: ClientConnection) -> Self {
         session.set_buffer_limit(Some(ENCRYPTED_BYTES_MAX));
-        Self::Tls(Box::new(TlsSocket {
+        Self::Tls(Box::new(BlockingTlsClientSocket {
             socket: BufReader::with_capacity(ENCRYPTED_BYTES_MAX, socket),
             session,
             has_received: false,
@@ -71,7 +71,7 @@ impl ClientTransport {
     }
 }
 
-impl Read for ClientTransport {
+impl Read for PlainOrTlsClientSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain {
@@ -80,7 +80,7 @@ impl Read for ClientTransport {
             } => {
                 let count = socket.read(buffer)?;
                 if !*has_received && buffer[..count].starts_with(&TLS_ALERT) {
-                    return Err(AuthenticationError::TlsRequired.into());
+                    return Err(ClientSideAuthenticationError::TlsRequired.into());
                 }
                 *has_received |= count > 0;
                 Ok(count)
@@ -90,7 +90,7 @@ impl Read for ClientTransport {
     }
 }
 
-impl Write for ClientTransport {
+impl Write for PlainOrTlsClientSocket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Plain { socket, .. } => socket.write(bytes),
@@ -116,7 +116,7 @@ impl Write for ClientTransport {
     }
 }
 
-impl TlsSocket {
+impl BlockingTlsClientSocket {
     fn shake_hands(&mut self) -> io::Result<()> {
         loop {
             self.send_records()?;
@@ -153,10 +153,10 @@ impl TlsSocket {
         };
         // The alert reports the cause to the broker. Failing to send it is the less important error.
         let _ = self.session.write_tls(self.socket.get_mut());
-        let reason = explain(&error, PeerRole::Server);
+        let reason = explain(&error, TlsPeerRole::Server);
         Err(match self.has_received {
             true => io::Error::new(ErrorKind::InvalidData, format!("TLS failed: {reason}")),
-            false => AuthenticationError::Tls(reason).into(),
+            false => ClientSideAuthenticationError::Tls(reason).into(),
         })
     }
 
@@ -179,7 +179,11 @@ impl TlsSocket {
             match self.receive_records() {
                 Ok(0) => return None,
                 Ok(_) => {}
-                Err(error) => return AuthenticationError::of(&error).is_some().then_some(error),
+                Err(error) => {
+                    return ClientSideAuthenticationError::of(&error)
+                        .is_some()
+                        .then_some(error);
+                }
             }
         }
     }

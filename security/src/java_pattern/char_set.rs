@@ -3,55 +3,55 @@
 //! A set has a bit for each ASCII character and a single one for all others, since names of topics
 //! have only ASCII characters. Sets that in Java have some of the others are noted in the reader.
 
-use super::pattern_chars::{PatternChar, PatternCharReader};
+use super::pattern_chars::{RegexPatternChar, RegexPatternCharReader};
 
 /// A set of characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CharSet {
+pub struct RegexCharacterClass {
     ascii: u128,
     others: bool,
 }
 
-impl CharSet {
+impl RegexCharacterClass {
     /// The set of all characters.
-    pub const ALL: CharSet = CharSet {
+    pub const ALL: RegexCharacterClass = RegexCharacterClass {
         ascii: u128::MAX,
         others: true,
     };
-    const NONE: CharSet = CharSet {
+    const NONE: RegexCharacterClass = RegexCharacterClass {
         ascii: 0,
         others: false,
     };
 
     /// Creates a set with one ASCII character.
-    pub fn of(char: char) -> CharSet {
-        CharSet::matching(|other| other == char)
+    pub fn of(char: char) -> RegexCharacterClass {
+        RegexCharacterClass::matching(|other| other == char)
     }
 
-    fn matching(is_in: impl Fn(char) -> bool) -> CharSet {
+    fn matching(is_in: impl Fn(char) -> bool) -> RegexCharacterClass {
         let chars = (0..128u8).filter(|byte| is_in(char::from(*byte)));
-        CharSet {
+        RegexCharacterClass {
             ascii: chars.fold(0, |set, byte| set | (1 << byte)),
             others: false,
         }
     }
 
-    fn not(self) -> CharSet {
-        CharSet {
+    fn not(self) -> RegexCharacterClass {
+        RegexCharacterClass {
             ascii: !self.ascii,
             others: !self.others,
         }
     }
 
-    fn or(self, other: CharSet) -> CharSet {
-        CharSet {
+    fn or(self, other: RegexCharacterClass) -> RegexCharacterClass {
+        RegexCharacterClass {
             ascii: self.ascii | other.ascii,
             others: self.others | other.others,
         }
     }
 
-    fn and(self, other: CharSet) -> CharSet {
-        CharSet {
+    fn and(self, other: RegexCharacterClass) -> RegexCharacterClass {
+        RegexCharacterClass {
             ascii: self.ascii & other.ascii,
             others: self.others & other.others,
         }
@@ -62,11 +62,11 @@ impl CharSet {
     }
 
     /// Adds each letter in the other case, if case is ignored.
-    pub fn in_any_case(self, ignores_case: bool) -> CharSet {
+    pub fn in_any_case(self, ignores_case: bool) -> RegexCharacterClass {
         let either =
             |char: char| self.has(char.to_ascii_lowercase()) || self.has(char.to_ascii_uppercase());
         match ignores_case {
-            true => self.or(CharSet::matching(|char| {
+            true => self.or(RegexCharacterClass::matching(|char| {
                 char.is_ascii_alphabetic() && either(char)
             })),
             false => self,
@@ -91,17 +91,17 @@ impl CharSet {
 
     /// Parses a set including its `]`; the `[` was read.
     pub fn parse(
-        pattern_chars: &mut PatternCharReader,
+        pattern_chars: &mut RegexPatternCharReader,
         ignores_case: bool,
         depth_max: usize,
-    ) -> Result<CharSet, String> {
+    ) -> Result<RegexCharacterClass, String> {
         if depth_max == 0 {
             return Err("sets of characters are nested too deeply".to_owned());
         }
         let is_negated = pattern_chars.take("^");
         // The operands before and after the last &&.
-        let mut before: Option<CharSet> = None;
-        let mut part: Option<CharSet> = None;
+        let mut before: Option<RegexCharacterClass> = None;
+        let mut part: Option<RegexCharacterClass> = None;
         let mut begins_with_set = false;
         while part.is_none() || !pattern_chars.take("]") {
             if pattern_chars.starts_with("&&") {
@@ -109,8 +109,8 @@ impl CharSet {
             }
             let is_set = pattern_chars.take("[");
             let item = match is_set {
-                true => CharSet::parse(pattern_chars, ignores_case, depth_max - 1)?,
-                false => CharSet::parse_item(pattern_chars, ignores_case)?,
+                true => RegexCharacterClass::parse(pattern_chars, ignores_case, depth_max - 1)?,
+                false => RegexCharacterClass::parse_item(pattern_chars, ignores_case)?,
             };
             begins_with_set = part.map_or(is_set, |_| begins_with_set);
             if before.is_some() && begins_with_set && !is_set {
@@ -132,17 +132,17 @@ impl CharSet {
                     .map(|part| before.map_or(part, |before| before.and(part)));
             }
         }
-        let part = part.unwrap_or(CharSet::NONE);
+        let part = part.unwrap_or(RegexCharacterClass::NONE);
         let set = before.map_or(part, |before| before.and(part));
         Ok(if is_negated { set.not() } else { set })
     }
 
     /// Parses a character, a range of characters, or a named set.
     fn parse_item(
-        pattern_chars: &mut PatternCharReader,
+        pattern_chars: &mut RegexPatternCharReader,
         ignores_case: bool,
-    ) -> Result<CharSet, String> {
-        let first = CharSet::parse_char(pattern_chars, ignores_case)?;
+    ) -> Result<RegexCharacterClass, String> {
+        let first = RegexCharacterClass::parse_char(pattern_chars, ignores_case)?;
         let is_range = pattern_chars.starts_with("-")
             && !["-]", "-["]
                 .iter()
@@ -150,10 +150,11 @@ impl CharSet {
         let set = match first.only_char() {
             Some(low) if is_range => {
                 pattern_chars.next();
-                let high = CharSet::parse_char(pattern_chars, ignores_case)?.only_char();
+                let high =
+                    RegexCharacterClass::parse_char(pattern_chars, ignores_case)?.only_char();
                 let high = high.filter(|high| low <= *high);
                 let high = high.ok_or("invalid range in a set of characters")?;
-                CharSet::matching(|char| (low..=high).contains(&char))
+                RegexCharacterClass::matching(|char| (low..=high).contains(&char))
             }
             _ => first,
         };
@@ -161,19 +162,23 @@ impl CharSet {
     }
 
     fn parse_char(
-        pattern_chars: &mut PatternCharReader,
+        pattern_chars: &mut RegexPatternCharReader,
         ignores_case: bool,
-    ) -> Result<CharSet, String> {
+    ) -> Result<RegexCharacterClass, String> {
         match pattern_chars.next() {
             None => Err("a set of characters is not closed".to_owned()),
-            Some(PatternChar::Plain('\\')) => CharSet::parse_escape(pattern_chars, ignores_case),
-            Some(PatternChar::Plain(char) | PatternChar::Quoted(char)) => CharSet::of_ascii(char),
+            Some(RegexPatternChar::Plain('\\')) => {
+                RegexCharacterClass::parse_escape(pattern_chars, ignores_case)
+            }
+            Some(RegexPatternChar::Plain(char) | RegexPatternChar::Quoted(char)) => {
+                RegexCharacterClass::of_ascii(char)
+            }
         }
     }
 
-    fn of_ascii(char: char) -> Result<CharSet, String> {
+    fn of_ascii(char: char) -> Result<RegexCharacterClass, String> {
         match char.is_ascii() {
-            true => Ok(CharSet::of(char)),
+            true => Ok(RegexCharacterClass::of(char)),
             false => Err(format!("{char} is not supported in a set of characters")),
         }
     }
@@ -185,10 +190,10 @@ impl CharSet {
 
     /// Parses an escape sequence for one or more characters; the backslash was read.
     pub fn parse_escape(
-        pattern_chars: &mut PatternCharReader,
+        pattern_chars: &mut RegexPatternCharReader,
         ignores_case: bool,
-    ) -> Result<CharSet, String> {
-        let Some(PatternChar::Plain(pattern_char) | PatternChar::Quoted(pattern_char)) =
+    ) -> Result<RegexCharacterClass, String> {
+        let Some(RegexPatternChar::Plain(pattern_char) | RegexPatternChar::Quoted(pattern_char)) =
             pattern_chars.next()
         else {
             return Err("the pattern ends with a backslash".to_owned());
@@ -197,26 +202,28 @@ impl CharSet {
             pattern_chars.ascii_only = Some(format!(r"\{pattern_char}"));
         }
         let set = match pattern_char.to_ascii_lowercase() {
-            'd' => CharSet::matching(|char| char.is_ascii_digit()),
-            'w' => CharSet::matching(|char| char.is_ascii_alphanumeric() || char == '_'),
-            's' => CharSet::matching(|char| matches!(char, ' ' | '\t'..='\r')),
-            'h' => CharSet::matching(|char| matches!(char, ' ' | '\t')),
-            'v' => CharSet::matching(|char| matches!(char, '\n'..='\r')),
-            'p' => CharSet::parse_property(pattern_chars, ignores_case)?,
+            'd' => RegexCharacterClass::matching(|char| char.is_ascii_digit()),
+            'w' => {
+                RegexCharacterClass::matching(|char| char.is_ascii_alphanumeric() || char == '_')
+            }
+            's' => RegexCharacterClass::matching(|char| matches!(char, ' ' | '\t'..='\r')),
+            'h' => RegexCharacterClass::matching(|char| matches!(char, ' ' | '\t')),
+            'v' => RegexCharacterClass::matching(|char| matches!(char, '\n'..='\r')),
+            'p' => RegexCharacterClass::parse_property(pattern_chars, ignores_case)?,
             _ => {
                 return match pattern_char {
-                    't' => Ok(CharSet::of('\t')),
-                    'n' => Ok(CharSet::of('\n')),
-                    'r' => Ok(CharSet::of('\r')),
-                    'f' => Ok(CharSet::of('\x0c')),
-                    'a' => Ok(CharSet::of('\x07')),
-                    'e' => Ok(CharSet::of('\x1b')),
-                    'x' => CharSet::of_ascii(pattern_chars.take_hexadecimal(2)?),
-                    'u' => CharSet::of_ascii(pattern_chars.take_hexadecimal(4)?),
+                    't' => Ok(RegexCharacterClass::of('\t')),
+                    'n' => Ok(RegexCharacterClass::of('\n')),
+                    'r' => Ok(RegexCharacterClass::of('\r')),
+                    'f' => Ok(RegexCharacterClass::of('\x0c')),
+                    'a' => Ok(RegexCharacterClass::of('\x07')),
+                    'e' => Ok(RegexCharacterClass::of('\x1b')),
+                    'x' => RegexCharacterClass::of_ascii(pattern_chars.take_hexadecimal(2)?),
+                    'u' => RegexCharacterClass::of_ascii(pattern_chars.take_hexadecimal(4)?),
                     pattern_char if pattern_char.is_ascii_alphanumeric() => {
                         Err(format!(r"\{pattern_char} is not supported here"))
                     }
-                    pattern_char => CharSet::of_ascii(pattern_char),
+                    pattern_char => RegexCharacterClass::of_ascii(pattern_char),
                 };
             }
         };
@@ -229,12 +236,12 @@ impl CharSet {
 
     /// Parses `L` or `{Alpha}` after `\p`.
     fn parse_property(
-        pattern_chars: &mut PatternCharReader,
+        pattern_chars: &mut RegexPatternCharReader,
         ignores_case: bool,
-    ) -> Result<CharSet, String> {
+    ) -> Result<RegexCharacterClass, String> {
         let mut name = String::new();
         let is_braced = pattern_chars.take("{");
-        while let Some(PatternChar::Plain(char)) = pattern_chars.next() {
+        while let Some(RegexPatternChar::Plain(char)) = pattern_chars.next() {
             if is_braced && char == '}' {
                 break;
             }
@@ -272,6 +279,6 @@ impl CharSet {
         if name.len() <= 2 || name.starts_with("Is") {
             pattern_chars.ascii_only = Some(format!(r"\p{{{name}}}"));
         }
-        Ok(CharSet::matching(is_in))
+        Ok(RegexCharacterClass::matching(is_in))
     }
 }

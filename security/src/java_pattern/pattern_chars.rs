@@ -2,7 +2,7 @@
 
 /// A character of a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PatternChar {
+pub enum RegexPatternChar {
     /// A character that may have a special meaning.
     Plain(char),
     /// A literal character.
@@ -10,22 +10,22 @@ pub enum PatternChar {
 }
 
 /// Reads the characters of a pattern.
-pub struct PatternCharReader {
-    pattern_chars: Vec<PatternChar>,
+pub struct RegexPatternCharReader {
+    pattern_chars: Vec<RegexPatternChar>,
     at: usize,
     /// A construct that was read and has its meaning in Java only for text in ASCII.
     pub ascii_only: Option<String>,
 }
 
-impl PatternCharReader {
+impl RegexPatternCharReader {
     /// Creates a reader for a pattern.
-    pub fn new(pattern: &str) -> PatternCharReader {
+    pub fn new(pattern: &str) -> RegexPatternCharReader {
         let mut pattern_chars = Vec::new();
         let mut rest = pattern;
         while let Some(first) = rest.chars().next() {
             if let Some(behind) = rest.strip_prefix(r"\Q") {
                 let (quoted, behind) = behind.split_once(r"\E").unwrap_or((behind, ""));
-                pattern_chars.extend(quoted.chars().map(PatternChar::Quoted));
+                pattern_chars.extend(quoted.chars().map(RegexPatternChar::Quoted));
                 rest = behind;
                 continue;
             }
@@ -34,10 +34,10 @@ impl PatternCharReader {
                 '\\' => 1 + rest[1..].chars().next().map_or(0, char::len_utf8),
                 first => first.len_utf8(),
             };
-            pattern_chars.extend(rest[..length].chars().map(PatternChar::Plain));
+            pattern_chars.extend(rest[..length].chars().map(RegexPatternChar::Plain));
             rest = &rest[length..];
         }
-        PatternCharReader {
+        RegexPatternCharReader {
             pattern_chars,
             at: 0,
             ascii_only: None,
@@ -45,12 +45,12 @@ impl PatternCharReader {
     }
 
     /// Returns the next character without consuming it.
-    pub fn peek(&self) -> Option<PatternChar> {
+    pub fn peek(&self) -> Option<RegexPatternChar> {
         self.pattern_chars.get(self.at).copied()
     }
 
     /// Consumes and returns the next character.
-    pub fn next(&mut self) -> Option<PatternChar> {
+    pub fn next(&mut self) -> Option<RegexPatternChar> {
         let next = self.peek();
         self.at += usize::from(next.is_some());
         next
@@ -69,13 +69,13 @@ impl PatternCharReader {
     pub fn starts_with(&self, text: &str) -> bool {
         let mut pattern_chars = self.pattern_chars[self.at..].iter();
         text.chars()
-            .all(|char| pattern_chars.next() == Some(&PatternChar::Plain(char)))
+            .all(|char| pattern_chars.next() == Some(&RegexPatternChar::Plain(char)))
     }
 
     /// Reads `name>`.
     pub fn take_group_name(&mut self) -> Result<String, String> {
         let mut name = String::new();
-        while let Some(PatternChar::Plain(char)) = self.peek()
+        while let Some(RegexPatternChar::Plain(char)) = self.peek()
             && char.is_ascii_alphanumeric()
         {
             name.push(char);
@@ -93,7 +93,7 @@ impl PatternCharReader {
     /// Reads `2}`, `2,}` or `2,3}`; the opening brace was read.
     pub fn take_times(&mut self) -> Result<String, String> {
         let mut times = String::new();
-        while let Some(PatternChar::Plain(char @ ('0'..='9' | ',' | '}'))) = self.next() {
+        while let Some(RegexPatternChar::Plain(char @ ('0'..='9' | ',' | '}'))) = self.next() {
             times.push(char);
             if char == '}' {
                 break;
@@ -125,7 +125,7 @@ impl PatternCharReader {
                 break;
             }
             let digit = match self.next() {
-                Some(PatternChar::Plain(char)) => char.to_digit(16),
+                Some(RegexPatternChar::Plain(char)) => char.to_digit(16),
                 _ => None,
             };
             let invalid = || "invalid hexadecimal code of a character".to_owned();

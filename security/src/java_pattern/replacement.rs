@@ -2,34 +2,34 @@
 
 use fancy_regex::{Captures, Regex};
 
-use super::{JavaRegexTranslator, PatternGroups, compile};
+use super::{JavaRegexTranslator, RegexCaptureMode, compile};
 
 /// The characters at which Java's `.`, `^` and `$` change their meaning.
 const LINE_ENDS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 
 /// A pattern with the text that replaces its matches.
 #[derive(Debug)]
-pub struct JavaReplacement {
+pub struct JavaRegexWithReplacement {
     whole: Regex,
     anywhere: Regex,
-    pieces: Vec<ReplacementPiece>,
+    pieces: Vec<RegexReplacementPiece>,
     /// A construct of the pattern that has Java's meaning only for ASCII.
     ascii_only: Option<String>,
 }
 
 #[derive(Debug)]
-enum ReplacementPiece {
+enum RegexReplacementPiece {
     Char(char),
     Group(usize),
 }
 
-impl JavaReplacement {
+impl JavaRegexWithReplacement {
     /// Compiles both. In the replacement `$1` and `${name}` stand for groups, and a backslash makes the next
     /// character a literal. As in Kafka, the number of a group that does not exist stays as it is.
-    pub fn new(pattern: &str, replacement: &str) -> Result<JavaReplacement, String> {
-        let mut translator = JavaRegexTranslator::new(pattern, PatternGroups::Captured);
+    pub fn new(pattern: &str, replacement: &str) -> Result<JavaRegexWithReplacement, String> {
+        let mut translator = JavaRegexTranslator::new(pattern, RegexCaptureMode::Captured);
         let translated = translator.run()?;
-        Ok(JavaReplacement {
+        Ok(JavaRegexWithReplacement {
             whole: compile(&format!(r"\A(?:{translated})\z"))?,
             anywhere: compile(&translated)?,
             pieces: pieces(replacement, &translator.group_names)?,
@@ -73,8 +73,8 @@ impl JavaReplacement {
     fn expand(&self, groups: &Captures<'_, str>, result: &mut String) {
         for piece in &self.pieces {
             match piece {
-                ReplacementPiece::Char(char) => result.push(*char),
-                ReplacementPiece::Group(number) => {
+                RegexReplacementPiece::Char(char) => result.push(*char),
+                RegexReplacementPiece::Group(number) => {
                     result.extend(groups.get(*number).map(|group| group.as_str()));
                 }
             }
@@ -83,7 +83,10 @@ impl JavaReplacement {
 }
 
 /// Parses a replacement. `names` has an element for each group.
-fn pieces(replacement: &str, names: &[Option<String>]) -> Result<Vec<ReplacementPiece>, String> {
+fn pieces(
+    replacement: &str,
+    names: &[Option<String>],
+) -> Result<Vec<RegexReplacementPiece>, String> {
     let digit = |char: &char| char.to_digit(10).map(|digit| digit as usize);
     let mut chars = replacement.chars().peekable();
     let mut pieces = Vec::new();
@@ -91,9 +94,9 @@ fn pieces(replacement: &str, names: &[Option<String>]) -> Result<Vec<Replacement
         pieces.push(match (char, chars.peek().and_then(digit)) {
             ('\\', _) => {
                 let literal = chars.next();
-                ReplacementPiece::Char(literal.ok_or("the replacement ends with a backslash")?)
+                RegexReplacementPiece::Char(literal.ok_or("the replacement ends with a backslash")?)
             }
-            ('$', Some(first)) if first > names.len() => ReplacementPiece::Char('$'),
+            ('$', Some(first)) if first > names.len() => RegexReplacementPiece::Char('$'),
             ('$', Some(_)) => {
                 // Digits belong to the number as long as such a group exists.
                 let mut number = 0;
@@ -103,7 +106,7 @@ fn pieces(replacement: &str, names: &[Option<String>]) -> Result<Vec<Replacement
                     number = number * 10 + digit;
                     chars.next();
                 }
-                ReplacementPiece::Group(number)
+                RegexReplacementPiece::Group(number)
             }
             ('$', None) => {
                 let name = chars.next_if_eq(&'{').map(|_| {
@@ -114,9 +117,9 @@ fn pieces(replacement: &str, names: &[Option<String>]) -> Result<Vec<Replacement
                 let position = names.iter().position(|known| is_named && *known == name);
                 let unknown =
                     "$ in the replacement must be followed by a digit, or by the {name} of a group";
-                ReplacementPiece::Group(position.ok_or(unknown)? + 1)
+                RegexReplacementPiece::Group(position.ok_or(unknown)? + 1)
             }
-            (char, _) => ReplacementPiece::Char(char),
+            (char, _) => RegexReplacementPiece::Char(char),
         });
     }
     Ok(pieces)

@@ -10,7 +10,7 @@ use pkcs8::spki::AlgorithmIdentifierRef;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content};
+use super::{KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, content};
 
 const DIGEST_BYTES: usize = 20;
 /// What the digest of a file has after the password.
@@ -23,14 +23,14 @@ const TRUSTED_CERTIFICATE: u32 = 2;
 pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
-    access: KeyAccess<'_>,
+    access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
     let utf16 =
         |text: &str| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_be_bytes).collect() };
     let key_password = match access {
-        KeyAccess::None => None,
-        KeyAccess::StorePassword => password.map(utf16),
-        KeyAccess::Password(own) => own.or(password).map(utf16),
+        KeyStoreKeyDecryptionMode::None => None,
+        KeyStoreKeyDecryptionMode::StorePassword => password.map(utf16),
+        KeyStoreKeyDecryptionMode::Password(own) => own.or(password).map(utf16),
     };
     let password = password.map(utf16);
     let parts = bytes.split_last_chunk::<DIGEST_BYTES>();
@@ -57,7 +57,7 @@ pub(super) fn read(
                 if let Some(password) = &key_password {
                     let key = decrypted(encrypted, password)?.into();
                     store.identities.push(PrivateKeyEntry { chain, key });
-                } else if access == KeyAccess::None {
+                } else if access == KeyStoreKeyDecryptionMode::None {
                     store.trusted.extend(chain.into_iter().next());
                 }
             }

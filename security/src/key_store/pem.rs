@@ -4,7 +4,9 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content, encrypted_key};
+use super::{
+    KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, content, encrypted_key,
+};
 use crate::der_element::{DerElement, SEQUENCE};
 
 const BEGIN: &str = "--BEGIN";
@@ -22,14 +24,16 @@ struct PemSection {
 pub(super) fn read(
     bytes: &[u8],
     password: Option<&str>,
-    access: KeyAccess<'_>,
+    access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
     let text = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
     let chain = certificates(&text)?;
     let (trusted, key) = match access {
-        KeyAccess::None => (chain.clone(), None),
-        KeyAccess::Password(password) => (Vec::new(), Some(private_key(&text, password)?)),
-        KeyAccess::StorePassword => {
+        KeyStoreKeyDecryptionMode::None => (chain.clone(), None),
+        KeyStoreKeyDecryptionMode::Password(password) => {
+            (Vec::new(), Some(private_key(&text, password)?))
+        }
+        KeyStoreKeyDecryptionMode::StorePassword => {
             let key = key_sections(&text)?.pop().map(|it| it.key(password));
             let key = key.transpose().map_err(|error| match error {
                 KeyStoreError::KeyPassword => KeyStoreError::Password,

@@ -10,18 +10,22 @@ use pkcs12::AuthenticatedSafe;
 use pkcs12::pfx::Pfx;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content, encrypted_key};
+use super::{
+    KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, content, encrypted_key,
+};
 
 /// Reads a file. Like Java it trusts only certificates that are marked for it, which OpenSSL does not.
 pub(super) fn read(
     bytes: &[u8],
     password: &str,
-    access: KeyAccess<'_>,
+    access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
     encrypted_key::check_scrypt(bytes).map_err(|fault| content(format!("it {fault}")))?;
     let key_password = match access {
-        KeyAccess::Password(Some(key_password)) => key_password,
-        KeyAccess::Password(None) | KeyAccess::StorePassword | KeyAccess::None => password,
+        KeyStoreKeyDecryptionMode::Password(Some(key_password)) => key_password,
+        KeyStoreKeyDecryptionMode::Password(None)
+        | KeyStoreKeyDecryptionMode::StorePassword
+        | KeyStoreKeyDecryptionMode::None => password,
     };
     let (archive, has_all_keys) = match Pkcs12Archive::from_pkcs12(bytes, password) {
         Ok(archive) if key_password == password || archive.keys.is_empty() => (archive, true),
@@ -43,11 +47,15 @@ pub(super) fn read(
     let mut store = KeyStore::default();
     for bag in &archive.certs {
         let is_marked = bag.trusted && bag.local_key_id.is_none();
-        if is_marked || (access == KeyAccess::None && has_key(bag)) {
+        if is_marked || (access == KeyStoreKeyDecryptionMode::None && has_key(bag)) {
             store.trusted.push(owned(bag));
         }
     }
-    for key in archive.keys.iter().filter(|_| access != KeyAccess::None) {
+    for key in archive
+        .keys
+        .iter()
+        .filter(|_| access != KeyStoreKeyDecryptionMode::None)
+    {
         if let Some(own) = certificate_of(key, &archive) {
             store.identities.push(PrivateKeyEntry {
                 chain: chain(own, &archive.certs),
@@ -64,7 +72,7 @@ fn read_parts(
     bytes: &[u8],
     password: &str,
     key_password: &str,
-    access: KeyAccess<'_>,
+    access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<Pkcs12Archive, KeyStoreError> {
     let malformed = |error: pkcs8::der::Error| fault(error.into());
     let mut file = Pfx::from_der(bytes).map_err(malformed)?;
@@ -82,7 +90,7 @@ fn read_parts(
                 archive.certs.extend(read.certs);
             }
             Err(error) if !has_checksum => return Err(fault(error)),
-            Err(_) if access == KeyAccess::None => {}
+            Err(_) if access == KeyStoreKeyDecryptionMode::None => {}
             Err(Error::Pkcs5Error(_) | Error::UnpadError) => {
                 return Err(KeyStoreError::KeyPassword);
             }

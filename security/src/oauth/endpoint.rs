@@ -6,8 +6,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use super::retry::ProviderError;
-use super::setting_lookup::SettingLookup;
+use super::retry::OAuthProviderRequestError;
+use super::setting_lookup::OAuthSettingLookupFn;
 use crate::tls::TlsSettings;
 
 /// The largest file or response of an identity provider.
@@ -17,7 +17,7 @@ const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 /// Where keys or tokens come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ProviderEndpoint {
+pub enum OAuthProviderUrlOrFile {
     File(PathBuf),
     /// With https it has TLS settings.
     Http(HttpUrl, Option<Box<TlsSettings>>),
@@ -36,13 +36,13 @@ pub struct HttpUrl {
     pub target: String,
 }
 
-impl ProviderEndpoint {
+impl OAuthProviderUrlOrFile {
     /// Parses the URL of `key`. As in Kafka, the `ssl.*` settings for https are options of the JAAS entry.
     pub fn parse(
-        settings: SettingLookup<'_>,
+        settings: OAuthSettingLookupFn<'_>,
         key: &str,
         options: &BTreeMap<String, String>,
-    ) -> Result<ProviderEndpoint, String> {
+    ) -> Result<OAuthProviderUrlOrFile, String> {
         let text = settings.text(key);
         let text = text.ok_or_else(|| format!("{key} must be set for signed tokens"))?;
         let jvm_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
@@ -55,7 +55,7 @@ impl ProviderEndpoint {
                 .map(|it| it.find('/').map(|at| &it[at..]));
             let path = after_host.unwrap_or(Some(rest));
             let path = path.ok_or_else(|| format!("{key}: expected file:/path"))?;
-            return Ok(ProviderEndpoint::File(path.into()));
+            return Ok(OAuthProviderUrlOrFile::File(path.into()));
         }
         let url = HttpUrl::parse(&text).map_err(|cause| format!("{key}: {cause}"))?;
         // Java checks the host name of https regardless of that option.
@@ -66,11 +66,11 @@ impl ProviderEndpoint {
         let tls = url.is_https.then(|| TlsSettings::parse(&option));
         let tls = tls.transpose();
         let tls = tls.map_err(|error| format!("the JAAS options for {key}: {error}"))?;
-        Ok(ProviderEndpoint::Http(url, tls.map(Box::new)))
+        Ok(OAuthProviderUrlOrFile::Http(url, tls.map(Box::new)))
     }
 }
 
-impl fmt::Display for ProviderEndpoint {
+impl fmt::Display for OAuthProviderUrlOrFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "file:{}", path.display()),
@@ -146,13 +146,15 @@ impl fmt::Debug for HttpUrl {
 }
 
 /// Reads the file of a `file:` URL.
-pub fn read_file(path: &Path) -> Result<Vec<u8>, ProviderError> {
+pub fn read_file(path: &Path) -> Result<Vec<u8>, OAuthProviderRequestError> {
     let mut bytes = Vec::new();
     let limit = DOCUMENT_BYTES_MAX as u64 + 1;
     match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)) {
         Ok(..=DOCUMENT_BYTES_MAX) => Ok(bytes),
-        Ok(_) => Err(ProviderError::permanent("it is larger than 1 MiB")),
-        Err(error) => Err(ProviderError::permanent(error.to_string())),
+        Ok(_) => Err(OAuthProviderRequestError::permanent(
+            "it is larger than 1 MiB",
+        )),
+        Err(error) => Err(OAuthProviderRequestError::permanent(error.to_string())),
     }
 }
 
@@ -173,9 +175,9 @@ fn is_allowed(url: &str, jvm_options: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn endpoint(url: &str) -> Result<ProviderEndpoint, String> {
+    fn endpoint(url: &str) -> Result<OAuthProviderUrlOrFile, String> {
         let lookup = |_: &str| Some(url.to_owned());
-        ProviderEndpoint::parse(SettingLookup(&lookup), "key", &BTreeMap::new())
+        OAuthProviderUrlOrFile::parse(OAuthSettingLookupFn(&lookup), "key", &BTreeMap::new())
     }
 
     #[test]
@@ -190,7 +192,10 @@ mod tests {
             assert_eq!((&*url.host, url.port, &*url.target), (host, port, target));
         }
         for text in ["file:/k/s", "file:///k/s", "FILE://localhost/k/s"] {
-            assert_eq!(endpoint(text), Ok(ProviderEndpoint::File("/k/s".into())));
+            assert_eq!(
+                endpoint(text),
+                Ok(OAuthProviderUrlOrFile::File("/k/s".into()))
+            );
         }
     }
 

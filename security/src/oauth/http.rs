@@ -6,8 +6,8 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 use super::endpoint::{DOCUMENT_BYTES_MAX, HttpUrl};
-use super::retry::ProviderError;
-use crate::tls::{self, ClientTls, PeerRole, TlsSettings};
+use super::retry::OAuthProviderRequestError;
+use crate::tls::{self, TlsClientContext, TlsPeerRole, TlsSettings};
 
 /// The size of a response besides its body: status, headers and the sizes of chunks.
 const FRAMING_BYTES_MAX: usize = 256 * 1024;
@@ -25,7 +25,7 @@ pub struct HttpTimeouts {
 /// Sends requests to one URL.
 pub struct HttpClient {
     url: HttpUrl,
-    tls: Option<ClientTls>,
+    tls: Option<TlsClientContext>,
     timeouts: HttpTimeouts,
 }
 
@@ -43,7 +43,7 @@ impl HttpClient {
         tls: Option<&TlsSettings>,
         timeouts: HttpTimeouts,
     ) -> Result<HttpClient, String> {
-        let tls = tls.map(ClientTls::load).transpose();
+        let tls = tls.map(TlsClientContext::load).transpose();
         let tls = tls.map_err(|error| format!("the JAAS options for {url}: {error}"))?;
         Ok(HttpClient {
             url: url.clone(),
@@ -53,7 +53,7 @@ impl HttpClient {
     }
 
     /// Returns the body of a successful response. Follows redirections.
-    pub fn get(&self) -> Result<Vec<u8>, ProviderError> {
+    pub fn get(&self) -> Result<Vec<u8>, OAuthProviderRequestError> {
         let mut url = self.url.clone();
         for _ in 0..=REDIRECTIONS_MAX {
             let response = self.exchange(&url, "GET", "\r\n")?;
@@ -61,7 +61,7 @@ impl HttpClient {
                 (200, _) => return Ok(response.body),
                 (301..=303 | 307 | 308, Some(location)) => {
                     url = url.redirected(location).map_err(|cause| {
-                        ProviderError::permanent(format!(
+                        OAuthProviderRequestError::permanent(format!(
                             "its redirection is not followed: {cause}"
                         ))
                     })?;
@@ -69,7 +69,9 @@ impl HttpClient {
                 _ => return Err(response.error("")),
             }
         }
-        Err(ProviderError::permanent("it redirects too often"))
+        Err(OAuthProviderRequestError::permanent(
+            "it redirects too often",
+        ))
     }
 
     /// Posts a form. Credentials are never sent to the target of a redirection.
@@ -77,7 +79,7 @@ impl HttpClient {
         &self,
         authorization: &str,
         form: &str,
-    ) -> Result<HttpResponse, ProviderError> {
+    ) -> Result<HttpResponse, OAuthProviderRequestError> {
         let rest = format!(
             "Authorization: {authorization}\r\nContent-Type: application/x-www-form-urlencoded\r\n\
              Content-Length: {}\r\n\r\n{form}",
@@ -92,7 +94,7 @@ impl HttpClient {
         url: &HttpUrl,
         method: &str,
         rest: &str,
-    ) -> Result<HttpResponse, ProviderError> {
+    ) -> Result<HttpResponse, OAuthProviderRequestError> {
         let request = format!(
             "{method} {} HTTP/1.1\r\nHost: {}\r\nUser-Agent: chiplog\r\nAccept: application/json\r\n\
              Cache-Control: no-cache\r\nConnection: close\r\n{rest}",
@@ -100,14 +102,15 @@ impl HttpClient {
         );
         let session = self.tls.as_ref().map(|tls| tls.connect(&url.host));
         let session = session.transpose();
-        let session = session.map_err(|error| ProviderError::permanent(error.to_string()))?;
+        let session =
+            session.map_err(|error| OAuthProviderRequestError::permanent(error.to_string()))?;
         let response = self.connect(url).and_then(|socket| match session {
             Some(session) => send(rustls::StreamOwned::new(session, socket), &request),
             None => send(socket, &request),
         });
-        response.map_err(|error| match tls::explain_io(&error, PeerRole::Server) {
-            Some(reason) => ProviderError::permanent(reason),
-            None => ProviderError::transient(error.to_string()),
+        response.map_err(|error| match tls::explain_io(&error, TlsPeerRole::Server) {
+            Some(reason) => OAuthProviderRequestError::permanent(reason),
+            None => OAuthProviderRequestError::transient(error.to_string()),
         })
     }
 
@@ -129,8 +132,8 @@ impl HttpClient {
 
 impl HttpResponse {
     /// The error for an unexpected status, followed by `detail`.
-    pub fn error(&self, detail: &str) -> ProviderError {
-        ProviderError {
+    pub fn error(&self, detail: &str) -> OAuthProviderRequestError {
+        OAuthProviderRequestError {
             reason: format!("it responds with HTTP status {}{detail}", self.status),
             is_transient: matches!(self.status, 408 | 429 | 500 | 502..=504),
         }
@@ -334,7 +337,7 @@ mod tests {
             response: Duration::from_millis(10),
         };
         let client = HttpClient::load(&url.unwrap(), None, timeouts).unwrap();
-        let expected = ProviderError::transient("no response within 10 ms");
+        let expected = OAuthProviderRequestError::transient("no response within 10 ms");
         assert_eq!(client.get(), Err(expected));
     }
 }

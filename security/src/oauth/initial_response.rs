@@ -7,13 +7,13 @@ const SEPARATOR: char = '\x01';
 const AUTH_KEY: &str = "auth";
 
 /// What a server uses of the message. Kafka's built-in handlers accept all extensions.
-pub struct ClientInitialResponse<'a> {
+pub struct OAuthBearerClientFirstMessage<'a> {
     pub authorization_id: Option<String>,
     pub token: &'a str,
 }
 
 /// The error contains nothing of the message.
-pub fn parse(message: &[u8]) -> Result<ClientInitialResponse<'_>, &'static str> {
+pub fn parse(message: &[u8]) -> Result<OAuthBearerClientFirstMessage<'_>, &'static str> {
     const INVALID: &str = "the first message is not one of OAUTHBEARER";
     let text = str::from_utf8(message).map_err(|_| INVALID)?;
     let (id, rest) = text
@@ -38,7 +38,7 @@ pub fn parse(message: &[u8]) -> Result<ClientInitialResponse<'_>, &'static str> 
     let bearer = auth.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let token = bearer.map(|(_, token)| token.trim_start_matches(' '));
     let token = token.filter(|token| is_token(token));
-    Ok(ClientInitialResponse {
+    Ok(OAuthBearerClientFirstMessage {
         authorization_id,
         token: token.ok_or("the first message has no bearer token")?,
     })

@@ -8,11 +8,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::endpoint::{self, ProviderEndpoint};
+use super::endpoint::{self, OAuthProviderUrlOrFile};
 use super::http::{self, HttpClient, HttpTimeouts};
 use super::key_set::JsonWebKeySet;
-use super::retry::{self, OwnerDropped, ProviderError, ProviderRetryBackoff};
-use super::setting_lookup::SettingLookup;
+use super::retry::{
+    self, OAuthProviderRequestError, OAuthProviderRetryBackoff, OAuthRefreshCancelled,
+};
+use super::setting_lookup::OAuthSettingLookupFn;
 
 pub const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const BACKOFF_KEYS: [&str; 2] = [
@@ -26,51 +28,51 @@ const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(60);
 
 /// The settings `sasl.oauthbearer.jwks.endpoint.*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyEndpointSettings {
-    endpoint: ProviderEndpoint,
+pub struct JwksEndpointSettings {
+    endpoint: OAuthProviderUrlOrFile,
     interval: Duration,
-    backoff: ProviderRetryBackoff,
+    backoff: OAuthProviderRetryBackoff,
 }
 
 /// The newest keys. Dropping this ends the thread.
-pub struct RefreshedKeys {
+pub struct AutoRefreshedJwks {
     newest: Arc<Mutex<Arc<JsonWebKeySet>>>,
     fetch_early: SyncSender<()>,
 }
 
-type KeySetRetriever = Box<dyn Fn() -> Result<Vec<u8>, ProviderError> + Send>;
+type KeySetRetriever = Box<dyn Fn() -> Result<Vec<u8>, OAuthProviderRequestError> + Send>;
 
-struct KeyRefreshThread {
-    settings: KeyEndpointSettings,
+struct JwksRefreshThread {
+    settings: JwksEndpointSettings,
     fetch: KeySetRetriever,
     newest: Arc<Mutex<Arc<JsonWebKeySet>>>,
     owner: Receiver<()>,
 }
 
-impl KeyEndpointSettings {
+impl JwksEndpointSettings {
     pub fn parse(
-        settings: SettingLookup<'_>,
+        settings: OAuthSettingLookupFn<'_>,
         options: &BTreeMap<String, String>,
-    ) -> Result<KeyEndpointSettings, String> {
+    ) -> Result<JwksEndpointSettings, String> {
         const INTERVAL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
         let interval = settings.millis(INTERVAL_KEY, 3_600_000)?;
         if interval.is_zero() {
             return Err(format!("{INTERVAL_KEY} must be at least 1"));
         }
-        Ok(KeyEndpointSettings {
-            endpoint: ProviderEndpoint::parse(settings, URL_KEY, options)?,
+        Ok(JwksEndpointSettings {
+            endpoint: OAuthProviderUrlOrFile::parse(settings, URL_KEY, options)?,
             interval,
-            backoff: ProviderRetryBackoff::parse(settings, BACKOFF_KEYS)?,
+            backoff: OAuthProviderRetryBackoff::parse(settings, BACKOFF_KEYS)?,
         })
     }
 }
 
-impl RefreshedKeys {
+impl AutoRefreshedJwks {
     /// Fetches the keys, and starts the thread.
-    pub fn load(settings: &KeyEndpointSettings) -> Result<RefreshedKeys, String> {
+    pub fn load(settings: &JwksEndpointSettings) -> Result<AutoRefreshedJwks, String> {
         let fetch: KeySetRetriever = match settings.endpoint.clone() {
-            ProviderEndpoint::File(path) => Box::new(move || endpoint::read_file(&path)),
-            ProviderEndpoint::Http(url, tls) => {
+            OAuthProviderUrlOrFile::File(path) => Box::new(move || endpoint::read_file(&path)),
+            OAuthProviderUrlOrFile::Http(url, tls) => {
                 let timeout = Duration::from_millis(http::TIMEOUT_MS);
                 let timeouts = HttpTimeouts {
                     connect: timeout,
@@ -86,7 +88,7 @@ impl RefreshedKeys {
         })?;
         let newest = Arc::new(Mutex::new(Arc::new(keys)));
         let (fetch_early, owner) = sync_channel(1);
-        let thread = KeyRefreshThread {
+        let thread = JwksRefreshThread {
             settings: settings.clone(),
             fetch,
             newest: newest.clone(),
@@ -95,7 +97,7 @@ impl RefreshedKeys {
         let builder = std::thread::Builder::new().name("oauth-keys".into());
         let started = builder.spawn(move || drop(thread.run()));
         started.map_err(|error| format!("{URL_KEY}: cannot start a thread: {error}"))?;
-        Ok(RefreshedKeys {
+        Ok(AutoRefreshedJwks {
             newest,
             fetch_early,
         })
@@ -112,13 +114,13 @@ impl RefreshedKeys {
     }
 }
 
-impl KeyRefreshThread {
-    fn run(&self) -> Result<(), OwnerDropped> {
+impl JwksRefreshThread {
+    fn run(&self) -> Result<(), OAuthRefreshCancelled> {
         let mut interval = self.settings.interval;
         let mut last_early_fetch: Option<Instant> = None;
         loop {
             match self.owner.recv_timeout(interval) {
-                Err(RecvTimeoutError::Disconnected) => return Err(OwnerDropped),
+                Err(RecvTimeoutError::Disconnected) => return Err(OAuthRefreshCancelled),
                 Err(RecvTimeoutError::Timeout) => {}
                 Ok(()) => {
                     if let Some(last) = last_early_fetch {
@@ -156,6 +158,6 @@ impl KeyRefreshThread {
     }
 }
 
-fn fetch_keys(fetch: &KeySetRetriever) -> Result<JsonWebKeySet, ProviderError> {
-    JsonWebKeySet::parse(&fetch()?).map_err(ProviderError::permanent)
+fn fetch_keys(fetch: &KeySetRetriever) -> Result<JsonWebKeySet, OAuthProviderRequestError> {
+    JsonWebKeySet::parse(&fetch()?).map_err(OAuthProviderRequestError::permanent)
 }

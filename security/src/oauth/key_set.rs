@@ -16,11 +16,11 @@ const CANDIDATES_MAX: usize = 4;
 const RSA_MODULUS_BYTES_MIN: usize = 256;
 
 /// The keys that verify signatures; at least one.
-pub struct JsonWebKeySet(Vec<VerificationKey>);
+pub struct JsonWebKeySet(Vec<JwtVerificationKey>);
 
 /// Why a signature is not accepted.
 #[derive(Debug, PartialEq, Eq)]
-pub enum SignatureError {
+pub enum JwtSignatureError {
     /// The algorithm is `none`, or is not known.
     Algorithm,
     /// No key has the token's key id and fits its algorithm.
@@ -28,21 +28,21 @@ pub enum SignatureError {
     Invalid,
 }
 
-struct VerificationKey {
+struct JwtVerificationKey {
     id: Option<String>,
     /// The only algorithm that the key may be used with.
     algorithm: Option<String>,
-    material: KeyMaterial,
+    material: JwtKeyMaterial,
 }
 
-enum KeyMaterial {
+enum JwtKeyMaterial {
     Rsa(RsaPublicKeyComponents<Vec<u8>>),
     /// The name of a curve, and the encoded point.
     Point(String, Vec<u8>),
     Shared(Vec<u8>),
 }
 
-enum SignatureAlgorithm {
+enum JwtSignatureAlgorithm {
     Rsa(&'static RsaParameters),
     Curve(&'static str, &'static dyn VerificationAlgorithm),
     Hmac(hmac::Algorithm),
@@ -56,7 +56,7 @@ impl JsonWebKeySet {
         let keys = set.get("keys").and_then(Value::as_array);
         let keys = keys.ok_or("it is not a JSON Web Key Set: it has no list \"keys\"")?;
         let keys = keys.iter().filter_map(Value::as_object);
-        let keys: Vec<_> = keys.filter_map(VerificationKey::parse).collect();
+        let keys: Vec<_> = keys.filter_map(JwtVerificationKey::parse).collect();
         match keys.is_empty() {
             true => {
                 Err("it has no key for signatures (RSA of at least 2048 bits, EC, Ed25519)".into())
@@ -65,28 +65,28 @@ impl JsonWebKeySet {
         }
     }
 
-    pub fn verify(&self, token: &Jwt<'_>) -> Result<(), SignatureError> {
+    pub fn verify(&self, token: &Jwt<'_>) -> Result<(), JwtSignatureError> {
         let name = token.header_text("alg").unwrap_or_default();
-        let algorithm = SignatureAlgorithm::of(name).ok_or(SignatureError::Algorithm)?;
+        let algorithm = JwtSignatureAlgorithm::of(name).ok_or(JwtSignatureError::Algorithm)?;
         let id = token.header_text("kid");
         let named = self.0.iter().filter(|key| {
             (id.is_none() || key.id.as_deref() == id)
                 && key.algorithm.as_deref().is_none_or(|only| only == name)
         });
         let results = named.filter_map(|key| algorithm.verify(&key.material, token));
-        let mut error = SignatureError::UnknownKey;
+        let mut error = JwtSignatureError::UnknownKey;
         for is_valid in results.take(CANDIDATES_MAX) {
             if is_valid {
                 return Ok(());
             }
-            error = SignatureError::Invalid;
+            error = JwtSignatureError::Invalid;
         }
         Err(error)
     }
 }
 
-impl VerificationKey {
-    fn parse(key: &JsonObject) -> Option<VerificationKey> {
+impl JwtVerificationKey {
+    fn parse(key: &JsonObject) -> Option<JwtVerificationKey> {
         let text = |name: &str| key.get(name).and_then(Value::as_str);
         let bytes = |name: &str| decode_base64(text(name)?);
         // Some providers write Java's sign byte, or omit the leading zeroes of a coordinate.
@@ -104,7 +104,7 @@ impl VerificationKey {
             return None;
         }
         let material = match (text("kty")?, text("crv")) {
-            ("RSA", _) => KeyMaterial::Rsa(RsaPublicKeyComponents {
+            ("RSA", _) => JwtKeyMaterial::Rsa(RsaPublicKeyComponents {
                 n: number("n").filter(|modulus| modulus.len() >= RSA_MODULUS_BYTES_MIN)?,
                 e: number("e")?,
             }),
@@ -116,13 +116,15 @@ impl VerificationKey {
                     _ => return None,
                 };
                 let uncompressed = [vec![4], coordinate("x", size)?, coordinate("y", size)?];
-                KeyMaterial::Point(curve.to_owned(), uncompressed.concat())
+                JwtKeyMaterial::Point(curve.to_owned(), uncompressed.concat())
             }
-            ("OKP", Some(curve @ "Ed25519")) => KeyMaterial::Point(curve.to_owned(), bytes("x")?),
-            ("oct", _) => KeyMaterial::Shared(bytes("k")?),
+            ("OKP", Some(curve @ "Ed25519")) => {
+                JwtKeyMaterial::Point(curve.to_owned(), bytes("x")?)
+            }
+            ("oct", _) => JwtKeyMaterial::Shared(bytes("k")?),
             _ => return None,
         };
-        Some(VerificationKey {
+        Some(JwtVerificationKey {
             id: text("kid").map(str::to_owned),
             algorithm: text("alg").map(str::to_owned),
             material,
@@ -130,8 +132,8 @@ impl VerificationKey {
     }
 }
 
-impl SignatureAlgorithm {
-    fn of(name: &str) -> Option<SignatureAlgorithm> {
+impl JwtSignatureAlgorithm {
+    fn of(name: &str) -> Option<JwtSignatureAlgorithm> {
         Some(match name {
             "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
             "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
@@ -152,16 +154,18 @@ impl SignatureAlgorithm {
     }
 
     /// Whether the signature is valid; `None` if the key is not one for this algorithm.
-    fn verify(&self, key: &KeyMaterial, token: &Jwt<'_>) -> Option<bool> {
+    fn verify(&self, key: &JwtKeyMaterial, token: &Jwt<'_>) -> Option<bool> {
         let (message, signature) = (token.signed.as_bytes(), &*token.signature);
         let verified = match (self, key) {
-            (Self::Rsa(parameters), KeyMaterial::Rsa(key)) => {
+            (Self::Rsa(parameters), JwtKeyMaterial::Rsa(key)) => {
                 key.verify(parameters, message, signature)
             }
-            (Self::Curve(name, algorithm), KeyMaterial::Point(curve, point)) if name == curve => {
+            (Self::Curve(name, algorithm), JwtKeyMaterial::Point(curve, point))
+                if name == curve =>
+            {
                 UnparsedPublicKey::new(*algorithm, point).verify(message, signature)
             }
-            (Self::Hmac(algorithm), KeyMaterial::Shared(key))
+            (Self::Hmac(algorithm), JwtKeyMaterial::Shared(key))
                 if key.len() >= algorithm.tag_len() =>
             {
                 hmac::verify(&hmac::Key::new(*algorithm, key), message, signature)

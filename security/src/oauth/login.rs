@@ -7,12 +7,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use super::endpoint::{self, ProviderEndpoint};
+use super::endpoint::{self, OAuthProviderUrlOrFile};
 use super::http::{HttpClient, HttpResponse};
 use super::initial_response;
 use super::jwt::{self, JsonObject, Jwt};
-use super::login_settings::{OAuthLoginSettings, TokenOrigin, URL_KEY};
-use super::retry::{self, OwnerDropped, ProviderError};
+use super::login_settings::{OAuthLoginSettings, OAuthTokenSourceSettings, URL_KEY};
+use super::retry::{self, OAuthProviderRequestError, OAuthRefreshCancelled};
 use crate::random::random_bytes;
 
 /// The pause after a renewal that failed or gave an expired token.
@@ -21,32 +21,32 @@ const PAUSE_MS_MIN: i64 = 500;
 
 /// The newest token of a client. Clones share it, and the thread ends with the last one.
 #[derive(Clone)]
-pub struct OAuthTokenSource {
+pub struct AutoRefreshedOAuthToken {
     first_message: Arc<Mutex<Vec<u8>>>,
     _keeps_thread: SyncSender<()>,
 }
 
-type TokenRetriever = Box<dyn Fn() -> Result<String, ProviderError> + Send>;
+type TokenRetriever = Box<dyn Fn() -> Result<String, OAuthProviderRequestError> + Send>;
 
-struct TokenRenewal {
+struct OAuthTokenRefreshThread {
     settings: OAuthLoginSettings,
     fetch: TokenRetriever,
     first_message: Arc<Mutex<Vec<u8>>>,
     owner: Receiver<()>,
 }
 
-impl OAuthTokenSource {
+impl AutoRefreshedOAuthToken {
     /// Gets the first token, which blocks, and starts the thread.
-    pub fn load(settings: &OAuthLoginSettings) -> Result<OAuthTokenSource, String> {
+    pub fn load(settings: &OAuthLoginSettings) -> Result<AutoRefreshedOAuthToken, String> {
         let (keeps_thread, owner) = sync_channel(0);
-        let renewal = TokenRenewal {
+        let renewal = OAuthTokenRefreshThread {
             settings: settings.clone(),
             fetch: fetcher(settings.origin.clone())?,
             first_message: Arc::default(),
             owner,
         };
         let pause = renewal.renew()?;
-        let source = OAuthTokenSource {
+        let source = AutoRefreshedOAuthToken {
             first_message: renewal.first_message.clone(),
             _keeps_thread: keeps_thread,
         };
@@ -63,14 +63,14 @@ impl OAuthTokenSource {
     }
 }
 
-impl fmt::Debug for OAuthTokenSource {
+impl fmt::Debug for AutoRefreshedOAuthToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TokenSource").finish_non_exhaustive()
     }
 }
 
-impl TokenRenewal {
-    fn run(&self, mut pause: Duration) -> Result<(), OwnerDropped> {
+impl OAuthTokenRefreshThread {
+    fn run(&self, mut pause: Duration) -> Result<(), OAuthRefreshCancelled> {
         loop {
             retry::pause(&self.owner, pause)?;
             pause = self.renew().unwrap_or_else(|error| {
@@ -88,8 +88,8 @@ impl TokenRenewal {
         let fetched = self.settings.backoff.run(&self.owner, &self.fetch);
         let installed = fetched.and_then(|token| self.install(&token));
         installed.map_err(|reason| match &self.settings.origin {
-            TokenOrigin::Unsigned { .. } => reason,
-            TokenOrigin::Provider { endpoint, .. } => {
+            OAuthTokenSourceSettings::Unsigned { .. } => reason,
+            OAuthTokenSourceSettings::Provider { endpoint, .. } => {
                 format!("{URL_KEY}: cannot get a token from {endpoint}: {reason}")
             }
         })
@@ -119,21 +119,21 @@ impl TokenRenewal {
     }
 }
 
-fn fetcher(origin: TokenOrigin) -> Result<TokenRetriever, String> {
+fn fetcher(origin: OAuthTokenSourceSettings) -> Result<TokenRetriever, String> {
     Ok(match origin {
-        TokenOrigin::Unsigned {
+        OAuthTokenSourceSettings::Unsigned {
             claims,
             lifetime_seconds,
         } => Box::new(move || Ok(unsigned_token(claims.clone(), lifetime_seconds))),
-        TokenOrigin::Provider {
-            endpoint: ProviderEndpoint::File(path),
+        OAuthTokenSourceSettings::Provider {
+            endpoint: OAuthProviderUrlOrFile::File(path),
             ..
         } => Box::new(move || {
             let content = endpoint::read_file(&path)?;
             Ok(String::from_utf8_lossy(content.trim_ascii()).into_owned())
         }),
-        TokenOrigin::Provider {
-            endpoint: ProviderEndpoint::Http(url, tls),
+        OAuthTokenSourceSettings::Provider {
+            endpoint: OAuthProviderUrlOrFile::Http(url, tls),
             authorization,
             form,
             timeouts,
@@ -154,7 +154,7 @@ fn unsigned_token(mut claims: JsonObject, lifetime_seconds: u32) -> String {
 }
 
 /// Of an error only the standard fields are shown: other text may repeat the request.
-pub(super) fn access_token(response: &HttpResponse) -> Result<String, ProviderError> {
+pub(super) fn access_token(response: &HttpResponse) -> Result<String, OAuthProviderRequestError> {
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let field = |name: &str| body.get(name).and_then(Value::as_str);
     if !matches!(response.status, 200 | 201) {
@@ -164,7 +164,7 @@ pub(super) fn access_token(response: &HttpResponse) -> Result<String, ProviderEr
         return Err(response.error(&texts.collect::<String>()));
     }
     let token = field("access_token").map(|token| token.trim().to_owned());
-    token.ok_or_else(|| ProviderError::permanent("its response has no access_token"))
+    token.ok_or_else(|| OAuthProviderRequestError::permanent("its response has no access_token"))
 }
 
 fn now_ms() -> i64 {

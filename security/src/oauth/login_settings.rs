@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::endpoint::ProviderEndpoint;
+use super::endpoint::OAuthProviderUrlOrFile;
 use super::http::{self, HttpTimeouts};
 use super::initial_response;
 use super::jwt::JsonObject;
-use super::retry::ProviderRetryBackoff;
-use super::setting_lookup::{CallbackHandlerKind, CallbackHandlerRole, SettingLookup};
+use super::retry::OAuthProviderRetryBackoff;
+use super::setting_lookup::{
+    OAuthCallbackHandlerClass, OAuthCallbackHandlerRole, OAuthSettingLookupFn,
+};
 use crate::secret::Secret;
 
 pub const URL_KEY: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -24,15 +26,15 @@ const BACKOFF_KEYS: [&str; 2] = [
 /// How a client logs in with OAUTHBEARER.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OAuthLoginSettings {
-    pub(super) origin: TokenOrigin,
+    pub(super) origin: OAuthTokenSourceSettings,
     pub(super) subject_claim: String,
     pub(super) extensions: BTreeMap<String, Secret>,
-    pub(super) backoff: ProviderRetryBackoff,
-    pub(super) refresh: RefreshWindow,
+    pub(super) backoff: OAuthProviderRetryBackoff,
+    pub(super) refresh: OAuthTokenRefreshSettings,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum TokenOrigin {
+pub enum OAuthTokenSourceSettings {
     /// The client writes its own tokens, with these claims besides the times.
     Unsigned {
         claims: JsonObject,
@@ -40,7 +42,7 @@ pub enum TokenOrigin {
     },
     /// A file has the token, or a server grants it for client credentials (RFC 6749, section 4.4).
     Provider {
-        endpoint: ProviderEndpoint,
+        endpoint: OAuthProviderUrlOrFile,
         /// The header `Authorization`; empty for a file.
         authorization: Secret,
         form: String,
@@ -50,7 +52,7 @@ pub enum TokenOrigin {
 
 /// The settings `sasl.login.refresh.*`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RefreshWindow {
+pub struct OAuthTokenRefreshSettings {
     /// The share of a token's lifetime after which it is renewed.
     factor_permille: i64,
     /// The most that is added to that share at random.
@@ -66,18 +68,18 @@ impl OAuthLoginSettings {
         lookup: &dyn Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
     ) -> Result<OAuthLoginSettings, String> {
-        let settings = SettingLookup(lookup);
+        let settings = OAuthSettingLookupFn(lookup);
         let option = |name: &str| options.get(name).cloned();
         let (origin, subject_claim, extensions) =
-            match settings.handler(CallbackHandlerRole::Login)? {
-                CallbackHandlerKind::Signed => (
+            match settings.handler(OAuthCallbackHandlerRole::Login)? {
+                OAuthCallbackHandlerClass::Signed => (
                     of_provider(settings, options)?,
                     settings.text_or("sasl.oauthbearer.sub.claim.name", "sub"),
                     extensions(options, "extension_")?,
                 ),
-                CallbackHandlerKind::Default | CallbackHandlerKind::Unsigned => {
-                    let subject =
-                        SettingLookup(&option).text_or("unsecuredLoginPrincipalClaimName", "sub");
+                OAuthCallbackHandlerClass::Default | OAuthCallbackHandlerClass::Unsigned => {
+                    let subject = OAuthSettingLookupFn(&option)
+                        .text_or("unsecuredLoginPrincipalClaimName", "sub");
                     let origin = unsigned(options, &subject)?;
                     (
                         origin,
@@ -90,19 +92,19 @@ impl OAuthLoginSettings {
             origin,
             subject_claim,
             extensions,
-            backoff: ProviderRetryBackoff::parse(settings, BACKOFF_KEYS)?,
-            refresh: RefreshWindow::parse(settings)?,
+            backoff: OAuthProviderRetryBackoff::parse(settings, BACKOFF_KEYS)?,
+            refresh: OAuthTokenRefreshSettings::parse(settings)?,
         })
     }
 }
 
 fn of_provider(
-    settings: SettingLookup<'_>,
+    settings: OAuthSettingLookupFn<'_>,
     options: &BTreeMap<String, String>,
-) -> Result<TokenOrigin, String> {
-    let endpoint = ProviderEndpoint::parse(settings, URL_KEY, options)?;
+) -> Result<OAuthTokenSourceSettings, String> {
+    let endpoint = OAuthProviderUrlOrFile::parse(settings, URL_KEY, options)?;
     let option = |name: &str| options.get(name).cloned();
-    let options = SettingLookup(&option);
+    let options = OAuthSettingLookupFn(&option);
     let encodes = settings.text_or("sasl.oauthbearer.header.urlencode", "false");
     let credential = |name: &str| match options.text(name) {
         Some(text) if encodes.eq_ignore_ascii_case("true") => Ok(form_encoded(&text)),
@@ -112,8 +114,8 @@ fn of_provider(
         )),
     };
     let authorization = match endpoint {
-        ProviderEndpoint::File(_) => String::new(),
-        ProviderEndpoint::Http(..) => {
+        OAuthProviderUrlOrFile::File(_) => String::new(),
+        OAuthProviderUrlOrFile::Http(..) => {
             let both = format!(
                 "{}:{}",
                 credential("clientId")?,
@@ -129,7 +131,7 @@ fn of_provider(
         0 => Ok::<_, String>(Duration::from_millis(http::TIMEOUT_MS)),
         ms => Ok(Duration::from_millis(ms)),
     };
-    Ok(TokenOrigin::Provider {
+    Ok(OAuthTokenSourceSettings::Provider {
         endpoint,
         authorization: Secret(authorization),
         form: format!("grant_type=client_credentials{scope}"),
@@ -140,7 +142,10 @@ fn of_provider(
     })
 }
 
-fn unsigned(options: &BTreeMap<String, String>, subject: &str) -> Result<TokenOrigin, String> {
+fn unsigned(
+    options: &BTreeMap<String, String>,
+    subject: &str,
+) -> Result<OAuthTokenSourceSettings, String> {
     let mut claims = JsonObject::new();
     for (option, text) in options {
         let named = option.strip_prefix("unsecuredLogin");
@@ -162,7 +167,7 @@ fn unsigned(options: &BTreeMap<String, String>, subject: &str) -> Result<TokenOr
         claims.insert(name.to_owned(), value);
     }
     if !claims.get(subject).is_some_and(Value::is_string) {
-        let role = CallbackHandlerRole::Login;
+        let role = OAuthCallbackHandlerRole::Login;
         return Err(format!(
             "OAUTHBEARER has no token: set {}={} and {URL_KEY}, or for an unsigned one the JAAS option \
              unsecuredLoginStringClaim_{subject}",
@@ -171,9 +176,10 @@ fn unsigned(options: &BTreeMap<String, String>, subject: &str) -> Result<TokenOr
         ));
     }
     let option = |name: &str| options.get(name).cloned();
-    Ok(TokenOrigin::Unsigned {
+    Ok(OAuthTokenSourceSettings::Unsigned {
         claims,
-        lifetime_seconds: SettingLookup(&option).number("unsecuredLoginLifetimeSeconds", 3600)?,
+        lifetime_seconds: OAuthSettingLookupFn(&option)
+            .number("unsecuredLoginLifetimeSeconds", 3600)?,
     })
 }
 
@@ -212,8 +218,8 @@ fn form_encoded(text: &str) -> String {
     encoded
 }
 
-impl RefreshWindow {
-    fn parse(settings: SettingLookup<'_>) -> Result<RefreshWindow, String> {
+impl OAuthTokenRefreshSettings {
+    fn parse(settings: OAuthSettingLookupFn<'_>) -> Result<OAuthTokenRefreshSettings, String> {
         let permille = |key: &str, default: &str| {
             let share = settings.text_or(key, default).parse::<f64>().ok();
             let share = share.filter(|share| (0.0..=1.0).contains(share));
@@ -224,7 +230,7 @@ impl RefreshWindow {
             let seconds = settings.number(key, default);
             seconds.map(|seconds| i64::from(seconds) * 1000)
         };
-        Ok(RefreshWindow {
+        Ok(OAuthTokenRefreshSettings {
             factor_permille: permille("sasl.login.refresh.window.factor", "0.8")?,
             jitter_permille: permille("sasl.login.refresh.window.jitter", "0.05")?,
             period_ms_min: millis("sasl.login.refresh.min.period.seconds", 60)?,
@@ -250,7 +256,7 @@ mod tests {
 
     #[test]
     fn tokens_are_renewed_within_the_window() {
-        let window = RefreshWindow::parse(SettingLookup(&|_| None)).unwrap();
+        let window = OAuthTokenRefreshSettings::parse(OAuthSettingLookupFn(&|_| None)).unwrap();
         for (age_s, left_s, random, delay_s) in [
             (0, 3600, 0, 2880),
             (0, 3600, 255, 3060),

@@ -6,18 +6,18 @@
 use serde_json::Value;
 
 use super::initial_response;
-use super::validator::{OAuthTokenValidator, TokenRejection};
+use super::validator::{OAuthTokenRejection, OAuthTokenValidator};
 
 /// One login.
-pub struct OAuthServer {
+pub struct OAuthBearerServerExchange {
     validator: OAuthTokenValidator,
     /// Set once the token was rejected. Unlike in Kafka, a login has only one attempt.
-    rejection: Option<TokenRejection>,
+    rejection: Option<OAuthTokenRejection>,
 }
 
 /// What follows a message of the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OAuthStep {
+pub enum OAuthBearerServerStepResult {
     /// The login is complete. The response is empty.
     Authenticated {
         /// The name of the principal.
@@ -36,19 +36,19 @@ pub enum OAuthStep {
     },
 }
 
-impl OAuthServer {
+impl OAuthBearerServerExchange {
     /// A login that has not begun.
-    pub fn new(validator: OAuthTokenValidator) -> OAuthServer {
-        OAuthServer {
+    pub fn new(validator: OAuthTokenValidator) -> OAuthBearerServerExchange {
+        OAuthBearerServerExchange {
             validator,
             rejection: None,
         }
     }
 
     /// Handles a message of the client at a time in milliseconds since 1970.
-    pub fn step(&mut self, message: &[u8], now_ms: i64) -> OAuthStep {
+    pub fn step(&mut self, message: &[u8], now_ms: i64) -> OAuthBearerServerStepResult {
         if let Some(rejection) = &self.rejection {
-            return OAuthStep::Failed {
+            return OAuthBearerServerStepResult::Failed {
                 message: Some(error_json(rejection)),
                 reason: rejection.reason.clone(),
             };
@@ -56,7 +56,7 @@ impl OAuthServer {
         let message = match initial_response::parse(message) {
             Ok(message) => message,
             Err(reason) => {
-                return OAuthStep::Failed {
+                return OAuthBearerServerStepResult::Failed {
                     message: None,
                     reason: reason.to_owned(),
                 };
@@ -66,11 +66,11 @@ impl OAuthServer {
             Ok(token) => token,
             Err(rejection) => {
                 let challenge = error_json(self.rejection.insert(rejection));
-                return OAuthStep::Challenge(challenge.into_bytes());
+                return OAuthBearerServerStepResult::Challenge(challenge.into_bytes());
             }
         };
         match message.authorization_id {
-            Some(id) if id != token.user => OAuthStep::Failed {
+            Some(id) if id != token.user => OAuthBearerServerStepResult::Failed {
                 message: Some(format!(
                     "Authentication failed: Client requested an authorization id ({id:.1000}) that is \
                      different from the token's principal name ({:.1000})",
@@ -81,7 +81,7 @@ impl OAuthServer {
                     token.user
                 ),
             },
-            _ => OAuthStep::Authenticated {
+            _ => OAuthBearerServerStepResult::Authenticated {
                 user: token.user,
                 expires_at_ms: token.expires_at_ms,
             },
@@ -95,7 +95,7 @@ impl OAuthServer {
 }
 
 /// The text is exactly Kafka's: clients show it.
-fn error_json(rejection: &TokenRejection) -> String {
+fn error_json(rejection: &OAuthTokenRejection) -> String {
     match &rejection.required_scopes {
         None => r#"{"status":"invalid_token"}"#.to_owned(),
         Some(scopes) => {

@@ -8,25 +8,25 @@ const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
 
 /// The settings of a listener's mechanism or of a client, or the options of a JAAS entry.
 #[derive(Clone, Copy)]
-pub struct SettingLookup<'a>(pub &'a dyn Fn(&str) -> Option<String>);
+pub struct OAuthSettingLookupFn<'a>(pub &'a dyn Fn(&str) -> Option<String>);
 
 /// The side of a login that a callback handler serves.
 #[derive(Clone, Copy)]
-pub enum CallbackHandlerRole {
+pub enum OAuthCallbackHandlerRole {
     Validator,
     Login,
 }
 
 /// Which of Kafka's handlers is set.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum CallbackHandlerKind {
+pub enum OAuthCallbackHandlerClass {
     /// None is set, which means unsigned tokens.
     Default,
     Unsigned,
     Signed,
 }
 
-impl CallbackHandlerRole {
+impl OAuthCallbackHandlerRole {
     pub fn key(self) -> &'static str {
         match self {
             Self::Validator => "sasl.server.callback.handler.class",
@@ -53,7 +53,7 @@ impl CallbackHandlerRole {
     }
 }
 
-impl SettingLookup<'_> {
+impl OAuthSettingLookupFn<'_> {
     /// The trimmed value; `None` if it is not set or blank.
     pub fn text(self, key: &str) -> Option<String> {
         let text = (self.0)(key)?;
@@ -77,17 +77,20 @@ impl SettingLookup<'_> {
         self.number(key, default_ms).map(Duration::from_millis)
     }
 
-    pub fn handler(self, role: CallbackHandlerRole) -> Result<CallbackHandlerKind, String> {
+    pub fn handler(
+        self,
+        role: OAuthCallbackHandlerRole,
+    ) -> Result<OAuthCallbackHandlerClass, String> {
         let Some(class) = self.text(role.key()) else {
-            return Ok(CallbackHandlerKind::Default);
+            return Ok(OAuthCallbackHandlerClass::Default);
         };
         let signed = role.signed_class();
         // Up to Kafka 3.3 the class was in a package of its own.
         if class.replacen(".oauthbearer.secured.", ".oauthbearer.", 1) == signed {
-            return Ok(CallbackHandlerKind::Signed);
+            return Ok(OAuthCallbackHandlerClass::Signed);
         }
         if class == role.unsigned_class() {
-            return Ok(CallbackHandlerKind::Unsigned);
+            return Ok(OAuthCallbackHandlerClass::Unsigned);
         }
         Err(format!(
             "{}={class}: Java classes cannot be loaded; for signed tokens use {signed}",

@@ -13,7 +13,7 @@ use test_rng::Rng;
 use super::jwt::{encode_base64, unsigned};
 use super::key_refresh::URL_KEY as KEYS_URL;
 use super::login_settings::URL_KEY as TOKEN_URL;
-use super::setting_lookup::CallbackHandlerRole;
+use super::setting_lookup::OAuthCallbackHandlerRole;
 use super::*;
 use crate::mutation::mutated_text;
 
@@ -38,9 +38,9 @@ fn validator(settings: Pairs<'_>, options: Pairs<'_>) -> Result<OAuthTokenValida
 }
 
 fn validator_at(url: &str, more: Pairs<'_>) -> Result<OAuthTokenValidator, String> {
-    let class = CallbackHandlerRole::Validator.signed_class();
+    let class = OAuthCallbackHandlerRole::Validator.signed_class();
     let settings = [
-        (CallbackHandlerRole::Validator.key(), &*class),
+        (OAuthCallbackHandlerRole::Validator.key(), &*class),
         (KEYS_URL, url),
     ];
     validator(&[&settings, more].concat(), &[])
@@ -52,18 +52,18 @@ fn validator_of(keys: &str, more: Pairs<'_>) -> Result<OAuthTokenValidator, Stri
     validator_at(&format!("file:{}", file.path().display()), more)
 }
 
-fn source(settings: Pairs<'_>, options: Pairs<'_>) -> Result<OAuthTokenSource, String> {
+fn source(settings: Pairs<'_>, options: Pairs<'_>) -> Result<AutoRefreshedOAuthToken, String> {
     let settings = map(settings);
-    OAuthTokenSource::load(&OAuthLoginSettings::parse(
+    AutoRefreshedOAuthToken::load(&OAuthLoginSettings::parse(
         &|key| settings.get(key).cloned(),
         &map(options),
     )?)
 }
 
-fn source_at(url: &str, options: Pairs<'_>) -> Result<OAuthTokenSource, String> {
-    let class = CallbackHandlerRole::Login.signed_class();
+fn source_at(url: &str, options: Pairs<'_>) -> Result<AutoRefreshedOAuthToken, String> {
+    let class = OAuthCallbackHandlerRole::Login.signed_class();
     let settings = [
-        (CallbackHandlerRole::Login.key(), &*class),
+        (OAuthCallbackHandlerRole::Login.key(), &*class),
         (TOKEN_URL, url),
         ("sasl.oauthbearer.header.urlencode", "true"),
         ("sasl.login.retry.backoff.ms", "1"),
@@ -260,14 +260,14 @@ fn a_rejected_token_is_a_challenge_and_then_a_failure() {
     let validator = validator_of(&shared_keys("k"), &[]).unwrap();
     let message = |token: &str| initial_response::write(token, &BTreeMap::new());
     let (valid, expired) = (token("k", json!({})), token("k", json!({"exp": 1000})));
-    let mut server = OAuthServer::new(validator.clone());
+    let mut server = OAuthBearerServerExchange::new(validator.clone());
     let json = r#"{"status":"invalid_token"}"#;
     assert_eq!(
         server.step(&message(&expired), NOW_MS),
-        OAuthStep::Challenge(json.into())
+        OAuthBearerServerStepResult::Challenge(json.into())
     );
     for next in [FAILURE_ACKNOWLEDGEMENT, &message(&valid)] {
-        let failed = OAuthStep::Failed {
+        let failed = OAuthBearerServerStepResult::Failed {
             message: Some(json.to_owned()),
             reason: "the token expired 1000 s ago".to_owned(),
         };
@@ -275,14 +275,17 @@ fn a_rejected_token_is_a_challenge_and_then_a_failure() {
     }
     let with_id = |id: &str| {
         let message = format!("n,a={id},\x01auth=Bearer {valid}\x01\x01");
-        OAuthServer::new(validator.clone()).step(message.as_bytes(), NOW_MS)
+        OAuthBearerServerExchange::new(validator.clone()).step(message.as_bytes(), NOW_MS)
     };
-    let authenticated = OAuthStep::Authenticated {
+    let authenticated = OAuthBearerServerStepResult::Authenticated {
         user: "ann".to_owned(),
         expires_at_ms: 3_000_000,
     };
     assert_eq!(with_id("ann"), authenticated);
-    assert!(matches!(with_id("bob"), OAuthStep::Failed { .. }));
+    assert!(matches!(
+        with_id("bob"),
+        OAuthBearerServerStepResult::Failed { .. }
+    ));
 }
 
 #[test]
@@ -294,19 +297,24 @@ fn unsigned_tokens_need_the_required_scope() {
             ("unsecuredLoginListClaim_scope", scopes),
         ];
         let message = source(&[], &options).unwrap().first_message();
-        OAuthServer::new(validator.clone()).step(&message, wall_clock_ms())
+        OAuthBearerServerExchange::new(validator.clone()).step(&message, wall_clock_ms())
     };
-    assert!(matches!(step("|b|c|a"), OAuthStep::Authenticated { user, .. } if user == "ann"));
+    assert!(
+        matches!(step("|b|c|a"), OAuthBearerServerStepResult::Authenticated { user, .. } if user == "ann")
+    );
     let json = r#"{"status":"insufficient_scope", "scope":"[a, b]"}"#;
-    assert_eq!(step(",a"), OAuthStep::Challenge(json.into()));
+    assert_eq!(
+        step(",a"),
+        OAuthBearerServerStepResult::Challenge(json.into())
+    );
     assert_error(log_in(&validator, &token("k", json!({}))), "is signed");
 }
 
 #[test]
 fn unsupported_settings_are_errors() {
     for key in [
-        CallbackHandlerRole::Validator.key(),
-        CallbackHandlerRole::Login.key(),
+        OAuthCallbackHandlerRole::Validator.key(),
+        OAuthCallbackHandlerRole::Login.key(),
     ] {
         assert_error(validator(&[(key, "com.example.Own")], &[]), key);
     }
@@ -316,7 +324,7 @@ fn unsupported_settings_are_errors() {
     );
     let older =
         "org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler";
-    let without_url = validator(&[(CallbackHandlerRole::Validator.key(), older)], &[]);
+    let without_url = validator(&[(OAuthCallbackHandlerRole::Validator.key(), older)], &[]);
     assert_error(without_url, "jwks.endpoint.url must be set");
     assert_error(validator_of("{", &[]), "not JSON");
     let short = r#"{"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}"#;
@@ -457,9 +465,9 @@ fn mutated_input_neither_panics_nor_changes_the_user() {
         for text in [SAMPLE_KEYS, response, &token, "https://[::1]:1/a?b"] {
             parse_provider_input(&mutated_text(text, &mut rng));
         }
-        let step =
-            OAuthServer::new(validator.clone()).step(&mutated_text(&message, &mut rng), NOW_MS);
-        if let OAuthStep::Authenticated {
+        let step = OAuthBearerServerExchange::new(validator.clone())
+            .step(&mutated_text(&message, &mut rng), NOW_MS);
+        if let OAuthBearerServerStepResult::Authenticated {
             user,
             expires_at_ms,
         } = step

@@ -5,20 +5,22 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::jwt::{Jwt, java_trim};
-use super::key_refresh::{self, KeyEndpointSettings, RefreshedKeys};
-use super::key_set::SignatureError;
-use super::setting_lookup::{CallbackHandlerKind, CallbackHandlerRole, SettingLookup};
+use super::key_refresh::{self, AutoRefreshedJwks, JwksEndpointSettings};
+use super::key_set::JwtSignatureError;
+use super::setting_lookup::{
+    OAuthCallbackHandlerClass, OAuthCallbackHandlerRole, OAuthSettingLookupFn,
+};
 
 /// How a listener validates tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OAuthValidatorSettings {
     /// `None` accepts only unsigned tokens.
-    keys: Option<KeyEndpointSettings>,
-    rules: ClaimRules,
+    keys: Option<JwksEndpointSettings>,
+    rules: JwtClaimValidationRules,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct ClaimRules {
+struct JwtClaimValidationRules {
     subject_claim: String,
     clock_skew_ms: i64,
     /// Of signed tokens.
@@ -34,27 +36,27 @@ struct ClaimRules {
 /// Validates the tokens of a listener. Clones share the keys.
 #[derive(Clone)]
 pub struct OAuthTokenValidator {
-    keys: Option<Arc<RefreshedKeys>>,
-    rules: Arc<ClaimRules>,
+    keys: Option<Arc<AutoRefreshedJwks>>,
+    rules: Arc<JwtClaimValidationRules>,
 }
 
 /// What a valid token proves.
-pub struct ValidToken {
+pub struct ValidatedOAuthToken {
     pub user: String,
     pub expires_at_ms: i64,
 }
 
 /// Why a token is not valid.
-pub struct TokenRejection {
+pub struct OAuthTokenRejection {
     /// For the log. It is not sent to the client.
     pub reason: String,
     /// The scopes that a token needs, if one is missing.
     pub required_scopes: Option<Vec<String>>,
 }
 
-impl From<String> for TokenRejection {
-    fn from(reason: String) -> TokenRejection {
-        TokenRejection {
+impl From<String> for OAuthTokenRejection {
+    fn from(reason: String) -> OAuthTokenRejection {
+        OAuthTokenRejection {
             reason,
             required_scopes: None,
         }
@@ -67,16 +69,16 @@ impl OAuthValidatorSettings {
         lookup: &dyn Fn(&str) -> Option<String>,
         options: &BTreeMap<String, String>,
     ) -> Result<OAuthValidatorSettings, String> {
-        let settings = SettingLookup(lookup);
-        settings.handler(CallbackHandlerRole::Login)?;
-        let role = CallbackHandlerRole::Validator;
+        let settings = OAuthSettingLookupFn(lookup);
+        settings.handler(OAuthCallbackHandlerRole::Login)?;
+        let role = OAuthCallbackHandlerRole::Validator;
         match settings.handler(role)? {
-            CallbackHandlerKind::Signed => Ok(OAuthValidatorSettings {
-                keys: Some(KeyEndpointSettings::parse(settings, options)?),
-                rules: ClaimRules::of_signed(settings)?,
+            OAuthCallbackHandlerClass::Signed => Ok(OAuthValidatorSettings {
+                keys: Some(JwksEndpointSettings::parse(settings, options)?),
+                rules: JwtClaimValidationRules::of_signed(settings)?,
             }),
             // Kafka ignores the keys then, and accepts every client.
-            CallbackHandlerKind::Default if settings.text(key_refresh::URL_KEY).is_some() => {
+            OAuthCallbackHandlerClass::Default if settings.text(key_refresh::URL_KEY).is_some() => {
                 Err(format!(
                     "{} is set, but signatures are only verified with \
                  listener.name.<listener>.oauthbearer.{}={}. For unsigned tokens set that to {}",
@@ -86,10 +88,10 @@ impl OAuthValidatorSettings {
                     role.unsigned_class()
                 ))
             }
-            CallbackHandlerKind::Default | CallbackHandlerKind::Unsigned => {
+            OAuthCallbackHandlerClass::Default | OAuthCallbackHandlerClass::Unsigned => {
                 Ok(OAuthValidatorSettings {
                     keys: None,
-                    rules: ClaimRules::of_unsigned(SettingLookup(&|name| {
+                    rules: JwtClaimValidationRules::of_unsigned(OAuthSettingLookupFn(&|name| {
                         options.get(name).cloned()
                     }))?,
                 })
@@ -104,10 +106,10 @@ impl OAuthTokenValidator {
         let keys = settings
             .keys
             .as_ref()
-            .map(RefreshedKeys::load)
+            .map(AutoRefreshedJwks::load)
             .transpose()?;
         if keys.is_none() {
-            let role = CallbackHandlerRole::Validator;
+            let role = OAuthCallbackHandlerRole::Validator;
             tracing::warn!(
                 "OAUTHBEARER accepts unsigned tokens: ANY CLIENT CAN LOG IN AS ANY USER. Outside of tests set \
                  listener.name.<listener>.oauthbearer.{}={} and {}",
@@ -122,7 +124,11 @@ impl OAuthTokenValidator {
         })
     }
 
-    pub(super) fn validate(&self, token: &str, now_ms: i64) -> Result<ValidToken, TokenRejection> {
+    pub(super) fn validate(
+        &self,
+        token: &str,
+        now_ms: i64,
+    ) -> Result<ValidatedOAuthToken, OAuthTokenRejection> {
         let token = Jwt::parse(token)?;
         match &self.keys {
             Some(keys) => {
@@ -141,52 +147,54 @@ impl fmt::Debug for OAuthTokenValidator {
     }
 }
 
-fn check_signature(keys: &RefreshedKeys, token: &Jwt<'_>) -> Result<(), String> {
+fn check_signature(keys: &AutoRefreshedJwks, token: &Jwt<'_>) -> Result<(), String> {
     if token.header.contains_key("crit") {
         return Err("the token's header has critical extensions, which are not supported".into());
     }
     let [algorithm, id] = ["alg", "kid"].map(|name| token.header_text(name).unwrap_or_default());
     keys.newest().verify(token).map_err(|error| match error {
-        SignatureError::Algorithm => format!("the token's algorithm {algorithm} is not accepted"),
-        SignatureError::Invalid => "the token's signature is not valid".to_owned(),
-        SignatureError::UnknownKey => {
+        JwtSignatureError::Algorithm => {
+            format!("the token's algorithm {algorithm} is not accepted")
+        }
+        JwtSignatureError::Invalid => "the token's signature is not valid".to_owned(),
+        JwtSignatureError::UnknownKey => {
             keys.on_unknown_key();
             format!("the provider has no key for the token's algorithm {algorithm} and key id {id}")
         }
     })
 }
 
-impl ClaimRules {
-    fn of_signed(settings: SettingLookup<'_>) -> Result<ClaimRules, String> {
+impl JwtClaimValidationRules {
+    fn of_signed(settings: OAuthSettingLookupFn<'_>) -> Result<JwtClaimValidationRules, String> {
         let audiences = settings.text_or("sasl.oauthbearer.expected.audience", "");
         let audiences = audiences
             .split(',')
             .map(str::trim)
             .filter(|it| !it.is_empty());
         let skew_seconds: u32 = settings.number("sasl.oauthbearer.clock.skew.seconds", 30)?;
-        Ok(ClaimRules {
+        Ok(JwtClaimValidationRules {
             subject_claim: settings.text_or("sasl.oauthbearer.sub.claim.name", "sub"),
             clock_skew_ms: i64::from(skew_seconds) * 1000,
             audiences: audiences.map(str::to_owned).collect(),
             issuer: settings.text("sasl.oauthbearer.expected.issuer"),
-            ..ClaimRules::default()
+            ..JwtClaimValidationRules::default()
         })
     }
 
-    fn of_unsigned(options: SettingLookup<'_>) -> Result<ClaimRules, String> {
+    fn of_unsigned(options: OAuthSettingLookupFn<'_>) -> Result<JwtClaimValidationRules, String> {
         let scopes = options.text_or("unsecuredValidatorRequiredScope", "");
         let skew_ms: u32 = options.number("unsecuredValidatorAllowableClockSkewMs", 0)?;
-        Ok(ClaimRules {
+        Ok(JwtClaimValidationRules {
             subject_claim: options.text_or("unsecuredValidatorPrincipalClaimName", "sub"),
             scope_claim: options.text_or("unsecuredValidatorScopeClaimName", "scope"),
             clock_skew_ms: skew_ms.into(),
             required_scopes: scopes.split_whitespace().map(str::to_owned).collect(),
-            ..ClaimRules::default()
+            ..JwtClaimValidationRules::default()
         })
     }
 
     /// Checks the claims of a token whose signature is valid. As in Kafka, its scope grants nothing.
-    fn check_signed(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, String> {
+    fn check_signed(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidatedOAuthToken, String> {
         token.required_time_ms("iat")?;
         let expires_at_ms = self.check_expiry(token, now_ms)?;
         self.check_has_begun(token, "nbf", now_ms)?;
@@ -210,15 +218,19 @@ impl ClaimRules {
                 audiences.map_or("none".to_owned(), |all| all.join(", "))
             ));
         }
-        Ok(ValidToken {
+        Ok(ValidatedOAuthToken {
             user: java_trim(token.subject(&self.subject_claim)?).to_owned(),
             expires_at_ms,
         })
     }
 
-    fn check_unsigned(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, TokenRejection> {
+    fn check_unsigned(
+        &self,
+        token: &Jwt<'_>,
+        now_ms: i64,
+    ) -> Result<ValidatedOAuthToken, OAuthTokenRejection> {
         if token.header_text("alg") != Some("none") || !token.signature.is_empty() {
-            let key = CallbackHandlerRole::Validator.key();
+            let key = OAuthCallbackHandlerRole::Validator.key();
             return Err(format!("the token is signed, but {key} selects unsigned tokens").into());
         }
         let user = token.subject(&self.subject_claim)?.to_owned();
@@ -227,11 +239,11 @@ impl ClaimRules {
         let scopes = token.texts(&self.scope_claim)?.unwrap_or_default();
         let is_granted = |scope: &String| scopes.iter().any(|it| java_trim(it) == scope);
         match self.required_scopes.iter().find(|it| !is_granted(it)) {
-            Some(missing) => Err(TokenRejection {
+            Some(missing) => Err(OAuthTokenRejection {
                 reason: format!("the token lacks the scope {missing}"),
                 required_scopes: Some(self.required_scopes.clone()),
             }),
-            None => Ok(ValidToken {
+            None => Ok(ValidatedOAuthToken {
                 user,
                 expires_at_ms,
             }),

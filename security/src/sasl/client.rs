@@ -3,49 +3,55 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::client_settings::{CredentialSettings, SaslClientSettings, UserAndPassword};
-use super::error::{LoginError, SaslSettingsError};
+use super::client_settings::{SaslClientCredentialSettings, SaslClientSettings, UserAndPassword};
+use super::error::{SaslClientLoginError, SaslSettingsError};
 use super::mechanism::SaslMechanism;
 use super::plain;
-use super::scram::{ScramClient, ScramClientCredentials};
-use crate::oauth::{self, OAuthTokenSource};
+use super::scram::{ScramClientCredentials, ScramClientExchange};
+use crate::oauth::{self, AutoRefreshedOAuthToken};
 
 /// What all connections of a client share. Its clones do not copy the credentials.
 #[derive(Clone)]
-pub struct SaslClient {
+pub struct SaslMechanismAndCredentials {
     mechanism: SaslMechanism,
-    credentials: ClientCredentials,
+    credentials: SaslClientCredentials,
 }
 
 #[derive(Clone)]
-enum ClientCredentials {
+enum SaslClientCredentials {
     Plain(Arc<UserAndPassword>),
     Scram(Arc<ScramClientCredentials>),
-    OAuthBearer(OAuthTokenSource),
+    OAuthBearer(AutoRefreshedOAuthToken),
 }
 
 /// An exchange that waits for the server's next message.
-pub(super) enum ClientExchange {
+pub(super) enum SaslClientExchangeState {
     Plain,
-    Scram(ScramClient),
+    Scram(ScramClientExchange),
     OAuthBearer,
     /// The server has reported why it rejects the token, and fails the next request.
     OAuthBearerRejected,
 }
 
-impl SaslClient {
+impl SaslMechanismAndCredentials {
     /// Prepares the credentials. Blocks until OAUTHBEARER has its first token.
-    pub fn load(settings: &SaslClientSettings) -> Result<SaslClient, SaslSettingsError> {
+    pub fn load(
+        settings: &SaslClientSettings,
+    ) -> Result<SaslMechanismAndCredentials, SaslSettingsError> {
         let credentials = match &settings.0 {
-            CredentialSettings::Plain(login) => ClientCredentials::Plain(Arc::new(login.clone())),
-            CredentialSettings::Scram(mechanism, login) => ClientCredentials::Scram(Arc::new(
-                ScramClientCredentials::new(*mechanism, login.clone()),
-            )),
-            CredentialSettings::OAuthBearer(settings) => ClientCredentials::OAuthBearer(
-                OAuthTokenSource::load(settings).map_err(SaslSettingsError)?,
+            SaslClientCredentialSettings::Plain(login) => {
+                SaslClientCredentials::Plain(Arc::new(login.clone()))
+            }
+            SaslClientCredentialSettings::Scram(mechanism, login) => SaslClientCredentials::Scram(
+                Arc::new(ScramClientCredentials::new(*mechanism, login.clone())),
             ),
+            SaslClientCredentialSettings::OAuthBearer(settings) => {
+                SaslClientCredentials::OAuthBearer(
+                    AutoRefreshedOAuthToken::load(settings).map_err(SaslSettingsError)?,
+                )
+            }
         };
-        Ok(SaslClient {
+        Ok(SaslMechanismAndCredentials {
             mechanism: settings.mechanism(),
             credentials,
         })
@@ -57,29 +63,31 @@ impl SaslClient {
     }
 
     /// Returns an exchange and its first message.
-    pub(super) fn begin(&self) -> (ClientExchange, Vec<u8>) {
+    pub(super) fn begin(&self) -> (SaslClientExchangeState, Vec<u8>) {
         match &self.credentials {
-            ClientCredentials::Plain(login) => (ClientExchange::Plain, plain::message(login)),
-            ClientCredentials::Scram(login) => {
-                let (client, message) = ScramClient::begin(login.clone());
-                (ClientExchange::Scram(client), message)
+            SaslClientCredentials::Plain(login) => {
+                (SaslClientExchangeState::Plain, plain::message(login))
             }
-            ClientCredentials::OAuthBearer(source) => {
-                (ClientExchange::OAuthBearer, source.first_message())
+            SaslClientCredentials::Scram(login) => {
+                let (client, message) = ScramClientExchange::begin(login.clone());
+                (SaslClientExchangeState::Scram(client), message)
+            }
+            SaslClientCredentials::OAuthBearer(source) => {
+                (SaslClientExchangeState::OAuthBearer, source.first_message())
             }
         }
     }
 }
 
-impl fmt::Debug for SaslClient {
+impl fmt::Debug for SaslMechanismAndCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SaslClient({})", self.mechanism)
+        write!(f, "SaslMechanismAndCredentials({})", self.mechanism)
     }
 }
 
-impl ClientExchange {
+impl SaslClientExchangeState {
     /// Returns the next message, or `None` if the exchange is complete.
-    pub fn on_message(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, LoginError> {
+    pub fn on_message(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, SaslClientLoginError> {
         match self {
             Self::Scram(client) => client.on_message(message),
             Self::Plain | Self::OAuthBearer if message.is_empty() => Ok(None),
@@ -87,9 +95,9 @@ impl ClientExchange {
                 *self = Self::OAuthBearerRejected;
                 Ok(Some(oauth::FAILURE_ACKNOWLEDGEMENT.to_vec()))
             }
-            Self::Plain | Self::OAuthBearerRejected => {
-                Err(LoginError::invalid("the mechanism has no further message"))
-            }
+            Self::Plain | Self::OAuthBearerRejected => Err(SaslClientLoginError::invalid(
+                "the mechanism has no further message",
+            )),
         }
     }
 }

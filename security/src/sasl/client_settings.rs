@@ -5,7 +5,7 @@ use protocol::scram_formatter::ScramMechanism;
 use super::error::SaslSettingsError;
 use super::jaas_file::{JaasEntry, JaasFile};
 use super::mechanism::{KERBEROS, PLAIN_MODULE, SCRAM_MODULE, SaslMechanism};
-use super::mechanism_config::{MechanismConfig, PropertyLookup, SaslConfig};
+use super::mechanism_config::{PropertyLookup, SaslMechanismPropertyLookup, SaslPropertyLookup};
 use super::server_settings::{ENABLED_MECHANISMS, enabled_mechanisms};
 use crate::oauth::OAuthLoginSettings;
 use crate::secret::Secret;
@@ -18,10 +18,10 @@ const CLIENT_HANDLERS: &[&str] = &[
 
 /// How a client logs in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SaslClientSettings(pub(super) CredentialSettings);
+pub struct SaslClientSettings(pub(super) SaslClientCredentialSettings);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum CredentialSettings {
+pub(super) enum SaslClientCredentialSettings {
     Plain(UserAndPassword),
     Scram(ScramMechanism, UserAndPassword),
     OAuthBearer(Box<OAuthLoginSettings>),
@@ -41,7 +41,7 @@ impl SaslClientSettings {
         client: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
-        let config = SaslConfig::new(None, client, jaas_file);
+        let config = SaslPropertyLookup::new(None, client, jaas_file);
         Self::of(&config.of(mechanism(&config, "sasl.mechanism")?))
     }
 
@@ -52,7 +52,7 @@ impl SaslClientSettings {
         broker: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
-        let config = SaslConfig::new(Some(listener), broker, jaas_file);
+        let config = SaslPropertyLookup::new(Some(listener), broker, jaas_file);
         let mechanism = mechanism(&config, INTER_BROKER_MECHANISM)?;
         if !enabled_mechanisms(&config)?.contains(&mechanism) {
             let cause = format!(
@@ -67,32 +67,37 @@ impl SaslClientSettings {
     /// The mechanism that SaslHandshake requests.
     pub fn mechanism(&self) -> SaslMechanism {
         match &self.0 {
-            CredentialSettings::Plain(_) => SaslMechanism::Plain,
-            CredentialSettings::Scram(mechanism, _) => SaslMechanism::Scram(*mechanism),
-            CredentialSettings::OAuthBearer(_) => SaslMechanism::OAuthBearer,
+            SaslClientCredentialSettings::Plain(_) => SaslMechanism::Plain,
+            SaslClientCredentialSettings::Scram(mechanism, _) => SaslMechanism::Scram(*mechanism),
+            SaslClientCredentialSettings::OAuthBearer(_) => SaslMechanism::OAuthBearer,
         }
     }
 
-    fn of(config: &MechanismConfig<'_>) -> Result<Self, SaslSettingsError> {
+    fn of(config: &SaslMechanismPropertyLookup<'_>) -> Result<Self, SaslSettingsError> {
         config.check_login_classes()?;
         let general = &config.config;
         general.check_class("sasl.client.callback.handler.class", CLIENT_HANDLERS)?;
         let entry = config.required_jaas_entry()?;
         Ok(Self(match config.mechanism {
-            SaslMechanism::Plain => CredentialSettings::Plain(password_login(config, &entry)?),
+            SaslMechanism::Plain => {
+                SaslClientCredentialSettings::Plain(password_login(config, &entry)?)
+            }
             SaslMechanism::Scram(mechanism) => {
-                CredentialSettings::Scram(mechanism, password_login(config, &entry)?)
+                SaslClientCredentialSettings::Scram(mechanism, password_login(config, &entry)?)
             }
             SaslMechanism::OAuthBearer => {
                 let settings = config.oauth_settings(&entry, OAuthLoginSettings::parse)?;
-                CredentialSettings::OAuthBearer(settings)
+                SaslClientCredentialSettings::OAuthBearer(settings)
             }
         }))
     }
 }
 
 /// The mechanism that a key names. As in Kafka, the key has no prefix.
-fn mechanism(config: &SaslConfig<'_>, key: &str) -> Result<SaslMechanism, SaslSettingsError> {
+fn mechanism(
+    config: &SaslPropertyLookup<'_>,
+    key: &str,
+) -> Result<SaslMechanism, SaslSettingsError> {
     let name = config.exact(key).map(|setting| setting.value);
     let mechanism = SaslMechanism::from_setting(name.as_deref().unwrap_or(KERBEROS));
     mechanism.map_err(|cause| SaslSettingsError::of(key, cause))
@@ -100,7 +105,7 @@ fn mechanism(config: &SaslConfig<'_>, key: &str) -> Result<SaslMechanism, SaslSe
 
 /// Java's clients take user and password from either module. That of the mechanism comes first here.
 fn password_login(
-    config: &MechanismConfig<'_>,
+    config: &SaslMechanismPropertyLookup<'_>,
     entry: &JaasEntry,
 ) -> Result<UserAndPassword, SaslSettingsError> {
     let classes = [config.mechanism.login_module(), PLAIN_MODULE, SCRAM_MODULE];

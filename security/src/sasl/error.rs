@@ -16,7 +16,7 @@ impl SaslSettingsError {
 
 /// Why a server rejects a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuthenticationFailure {
+pub struct SaslServerRejectionReason {
     /// The text for the client; `None` for a sentence that does not reveal whether the user exists.
     pub message: Option<String>,
     /// The text for the log. It may have text from the client.
@@ -25,7 +25,7 @@ pub struct AuthenticationFailure {
     pub user: Option<String>,
 }
 
-impl AuthenticationFailure {
+impl SaslServerRejectionReason {
     pub(super) fn because(cause: impl Into<String>) -> Self {
         Self {
             message: None,
@@ -57,7 +57,7 @@ impl AuthenticationFailure {
 
 /// Why a client's login fails. Texts from the server are shortened and have no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LoginError {
+pub enum SaslClientLoginError {
     /// The server rejected the credentials or the request.
     #[error("{message}")]
     Rejected {
@@ -85,7 +85,7 @@ pub enum LoginError {
     InvalidResponse(String),
 }
 
-impl LoginError {
+impl SaslClientLoginError {
     /// Whether another attempt fails too, unless settings or credentials are changed.
     pub fn is_final(&self) -> bool {
         match self {

@@ -2,24 +2,24 @@
 
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{EncodeError, Encoder};
+use protocol::wire::{EncodeError, WireEncoder};
 
 const SIZE_BYTES: usize = 4;
 
 /// What a request and its response have in common.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RequestCorrelation {
+pub(super) struct ApiKeyVersionAndCorrelationId {
     pub api: ApiKey,
     pub version: i16,
     pub correlation_id: i32,
 }
 
-impl RequestCorrelation {
+impl ApiKeyVersionAndCorrelationId {
     pub fn request<T>(
         self,
         client_id: &str,
         body: &T,
-        encode: fn(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
+        encode: fn(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Vec<u8> {
         let header = RequestHeader {
             request_api_key: self.api.code(),
@@ -37,7 +37,7 @@ impl RequestCorrelation {
     pub fn response<T>(
         self,
         body: &T,
-        encode: fn(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
+        encode: fn(&T, &mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Vec<u8> {
         let header = ResponseHeader {
             correlation_id: self.correlation_id,
@@ -63,8 +63,8 @@ pub(super) fn as_string_field(text: &str) -> &str {
     &text[..text.floor_char_boundary(i16::MAX as usize)]
 }
 
-fn frame(write: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>) -> Vec<u8> {
-    let mut encoder = Encoder::new();
+fn frame(write: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>) -> Vec<u8> {
+    let mut encoder = WireEncoder::new();
     encoder.i32(0);
     write(&mut encoder).expect("the version is supported, and texts are shortened");
     encoder.patch_i32(0, (encoder.len() - SIZE_BYTES) as i32);

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use text::jaas::{self, JaasSection, LoginModule};
+use text::jaas::{self, JaasLoginModuleEntry, JaasSection};
 use text::jvm_options::JvmOptions;
 
 use super::error::SaslSettingsError;
@@ -18,7 +18,7 @@ pub struct JaasFile {
 pub(super) struct JaasEntry {
     /// The key, or the file and the section.
     pub origin: String,
-    pub modules: Vec<LoginModule>,
+    pub modules: Vec<JaasLoginModuleEntry>,
 }
 
 impl Default for JaasFile {
@@ -78,7 +78,7 @@ impl JaasFile {
 
 impl JaasEntry {
     /// The first module of a class.
-    pub fn module(&self, class: &str) -> Option<&LoginModule> {
+    pub fn module(&self, class: &str) -> Option<&JaasLoginModuleEntry> {
         self.modules.iter().find(|module| module.class == class)
     }
 

@@ -29,26 +29,26 @@ const LOGINS: &[&str] = &[
 const LOGIN_HANDLERS: &[&str] = &["authenticator.AbstractLogin$DefaultLoginCallbackHandler"];
 
 /// A value with the key that has it.
-pub(super) struct SettingValue {
+pub(super) struct SaslSettingKeyAndValue {
     pub key: String,
     pub value: String,
 }
 
 /// The properties of a client, or of one listener of a broker.
 #[derive(Clone, Copy)]
-pub(super) struct SaslConfig<'a> {
+pub(super) struct SaslPropertyLookup<'a> {
     listener: Option<&'a str>,
     lookup: PropertyLookup<'a>,
     jaas_file: &'a JaasFile,
 }
 
 /// The same for one mechanism.
-pub(super) struct MechanismConfig<'a> {
-    pub config: SaslConfig<'a>,
+pub(super) struct SaslMechanismPropertyLookup<'a> {
+    pub config: SaslPropertyLookup<'a>,
     pub mechanism: SaslMechanism,
 }
 
-impl SettingValue {
+impl SaslSettingKeyAndValue {
     pub fn invalid(&self, cause: impl std::fmt::Display) -> SaslSettingsError {
         SaslSettingsError::of(&self.key, cause)
     }
@@ -71,22 +71,22 @@ impl SettingValue {
     }
 }
 
-impl<'a> SaslConfig<'a> {
+impl<'a> SaslPropertyLookup<'a> {
     /// `listener` is `None` for a client.
     pub fn new(
         listener: Option<&'a str>,
         lookup: PropertyLookup<'a>,
         jaas_file: &'a JaasFile,
     ) -> Self {
-        SaslConfig {
+        SaslPropertyLookup {
             listener,
             lookup,
             jaas_file,
         }
     }
 
-    pub fn of(self, mechanism: SaslMechanism) -> MechanismConfig<'a> {
-        MechanismConfig {
+    pub fn of(self, mechanism: SaslMechanism) -> SaslMechanismPropertyLookup<'a> {
+        SaslMechanismPropertyLookup {
             config: self,
             mechanism,
         }
@@ -101,14 +101,14 @@ impl<'a> SaslConfig<'a> {
     }
 
     /// The setting of exactly this key.
-    pub fn exact(&self, key: &str) -> Option<SettingValue> {
+    pub fn exact(&self, key: &str) -> Option<SaslSettingKeyAndValue> {
         let value = (self.lookup)(key)?.trim().to_owned();
         let key = key.to_owned();
-        Some(SettingValue { key, value })
+        Some(SaslSettingKeyAndValue { key, value })
     }
 
     /// The setting of the listener, or else the general one.
-    pub fn find(&self, key: &str) -> Option<SettingValue> {
+    pub fn find(&self, key: &str) -> Option<SaslSettingKeyAndValue> {
         self.exact(&self.key(key)).or_else(|| self.exact(key))
     }
 
@@ -118,7 +118,7 @@ impl<'a> SaslConfig<'a> {
     }
 }
 
-impl MechanismConfig<'_> {
+impl SaslMechanismPropertyLookup<'_> {
     /// The key with the prefixes of listener and mechanism. Clients have none.
     pub fn key(&self, key: &str) -> String {
         let mechanism = self.mechanism.name().to_lowercase();
@@ -129,13 +129,13 @@ impl MechanismConfig<'_> {
     }
 
     /// A setting that counts only with all prefixes.
-    pub fn own(&self, key: &str) -> Option<SettingValue> {
+    pub fn own(&self, key: &str) -> Option<SaslSettingKeyAndValue> {
         let setting = self.config.exact(&self.key(key));
         setting.filter(|it| !it.value.is_empty())
     }
 
     /// The setting of the mechanism, or else of the listener, or else the general one.
-    pub fn find(&self, key: &str) -> Option<SettingValue> {
+    pub fn find(&self, key: &str) -> Option<SaslSettingKeyAndValue> {
         let own = self.config.exact(&self.key(key));
         own.or_else(|| self.config.find(key))
     }
@@ -209,7 +209,7 @@ impl MechanismConfig<'_> {
     }
 }
 
-fn entry_of(setting: SettingValue) -> Result<JaasEntry, SaslSettingsError> {
+fn entry_of(setting: SaslSettingKeyAndValue) -> Result<JaasEntry, SaslSettingsError> {
     let modules = jaas::parse_modules(&setting.value).map_err(|cause| setting.invalid(cause))?;
     if modules.len() != 1 {
         let count = modules.len();

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use protocol::scram_formatter::ScramMechanism;
 use subtle::ConstantTimeEq;
-use text::jaas::LoginModule;
+use text::jaas::JaasLoginModuleEntry;
 
 use super::client_settings::UserAndPassword;
-use super::error::AuthenticationFailure;
+use super::error::SaslServerRejectionReason;
 use super::mechanism::PLAIN_MODULE;
 use crate::principal::KafkaPrincipal;
 use crate::properties_file::as_written;
@@ -19,11 +19,11 @@ const INVALID_CREDENTIALS: &str = "Authentication failed: Invalid username or pa
 ///
 /// A password matches both as it is written in a file in UTF-8, and as Java reads that file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct PlainUsers(BTreeMap<String, Secret>);
+pub(super) struct SaslPlainUserPasswords(BTreeMap<String, Secret>);
 
-impl PlainUsers {
+impl SaslPlainUserPasswords {
     /// If several modules have a user, the first one counts.
-    pub fn of(modules: &[LoginModule]) -> PlainUsers {
+    pub fn of(modules: &[JaasLoginModuleEntry]) -> SaslPlainUserPasswords {
         let modules = modules.iter().rev().filter(|it| it.class == PLAIN_MODULE);
         let mut users = BTreeMap::new();
         for (name, password) in modules.flat_map(|module| &module.options) {
@@ -31,7 +31,7 @@ impl PlainUsers {
                 users.insert(user.to_owned(), Secret(as_written(password)));
             }
         }
-        PlainUsers(users)
+        SaslPlainUserPasswords(users)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -39,9 +39,9 @@ impl PlainUsers {
     }
 
     /// Checks a client's message. The texts for the client are Kafka's.
-    pub fn verify(&self, message: &[u8]) -> Result<KafkaPrincipal, AuthenticationFailure> {
+    pub fn verify(&self, message: &[u8]) -> Result<KafkaPrincipal, SaslServerRejectionReason> {
         let fail =
-            |cause, message: &str| AuthenticationFailure::because(cause).with_message(message);
+            |cause, message: &str| SaslServerRejectionReason::because(cause).with_message(message);
         let Ok(message) = str::from_utf8(message) else {
             return Err(fail("the message is not UTF-8", INVALID_CREDENTIALS));
         };
@@ -72,7 +72,7 @@ impl PlainUsers {
             return Err(fail("the password is wrong", INVALID_CREDENTIALS).of_user(user));
         }
         if !authorization_id.is_empty() && authorization_id != user {
-            return Err(AuthenticationFailure::other_authorization_id(user));
+            return Err(SaslServerRejectionReason::other_authorization_id(user));
         }
         Ok(KafkaPrincipal::user(user))
     }

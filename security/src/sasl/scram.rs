@@ -17,7 +17,7 @@ use std::fmt;
 
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 
-pub(super) use self::client::{ScramClient, ScramClientCredentials};
+pub(super) use self::client::{ScramClientCredentials, ScramClientExchange};
 pub(super) use self::server::{PendingScramLookup, ScramAwaitingClientFinal};
 use crate::principal::KafkaPrincipal;
 use crate::random::random_bytes;
@@ -30,7 +30,7 @@ const LETTERS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
 
 /// The credential that a server needs to continue a login.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CredentialQuery {
+pub struct ScramCredentialQuery {
     /// The mechanism; each has its own credentials.
     pub mechanism: ScramMechanism,
     /// The user, or the id of a delegation token.

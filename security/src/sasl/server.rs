@@ -4,72 +4,80 @@ use std::sync::Arc;
 
 use protocol::scram_formatter::ScramMechanism;
 
-use super::error::{AuthenticationFailure, SaslSettingsError};
-use super::plain::PlainUsers;
+use super::error::{SaslServerRejectionReason, SaslSettingsError};
+use super::plain::SaslPlainUserPasswords;
 use super::scram::{PendingScramLookup, ScramAwaitingClientFinal};
-use super::server_settings::{EnabledMechanism, MechanismVerifierSettings, SaslServerSettings};
-use crate::oauth::{OAuthServer, OAuthStep, OAuthTokenValidator};
+use super::server_settings::{
+    EnabledSaslMechanismSettings, SaslCredentialVerifierSettings, SaslServerSettings,
+};
+use crate::oauth::{OAuthBearerServerExchange, OAuthBearerServerStepResult, OAuthTokenValidator};
 use crate::principal::KafkaPrincipal;
 
 /// What all connections of a listener share. Cloning it does not allocate.
 #[derive(Clone, Debug)]
-pub struct SaslServer(Arc<LoadedMechanisms>);
+pub struct SharedSaslListenerMechanisms(Arc<SaslListenerMechanisms>);
 
 #[derive(Debug)]
-struct LoadedMechanisms {
+struct SaslListenerMechanisms {
     settings: SaslServerSettings,
     /// One for each enabled mechanism.
-    verifiers: Vec<MechanismVerifier>,
+    verifiers: Vec<SaslCredentialVerifier>,
 }
 
 #[derive(Debug)]
-enum MechanismVerifier {
-    Plain(Arc<PlainUsers>),
+enum SaslCredentialVerifier {
+    Plain(Arc<SaslPlainUserPasswords>),
     Scram(ScramMechanism),
     OAuthBearer(OAuthTokenValidator),
 }
 
 /// An exchange that waits for the client's next message.
-pub(super) enum ServerExchange {
-    Plain(Arc<PlainUsers>),
+pub(super) enum SaslServerExchangeState {
+    Plain(Arc<SaslPlainUserPasswords>),
     ScramFirst(ScramMechanism),
     ScramFinal(Box<ScramAwaitingClientFinal>),
-    OAuthBearer(Box<OAuthServer>),
+    OAuthBearer(Box<OAuthBearerServerExchange>),
     /// Fails, whatever the message is.
-    Rejecting(AuthenticationFailure),
+    Rejecting(SaslServerRejectionReason),
 }
 
 /// The result of a message that is not rejected.
-pub(super) enum ExchangeStep {
+pub(super) enum SaslServerExchangeStepResult {
     /// The message has the cause of the rejection, and the exchange fails after the client's next one.
-    Rejection(Vec<u8>, ServerExchange, AuthenticationFailure),
+    Rejection(Vec<u8>, SaslServerExchangeState, SaslServerRejectionReason),
     NeedsCredential(PendingScramLookup),
-    Complete(Vec<u8>, AuthenticatedClient),
+    Complete(Vec<u8>, PrincipalWithCredentialExpiry),
 }
 
-pub(super) struct AuthenticatedClient {
+pub(super) struct PrincipalWithCredentialExpiry {
     pub principal: KafkaPrincipal,
     /// When the credential expires, by the wall clock.
     pub expires_at_ms: Option<i64>,
 }
 
-impl SaslServer {
+impl SharedSaslListenerMechanisms {
     /// Prepares the mechanisms. Blocks while the keys of OAUTHBEARER are read.
-    pub fn load(settings: &SaslServerSettings) -> Result<SaslServer, SaslSettingsError> {
-        let load = |enabled: &EnabledMechanism| match &enabled.verifier {
-            MechanismVerifierSettings::Plain(users) => {
-                Ok(MechanismVerifier::Plain(Arc::new(users.clone())))
+    pub fn load(
+        settings: &SaslServerSettings,
+    ) -> Result<SharedSaslListenerMechanisms, SaslSettingsError> {
+        let load = |enabled: &EnabledSaslMechanismSettings| match &enabled.verifier {
+            SaslCredentialVerifierSettings::Plain(users) => {
+                Ok(SaslCredentialVerifier::Plain(Arc::new(users.clone())))
             }
-            MechanismVerifierSettings::Scram(mechanism) => Ok(MechanismVerifier::Scram(*mechanism)),
-            MechanismVerifierSettings::OAuthBearer(settings) => {
-                OAuthTokenValidator::load(settings).map(MechanismVerifier::OAuthBearer)
+            SaslCredentialVerifierSettings::Scram(mechanism) => {
+                Ok(SaslCredentialVerifier::Scram(*mechanism))
+            }
+            SaslCredentialVerifierSettings::OAuthBearer(settings) => {
+                OAuthTokenValidator::load(settings).map(SaslCredentialVerifier::OAuthBearer)
             }
         };
         let verifiers: Result<_, _> = settings.enabled.iter().map(load).collect();
-        Ok(SaslServer(Arc::new(LoadedMechanisms {
-            settings: settings.clone(),
-            verifiers: verifiers.map_err(SaslSettingsError)?,
-        })))
+        Ok(SharedSaslListenerMechanisms(Arc::new(
+            SaslListenerMechanisms {
+                settings: settings.clone(),
+                verifiers: verifiers.map_err(SaslSettingsError)?,
+            },
+        )))
     }
 
     /// The settings that it was loaded with.
@@ -78,58 +86,66 @@ impl SaslServer {
     }
 
     /// Begins an exchange, if the mechanism of this name is enabled.
-    pub(super) fn begin(&self, name: &str) -> Option<(&EnabledMechanism, ServerExchange)> {
+    pub(super) fn begin(
+        &self,
+        name: &str,
+    ) -> Option<(&EnabledSaslMechanismSettings, SaslServerExchangeState)> {
         let mut all = self.0.settings.enabled.iter().zip(&self.0.verifiers);
         let (enabled, verifier) = all.find(|(it, _)| it.mechanism.name() == name)?;
         let exchange = match verifier {
-            MechanismVerifier::Plain(users) => ServerExchange::Plain(users.clone()),
-            MechanismVerifier::Scram(mechanism) => ServerExchange::ScramFirst(*mechanism),
-            MechanismVerifier::OAuthBearer(validator) => {
-                ServerExchange::OAuthBearer(Box::new(OAuthServer::new(validator.clone())))
+            SaslCredentialVerifier::Plain(users) => SaslServerExchangeState::Plain(users.clone()),
+            SaslCredentialVerifier::Scram(mechanism) => {
+                SaslServerExchangeState::ScramFirst(*mechanism)
             }
+            SaslCredentialVerifier::OAuthBearer(validator) => SaslServerExchangeState::OAuthBearer(
+                Box::new(OAuthBearerServerExchange::new(validator.clone())),
+            ),
         };
         Some((enabled, exchange))
     }
 }
 
-impl ServerExchange {
+impl SaslServerExchangeState {
     pub fn on_message(
         self,
         message: &[u8],
         now_ms: i64,
-    ) -> Result<ExchangeStep, AuthenticationFailure> {
+    ) -> Result<SaslServerExchangeStepResult, SaslServerRejectionReason> {
         let complete = |message, principal, expires_at_ms| {
-            let identity = AuthenticatedClient {
+            let identity = PrincipalWithCredentialExpiry {
                 principal,
                 expires_at_ms,
             };
-            Ok(ExchangeStep::Complete(message, identity))
+            Ok(SaslServerExchangeStepResult::Complete(message, identity))
         };
         match self {
             Self::Plain(users) => complete(Vec::new(), users.verify(message)?, None),
-            Self::ScramFirst(mechanism) => {
-                PendingScramLookup::parse(mechanism, message).map(ExchangeStep::NeedsCredential)
-            }
+            Self::ScramFirst(mechanism) => PendingScramLookup::parse(mechanism, message)
+                .map(SaslServerExchangeStepResult::NeedsCredential),
             Self::ScramFinal(challenge) => {
                 let (message, credential) = challenge.verify(message)?;
                 complete(message, credential.principal, credential.expires_at_ms)
             }
             Self::OAuthBearer(mut server) => match server.step(message, now_ms) {
-                OAuthStep::Authenticated {
+                OAuthBearerServerStepResult::Authenticated {
                     user,
                     expires_at_ms,
                 } => complete(Vec::new(), KafkaPrincipal::user(&user), Some(expires_at_ms)),
-                OAuthStep::Challenge(message) => {
+                OAuthBearerServerStepResult::Challenge(message) => {
                     let cause = server.rejection_reason().unwrap_or_default();
-                    let failure = AuthenticationFailure::because(cause);
+                    let failure = SaslServerRejectionReason::because(cause);
                     let next = Self::OAuthBearer(server);
-                    Ok(ExchangeStep::Rejection(message, next, failure))
+                    Ok(SaslServerExchangeStepResult::Rejection(
+                        message, next, failure,
+                    ))
                 }
-                OAuthStep::Failed { message, reason } => Err(AuthenticationFailure {
-                    message,
-                    cause: reason,
-                    user: None,
-                }),
+                OAuthBearerServerStepResult::Failed { message, reason } => {
+                    Err(SaslServerRejectionReason {
+                        message,
+                        cause: reason,
+                        user: None,
+                    })
+                }
             },
             Self::Rejecting(failure) => Err(failure),
         }

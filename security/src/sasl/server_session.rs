@@ -18,13 +18,16 @@ use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersio
 use protocol::messages::header::RequestHeader;
 use protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use protocol::wire::{DecodeError, Decoder};
+use protocol::wire::{DecodeError, WireDecoder};
 
-use super::error::AuthenticationFailure;
-use super::frames::{self, RequestCorrelation};
+use super::error::SaslServerRejectionReason;
+use super::frames::{self, ApiKeyVersionAndCorrelationId};
 use super::mechanism::SaslMechanism;
-use super::scram::{CredentialQuery, PendingScramLookup, ScramCredential};
-use super::server::{AuthenticatedClient, ExchangeStep, SaslServer, ServerExchange};
+use super::scram::{PendingScramLookup, ScramCredential, ScramCredentialQuery};
+use super::server::{
+    PrincipalWithCredentialExpiry, SaslServerExchangeState, SaslServerExchangeStepResult,
+    SharedSaslListenerMechanisms,
+};
 use crate::principal::KafkaPrincipal;
 
 /// The time between the beginnings of two re-authentications, as in Kafka.
@@ -37,7 +40,7 @@ const SESSION_MS_MAX: i64 = 100 * 365 * 24 * 60 * 60 * 1000;
 const REJECTED_API_VERSIONS_MAX: u8 = 4;
 
 /// What a session needs of its node.
-pub trait SaslServerContext {
+pub trait SaslClockAndApiVersionsSource {
     /// The monotonic clock. It is read for each request of a session that expires.
     fn now(&self) -> Instant;
     /// The wall clock, by which tokens expire.
@@ -52,38 +55,38 @@ pub trait SaslServerContext {
 
 /// What the connection does with a frame. Responses are whole frames with their size.
 #[derive(Debug, PartialEq, Eq)]
-pub enum SaslSessionStep {
+pub enum SaslServerFrameAction {
     /// Serves it as a request.
     Serve,
     /// Sends the response.
     Respond(Vec<u8>),
     /// Sends the response, which rejects a bearer token. The client may send one more message, or disconnect.
-    Reject(Vec<u8>, AuthenticationFailure),
+    Reject(Vec<u8>, SaslServerRejectionReason),
     /// Looks the credential up, and calls [`SaslServerSession::on_credential`].
-    LookUp(CredentialQuery),
+    LookUp(ScramCredentialQuery),
     /// Sends the response. Later requests have this principal.
     Authenticated(Vec<u8>, KafkaPrincipal),
     /// Waits for the listener's delay, sends the response if there is one, and closes.
-    Fail(Option<Vec<u8>>, AuthenticationFailure),
+    Fail(Option<Vec<u8>>, SaslServerRejectionReason),
     /// Closes, since the session of this principal has expired.
     Expired(KafkaPrincipal),
 }
 
 /// The state of one connection.
 pub struct SaslServerSession {
-    server: SaslServer,
+    server: SharedSaslListenerMechanisms,
     state: SaslServerState,
     /// That of the last handshake, with its `connections.max.reauth.ms`.
     mechanism: Option<(SaslMechanism, Option<i64>)>,
     /// The last login that was completed.
-    login: Option<CompletedLogin>,
+    login: Option<PrincipalWithSessionExpiry>,
     reauthentication_began: Option<Instant>,
 }
 
 enum SaslServerState {
     New { rejected_api_versions: u8 },
     VersionsSent,
-    Exchange(ServerExchange, SaslFraming),
+    Exchange(SaslServerExchangeState, SaslFraming),
     LookingUp(Box<PendingScramLookup>, AuthenticateRequestId),
     Open,
     Failed,
@@ -97,19 +100,19 @@ enum SaslFraming {
 }
 
 /// The SaslAuthenticate request of a message; `None` for a bare one.
-type AuthenticateRequestId = Option<RequestCorrelation>;
+type AuthenticateRequestId = Option<ApiKeyVersionAndCorrelationId>;
 
-struct CompletedLogin {
+struct PrincipalWithSessionExpiry {
     principal: KafkaPrincipal,
     expires: Option<Instant>,
 }
 
 /// An `Err` closes the connection without a response.
-type StepResult = Result<SaslSessionStep, AuthenticationFailure>;
+type StepResult = Result<SaslServerFrameAction, SaslServerRejectionReason>;
 
 impl SaslServerSession {
     /// The session of a new connection.
-    pub fn new(server: SaslServer) -> SaslServerSession {
+    pub fn new(server: SharedSaslListenerMechanisms) -> SaslServerSession {
         SaslServerSession {
             server,
             state: SaslServerState::New {
@@ -122,18 +125,22 @@ impl SaslServerSession {
     }
 
     /// Decides on the next frame, which is given without its size.
-    pub fn on_frame(&mut self, frame: &[u8], context: &impl SaslServerContext) -> SaslSessionStep {
+    pub fn on_frame(
+        &mut self,
+        frame: &[u8],
+        context: &impl SaslClockAndApiVersionsSource,
+    ) -> SaslServerFrameAction {
         if let (SaslServerState::Open, Some(login)) = (&self.state, &self.login) {
             let Some(expires) = login.expires else {
-                return SaslSessionStep::Serve;
+                return SaslServerFrameAction::Serve;
             };
             let now = context.now();
             if !self.begins_reauthentication(frame, now) {
                 if now < expires {
-                    return SaslSessionStep::Serve;
+                    return SaslServerFrameAction::Serve;
                 }
                 self.state = SaslServerState::Failed;
-                return SaslSessionStep::Expired(login.principal.clone());
+                return SaslServerFrameAction::Expired(login.principal.clone());
             }
             self.reauthentication_began = Some(now);
             self.state = SaslServerState::VersionsSent;
@@ -143,7 +150,7 @@ impl SaslServerSession {
             self.state = SaslServerState::Failed;
             let ms = REAUTHENTICATION_WITHIN.as_millis();
             let cause = format!("the re-authentication took longer than {ms} ms");
-            return SaslSessionStep::Fail(None, AuthenticationFailure::because(cause));
+            return SaslServerFrameAction::Fail(None, SaslServerRejectionReason::because(cause));
         }
         // A step that succeeds sets the next state.
         let step = match std::mem::replace(&mut self.state, SaslServerState::Failed) {
@@ -160,13 +167,13 @@ impl SaslServerSession {
                 self.on_authenticate(exchange, frame, context)
             }
             SaslServerState::LookingUp(..) | SaslServerState::Open | SaslServerState::Failed => {
-                Err(AuthenticationFailure::because("no request is expected"))
+                Err(SaslServerRejectionReason::because("no request is expected"))
             }
         };
-        step.unwrap_or_else(|failure| SaslSessionStep::Fail(None, failure))
+        step.unwrap_or_else(|failure| SaslServerFrameAction::Fail(None, failure))
     }
 
-    /// Continues after [`SaslSessionStep::LookUp`], and returns the response to send.
+    /// Continues after [`SaslServerFrameAction::LookUp`], and returns the response to send.
     ///
     /// # Panics
     ///
@@ -178,7 +185,7 @@ impl SaslServerSession {
         };
         let challenge = request.challenge(credential);
         let message = challenge.message();
-        let exchange = ServerExchange::ScramFinal(Box::new(challenge));
+        let exchange = SaslServerExchangeState::ScramFinal(Box::new(challenge));
         self.challenge(exchange, &message, request_id)
     }
 
@@ -198,7 +205,7 @@ impl SaslServerSession {
     }
 
     /// The listener's mechanisms.
-    pub fn server(&self) -> &SaslServer {
+    pub fn server(&self) -> &SharedSaslListenerMechanisms {
         &self.server
     }
 
@@ -212,11 +219,11 @@ impl SaslServerSession {
         &mut self,
         frame: &[u8],
         rejected_before: u8,
-        context: &impl SaslServerContext,
+        context: &impl SaslClockAndApiVersionsSource,
     ) -> StepResult {
         if rejected_before == REJECTED_API_VERSIONS_MAX {
             let cause = "too many ApiVersions requests were invalid";
-            return Err(AuthenticationFailure::because(cause));
+            return Err(SaslServerRejectionReason::because(cause));
         }
         let (mut id, mut body) = parse_header(frame)?;
         let response = if id.api.spec().has_version(id.version) {
@@ -233,13 +240,13 @@ impl SaslServerSession {
             },
         };
         let response = id.response(&response, ApiVersionsResponse::encode);
-        Ok(SaslSessionStep::Respond(response))
+        Ok(SaslServerFrameAction::Respond(response))
     }
 
     fn on_handshake(&mut self, frame: &[u8]) -> StepResult {
         let (id, mut body) = parse_header(frame)?;
         if id.api != ApiKey::SaslHandshake {
-            return Err(AuthenticationFailure::because(format!(
+            return Err(SaslServerRejectionReason::because(format!(
                 "the client sent {} instead of SaslHandshake: does its security.protocol have SASL?",
                 id.api.name()
             )));
@@ -257,16 +264,16 @@ impl SaslServerSession {
         let Some((enabled, mut exchange)) = self.server.begin(name) else {
             let cause = format!("sasl.enabled.mechanisms does not have the client's {name}");
             let response = respond(ErrorCode::UnsupportedSaslMechanism);
-            let failure = AuthenticationFailure::because(cause);
-            return Ok(SaslSessionStep::Fail(Some(response), failure));
+            let failure = SaslServerRejectionReason::because(cause);
+            return Ok(SaslServerFrameAction::Fail(Some(response), failure));
         };
         if let Some(before) = self.mechanism().filter(|it| *it != enabled.mechanism) {
             let message = format!(
                 "SASL mechanism '{name}' requested by client is not supported for \
                  re-authentication of mechanism '{before}'"
             );
-            let failure = AuthenticationFailure::because(&message).with_message(message);
-            exchange = ServerExchange::Rejecting(failure);
+            let failure = SaslServerRejectionReason::because(&message).with_message(message);
+            exchange = SaslServerExchangeState::Rejecting(failure);
         }
         let response = respond(ErrorCode::None);
         self.mechanism = Some((enabled.mechanism, enabled.session_ms_max));
@@ -274,21 +281,21 @@ impl SaslServerSession {
             0 => SaslServerState::Exchange(exchange, SaslFraming::Bare),
             _ => SaslServerState::Exchange(exchange, SaslFraming::InRequests),
         };
-        Ok(SaslSessionStep::Respond(response))
+        Ok(SaslServerFrameAction::Respond(response))
     }
 
     fn on_authenticate(
         &mut self,
-        exchange: ServerExchange,
+        exchange: SaslServerExchangeState,
         frame: &[u8],
-        context: &impl SaslServerContext,
+        context: &impl SaslClockAndApiVersionsSource,
     ) -> StepResult {
         let (id, mut body) = parse_header(frame)?;
         if id.api != ApiKey::SaslAuthenticate {
             let api = id.api.name();
             let cause = format!("the client sent {api} instead of SaslAuthenticate");
-            let failure = AuthenticationFailure::because(cause);
-            return Ok(SaslSessionStep::Fail(illegal_state(id), failure));
+            let failure = SaslServerRejectionReason::because(cause);
+            return Ok(SaslServerFrameAction::Fail(illegal_state(id), failure));
         }
         let request = SaslAuthenticateRequest::decode(&mut body, id.version);
         let message = request.map_err(undecodable)?.auth_bytes;
@@ -297,36 +304,39 @@ impl SaslServerSession {
 
     fn on_message(
         &mut self,
-        exchange: ServerExchange,
+        exchange: SaslServerExchangeState,
         message: &[u8],
         request_id: AuthenticateRequestId,
-        context: &impl SaslServerContext,
-    ) -> SaslSessionStep {
+        context: &impl SaslClockAndApiVersionsSource,
+    ) -> SaslServerFrameAction {
         let step = exchange.on_message(message, context.wall_clock_ms());
         let step = step.and_then(|step| match step {
-            ExchangeStep::Rejection(message, next, failure) => {
+            SaslServerExchangeStepResult::Rejection(message, next, failure) => {
                 let response = self.challenge(next, &message, request_id);
-                Ok(SaslSessionStep::Reject(response, failure))
+                Ok(SaslServerFrameAction::Reject(response, failure))
             }
-            ExchangeStep::NeedsCredential(request) => {
+            SaslServerExchangeStepResult::NeedsCredential(request) => {
                 let query = request.query.clone();
                 self.state = SaslServerState::LookingUp(Box::new(request), request_id);
-                Ok(SaslSessionStep::LookUp(query))
+                Ok(SaslServerFrameAction::LookUp(query))
             }
-            ExchangeStep::Complete(message, identity) => {
+            SaslServerExchangeStepResult::Complete(message, identity) => {
                 let lifetime_ms = self.complete(&identity, context)?;
                 let response = success(request_id, &message, lifetime_ms.unwrap_or(0));
-                Ok(SaslSessionStep::Authenticated(response, identity.principal))
+                Ok(SaslServerFrameAction::Authenticated(
+                    response,
+                    identity.principal,
+                ))
             }
         });
         step.unwrap_or_else(|failure| {
-            SaslSessionStep::Fail(request_id.map(|id| self.rejection(id, &failure)), failure)
+            SaslServerFrameAction::Fail(request_id.map(|id| self.rejection(id, &failure)), failure)
         })
     }
 
     fn challenge(
         &mut self,
-        next: ServerExchange,
+        next: SaslServerExchangeState,
         message: &[u8],
         request_id: AuthenticateRequestId,
     ) -> Vec<u8> {
@@ -338,9 +348,9 @@ impl SaslServerSession {
     /// Opens the session, and returns its lifetime in milliseconds if it has one.
     fn complete(
         &mut self,
-        identity: &AuthenticatedClient,
-        context: &impl SaslServerContext,
-    ) -> Result<Option<i64>, AuthenticationFailure> {
+        identity: &PrincipalWithCredentialExpiry,
+        context: &impl SaslClockAndApiVersionsSource,
+    ) -> Result<Option<i64>, SaslServerRejectionReason> {
         let principal = &identity.principal;
         if let Some(before) = self.login.as_ref().map(|login| &login.principal)
             && before.as_str() != principal.as_str()
@@ -350,7 +360,7 @@ impl SaslServerSession {
                 before.name(),
                 principal.name()
             );
-            return Err(AuthenticationFailure::because(&message).with_message(message));
+            return Err(SaslServerRejectionReason::because(&message).with_message(message));
         }
         let now_ms = context.wall_clock_ms();
         // A token that has just expired gives a session that ends at the next request, as in Kafka.
@@ -360,7 +370,7 @@ impl SaslServerSession {
         let lifetime_ms = left_ms.into_iter().chain(configured_ms).min();
         let lifetime_ms = lifetime_ms.map(|ms| ms.clamp(0, SESSION_MS_MAX));
         let expires = |ms: i64| context.now() + Duration::from_millis(ms.unsigned_abs());
-        self.login = Some(CompletedLogin {
+        self.login = Some(PrincipalWithSessionExpiry {
             principal: principal.clone(),
             expires: lifetime_ms.map(expires),
         });
@@ -368,7 +378,11 @@ impl SaslServerSession {
         Ok(lifetime_ms)
     }
 
-    fn rejection(&self, id: RequestCorrelation, failure: &AuthenticationFailure) -> Vec<u8> {
+    fn rejection(
+        &self,
+        id: ApiKeyVersionAndCorrelationId,
+        failure: &SaslServerRejectionReason,
+    ) -> Vec<u8> {
         let message = failure.message.clone().unwrap_or_else(|| {
             let again = if self.has_logged_in() { "re-" } else { "" };
             let mechanism = self.mechanism().map_or("", SaslMechanism::name);
@@ -391,15 +405,17 @@ fn has_api(frame: &[u8], api: ApiKey) -> bool {
 }
 
 /// Returns the header of a request, and the decoder of its body.
-fn parse_header(frame: &[u8]) -> Result<(RequestCorrelation, Decoder<'_>), AuthenticationFailure> {
-    let mut start = Decoder::new(frame);
+fn parse_header(
+    frame: &[u8],
+) -> Result<(ApiKeyVersionAndCorrelationId, WireDecoder<'_>), SaslServerRejectionReason> {
+    let mut start = WireDecoder::new(frame);
     let (code, version) = (start.i16(), start.i16());
     let api = ApiKey::from_code(code).filter(|_| start.status().is_ok());
     let api =
-        api.ok_or_else(|| AuthenticationFailure::because("a frame is not a Kafka request"))?;
-    let mut decoder = Decoder::new(frame);
+        api.ok_or_else(|| SaslServerRejectionReason::because("a frame is not a Kafka request"))?;
+    let mut decoder = WireDecoder::new(frame);
     let header = RequestHeader::decode(&mut decoder, api.spec().request_header_version(version));
-    let id = RequestCorrelation {
+    let id = ApiKeyVersionAndCorrelationId {
         api,
         version,
         correlation_id: header.map_err(undecodable)?.correlation_id,
@@ -407,8 +423,8 @@ fn parse_header(frame: &[u8]) -> Result<(RequestCorrelation, Decoder<'_>), Authe
     Ok((id, decoder))
 }
 
-fn undecodable(error: DecodeError) -> AuthenticationFailure {
-    AuthenticationFailure::because(format!("a request cannot be decoded: {error}"))
+fn undecodable(error: DecodeError) -> SaslServerRejectionReason {
+    SaslServerRejectionReason::because(format!("a request cannot be decoded: {error}"))
 }
 
 fn success(request_id: AuthenticateRequestId, message: &[u8], session_lifetime_ms: i64) -> Vec<u8> {
@@ -438,7 +454,7 @@ fn unsupported_api_versions() -> ApiVersionsResponse<'static> {
 
 /// The response to a request of the login that is out of order. Those of other APIs would need the
 /// request's body.
-fn illegal_state(id: RequestCorrelation) -> Option<Vec<u8>> {
+fn illegal_state(id: ApiKeyVersionAndCorrelationId) -> Option<Vec<u8>> {
     let error_code = ErrorCode::IllegalSaslState.code();
     match id.api {
         api if !api.spec().has_version(id.version) => None,

@@ -8,10 +8,10 @@ use super::error::SaslSettingsError;
 use super::jaas_file::JaasFile;
 use super::mechanism::{KERBEROS, PLAIN_MODULE, SaslMechanism};
 use super::mechanism_config::{
-    JAAS_CONFIG, LOGIN_CLASS, LOGIN_HANDLER, MechanismConfig, PropertyLookup, SERVER_HANDLER,
-    SaslConfig,
+    JAAS_CONFIG, LOGIN_CLASS, LOGIN_HANDLER, PropertyLookup, SERVER_HANDLER,
+    SaslMechanismPropertyLookup, SaslPropertyLookup,
 };
-use super::plain::PlainUsers;
+use super::plain::SaslPlainUserPasswords;
 use crate::oauth::OAuthValidatorSettings;
 
 pub(super) const ENABLED_MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -31,21 +31,21 @@ pub struct SaslServerSettings {
     pub failure_delay: Duration,
     /// Settings that Kafka does not read either, for the log.
     pub warnings: Vec<String>,
-    pub(super) enabled: Vec<EnabledMechanism>,
+    pub(super) enabled: Vec<EnabledSaslMechanismSettings>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct EnabledMechanism {
+pub(super) struct EnabledSaslMechanismSettings {
     pub mechanism: SaslMechanism,
-    pub verifier: MechanismVerifierSettings,
+    pub verifier: SaslCredentialVerifierSettings,
     /// `connections.max.reauth.ms`, unless sessions have no limit.
     pub session_ms_max: Option<i64>,
 }
 
 /// How a mechanism checks credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum MechanismVerifierSettings {
-    Plain(PlainUsers),
+pub(super) enum SaslCredentialVerifierSettings {
+    Plain(SaslPlainUserPasswords),
     Scram(ScramMechanism),
     OAuthBearer(Box<OAuthValidatorSettings>),
 }
@@ -58,13 +58,13 @@ impl SaslServerSettings {
         broker: PropertyLookup<'_>,
         jaas_file: &JaasFile,
     ) -> Result<Self, SaslSettingsError> {
-        let config = SaslConfig::new(Some(listener), broker, jaas_file);
+        let config = SaslPropertyLookup::new(Some(listener), broker, jaas_file);
         let builders = ["authenticator.DefaultKafkaPrincipalBuilder"];
         config.check_class("principal.builder.class", &builders)?;
         let (mut enabled, mut warnings) = (Vec::new(), Vec::new());
         for mechanism in enabled_mechanisms(&config)? {
             let config = config.of(mechanism);
-            enabled.push(EnabledMechanism::parse(&config, &mut warnings)?);
+            enabled.push(EnabledSaslMechanismSettings::parse(&config, &mut warnings)?);
         }
         Ok(SaslServerSettings {
             listener: listener.to_owned(),
@@ -81,9 +81,9 @@ impl SaslServerSettings {
     }
 }
 
-impl EnabledMechanism {
+impl EnabledSaslMechanismSettings {
     fn parse(
-        config: &MechanismConfig<'_>,
+        config: &SaslMechanismPropertyLookup<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<Self, SaslSettingsError> {
         config.check_login_classes()?;
@@ -96,31 +96,31 @@ impl EnabledMechanism {
                 if entry.module(PLAIN_MODULE).is_none() {
                     return Err(config.missing_module(&entry));
                 }
-                let users = PlainUsers::of(&entry.modules);
+                let users = SaslPlainUserPasswords::of(&entry.modules);
                 if users.is_empty() {
                     warnings.push(format!(
                         "{} has no option user_NAME=\"PASSWORD\": no user can log in with PLAIN",
                         entry.origin
                     ));
                 }
-                MechanismVerifierSettings::Plain(users)
+                SaslCredentialVerifierSettings::Plain(users)
             }
             SaslMechanism::Scram(mechanism) => {
                 let handlers = ["scram.internals.ScramServerCallbackHandler"];
                 config.check_class(SERVER_HANDLER, &handlers)?;
                 // The credentials are in the metadata. An entry is optional, but must be valid.
                 config.jaas_entry()?;
-                MechanismVerifierSettings::Scram(mechanism)
+                SaslCredentialVerifierSettings::Scram(mechanism)
             }
             SaslMechanism::OAuthBearer => {
                 let entry = config.required_jaas_entry()?;
                 let settings = config.oauth_settings(&entry, OAuthValidatorSettings::parse)?;
-                MechanismVerifierSettings::OAuthBearer(settings)
+                SaslCredentialVerifierSettings::OAuthBearer(settings)
             }
         };
         let session_ms_max = config.find("connections.max.reauth.ms");
         let session_ms_max = session_ms_max.map(|it| it.number()).transpose()?;
-        Ok(EnabledMechanism {
+        Ok(EnabledSaslMechanismSettings {
             mechanism: config.mechanism,
             verifier,
             session_ms_max: session_ms_max.filter(|ms| *ms > 0),
@@ -129,7 +129,7 @@ impl EnabledMechanism {
 }
 
 pub(super) fn enabled_mechanisms(
-    config: &SaslConfig<'_>,
+    config: &SaslPropertyLookup<'_>,
 ) -> Result<Vec<SaslMechanism>, SaslSettingsError> {
     let (key, names) = match config.find(ENABLED_MECHANISMS) {
         Some(setting) => (setting.key, setting.value),
@@ -151,7 +151,7 @@ pub(super) fn enabled_mechanisms(
 
 /// Warns of settings that lack a prefix. They do not stop the start, since Kafka runs with them, and
 /// many files are given to clients too.
-fn without_prefixes(config: &MechanismConfig<'_>) -> Vec<String> {
+fn without_prefixes(config: &SaslMechanismPropertyLookup<'_>) -> Vec<String> {
     let keys: &[&str] = match config.mechanism {
         SaslMechanism::OAuthBearer => &[JAAS_CONFIG, LOGIN_CLASS],
         SaslMechanism::Plain | SaslMechanism::Scram(_) => {
@@ -169,7 +169,7 @@ fn without_prefixes(config: &MechanismConfig<'_>) -> Vec<String> {
     keys.iter().filter_map(warning).collect()
 }
 
-fn frame_bytes_max(config: &SaslConfig<'_>) -> Result<usize, SaslSettingsError> {
+fn frame_bytes_max(config: &SaslPropertyLookup<'_>) -> Result<usize, SaslSettingsError> {
     let Some(setting) = config.find("sasl.server.max.receive.size") else {
         return Ok(FRAME_BYTES_MAX_DEFAULT);
     };
@@ -181,7 +181,7 @@ fn frame_bytes_max(config: &SaslConfig<'_>) -> Result<usize, SaslSettingsError> 
     }
 }
 
-fn failure_delay(config: &SaslConfig<'_>) -> Result<Duration, SaslSettingsError> {
+fn failure_delay(config: &SaslPropertyLookup<'_>) -> Result<Duration, SaslSettingsError> {
     let number = |key, default| config.exact(key).map_or(Ok(default), |it| it.number());
     let delay_ms = number(FAILURE_DELAY, FAILURE_DELAY_MS_DEFAULT)?.max(0);
     let idle_ms = number("connections.max.idle.ms", IDLE_MS_MAX_DEFAULT)?;

@@ -35,10 +35,10 @@ struct TestConnection {
     node: TestNode,
     session: SaslServerSession,
     principal: Option<KafkaPrincipal>,
-    failure: Option<AuthenticationFailure>,
+    failure: Option<SaslServerRejectionReason>,
 }
 
-impl SaslServerContext for TestNode {
+impl SaslClockAndApiVersionsSource for TestNode {
     fn now(&self) -> Instant {
         self.start + Duration::from_millis(self.elapsed_ms.get().unsigned_abs())
     }
@@ -60,7 +60,7 @@ impl SaslServerContext for TestNode {
 }
 
 impl TestConnection {
-    fn to(server: &SaslServer) -> TestConnection {
+    fn to(server: &SharedSaslListenerMechanisms) -> TestConnection {
         TestConnection {
             node: TestNode {
                 start: Instant::now(),
@@ -72,43 +72,50 @@ impl TestConnection {
         }
     }
 
-    fn step(&mut self, frame: &[u8]) -> SaslSessionStep {
+    fn step(&mut self, frame: &[u8]) -> SaslServerFrameAction {
         self.session.on_frame(frame, &self.node)
     }
 
     /// Returns the response to a frame of a login. Both are without their size.
     fn ask(&mut self, frame: &[u8]) -> Option<Vec<u8>> {
         let response = match self.step(frame) {
-            SaslSessionStep::Respond(response) | SaslSessionStep::Reject(response, _) => {
-                Some(response)
+            SaslServerFrameAction::Respond(response)
+            | SaslServerFrameAction::Reject(response, _) => Some(response),
+            SaslServerFrameAction::LookUp(query) => {
+                Some(self.session.on_credential(credential(&query)))
             }
-            SaslSessionStep::LookUp(query) => Some(self.session.on_credential(credential(&query))),
-            SaslSessionStep::Authenticated(response, principal) => {
+            SaslServerFrameAction::Authenticated(response, principal) => {
                 self.principal = Some(principal);
                 Some(response)
             }
-            SaslSessionStep::Fail(response, failure) => {
+            SaslServerFrameAction::Fail(response, failure) => {
                 self.failure = Some(failure);
                 response
             }
-            step @ (SaslSessionStep::Serve | SaslSessionStep::Expired(_)) => {
+            step @ (SaslServerFrameAction::Serve | SaslServerFrameAction::Expired(_)) => {
                 panic!("{step:?} in a login")
             }
         };
         response.map(|response| without_size(&response).to_vec())
     }
 
-    fn log_in(&mut self, client: &SaslClient) -> Result<SaslClientSession, LoginError> {
-        self.run(ClientLogin::begin(client, "test"))
+    fn log_in(
+        &mut self,
+        client: &SaslMechanismAndCredentials,
+    ) -> Result<SaslClientSessionLifetime, SaslClientLoginError> {
+        self.run(SaslClientLoginStateMachine::begin(client, "test"))
     }
 
-    fn run(&mut self, begun: (ClientLogin, Vec<u8>)) -> Result<SaslClientSession, LoginError> {
+    fn run(
+        &mut self,
+        begun: (SaslClientLoginStateMachine, Vec<u8>),
+    ) -> Result<SaslClientSessionLifetime, SaslClientLoginError> {
         let (mut login, mut request) = begun;
         loop {
             let response = self.ask(without_size(&request)).expect("it responds");
             match login.on_response(&response)? {
-                LoginStep::Send(next) => request = next,
-                LoginStep::Done(session) => return Ok(session),
+                SaslClientLoginStepResult::Send(next) => request = next,
+                SaslClientLoginStepResult::Done(session) => return Ok(session),
             }
         }
     }
@@ -121,7 +128,7 @@ fn without_size(frame: &[u8]) -> &[u8] {
 }
 
 /// The users `alice` and `a,b=c`, and a delegation token `id` of `carol`.
-fn credential(query: &CredentialQuery) -> Option<ScramCredential> {
+fn credential(query: &ScramCredentialQuery) -> Option<ScramCredential> {
     let (principal, expires_at_ms) = match (&*query.name, query.is_token) {
         (user @ ("alice" | "a,b=c"), false) => (KafkaPrincipal::user(user), None),
         ("id", true) => (KafkaPrincipal::token_owner("carol"), Some(TOKEN_MS)),
@@ -156,17 +163,17 @@ fn with_modules(text: &str) -> String {
         )
 }
 
-fn server(more: &str) -> SaslServer {
+fn server(more: &str) -> SharedSaslListenerMechanisms {
     let lines = format!(
         "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
          $L.plain.sasl.jaas.config=$PLAIN user_alice=secret user_bob=other user_zoë=\"pä ss\";
          {more}"
     );
     let settings = SaslServerSettings::parse("IN", &properties(&lines), &JaasFile::default());
-    SaslServer::load(&settings.unwrap()).unwrap()
+    SharedSaslListenerMechanisms::load(&settings.unwrap()).unwrap()
 }
 
-fn client(mechanism: &str, options: &str) -> SaslClient {
+fn client(mechanism: &str, options: &str) -> SaslMechanismAndCredentials {
     let module = match mechanism {
         "PLAIN" => "$PLAIN",
         "OAUTHBEARER" => "$OAUTH",
@@ -174,7 +181,7 @@ fn client(mechanism: &str, options: &str) -> SaslClient {
     };
     let lines = format!("sasl.mechanism={mechanism}\nsasl.jaas.config={module} {options};");
     let settings = SaslClientSettings::parse(&properties(&lines), &JaasFile::default());
-    SaslClient::load(&settings.unwrap()).unwrap()
+    SaslMechanismAndCredentials::load(&settings.unwrap()).unwrap()
 }
 
 /// A request with a header of version 1.

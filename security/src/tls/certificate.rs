@@ -10,11 +10,11 @@ use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 use x509_parser::public_key::PublicKey as ParsedPublicKey;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
-use super::alternative_name::AlternativeName;
+use super::alternative_name::X509SubjectAlternativeName;
 use super::certificate_policies::{ANY_POLICY, CertificatePolicies};
 use super::distinguished_name::X500Name;
-use super::name_constraints::NameConstraints;
-use super::{PeerRole, printable};
+use super::name_constraints::X509NameConstraints;
+use super::{TlsPeerRole, printable};
 use crate::der_element::{BIT_STRING, DerElement, SEQUENCE, identifier_text};
 
 /// The algorithms of signatures in handshakes and certificates.
@@ -44,7 +44,7 @@ pub(super) struct Certificate {
     pub is_version_3: bool,
     pub subject: X500Name,
     pub issuer: X500Name,
-    pub public_key: PublicKey,
+    pub public_key: CertificatePublicKey,
     pub extensions: CertificateExtensions,
     not_before: ASN1Time,
     not_after: ASN1Time,
@@ -55,7 +55,7 @@ pub(super) struct Certificate {
 }
 
 #[derive(Debug)]
-pub(super) struct PublicKey {
+pub(super) struct CertificatePublicKey {
     /// The whole `SubjectPublicKeyInfo`.
     pub der: Vec<u8>,
     algorithm: Vec<u8>,
@@ -74,9 +74,9 @@ pub(super) struct CertificateExtensions {
     /// The extension that forbids the use as a client's certificate.
     pub forbids_client: Option<&'static str>,
     pub forbids_server: Option<&'static str>,
-    pub alternative_names: Vec<AlternativeName>,
+    pub alternative_names: Vec<X509SubjectAlternativeName>,
     has_critical_names: bool,
-    pub name_constraints: Option<NameConstraints>,
+    pub name_constraints: Option<X509NameConstraints>,
     pub policies: CertificatePolicies,
     /// The number of a critical extension that is not supported.
     pub unsupported: Option<String>,
@@ -84,7 +84,7 @@ pub(super) struct CertificateExtensions {
 
 /// The result of checking a certificate's signature against a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SignatureCheck {
+pub(super) enum CertificateSignatureCheckResult {
     Valid,
     ValidWithSha1,
     Invalid,
@@ -116,7 +116,7 @@ impl Certificate {
             is_version_3,
             subject: X500Name::parse(content.subject.as_raw())?,
             issuer: X500Name::parse(content.issuer.as_raw())?,
-            public_key: PublicKey::of(&content.subject_pki)?,
+            public_key: CertificatePublicKey::of(&content.subject_pki)?,
             extensions: CertificateExtensions::of(content.extensions())?,
             not_before: content.validity.not_before,
             not_after: content.validity.not_after,
@@ -150,37 +150,37 @@ impl Certificate {
     }
 
     /// The extension that forbids the certificate to such a peer.
-    pub fn forbids(&self, peer: PeerRole) -> Option<&'static str> {
+    pub fn forbids(&self, peer: TlsPeerRole) -> Option<&'static str> {
         match peer {
-            PeerRole::Client => self.extensions.forbids_client,
-            PeerRole::Server => self.extensions.forbids_server,
+            TlsPeerRole::Client => self.extensions.forbids_client,
+            TlsPeerRole::Server => self.extensions.forbids_server,
         }
     }
 
-    pub fn check_signature(&self, key: &PublicKey) -> SignatureCheck {
+    pub fn check_signature(&self, key: &CertificatePublicKey) -> CertificateSignatureCheckResult {
         if self.signature_algorithm == RSA_WITH_SHA1 {
             let algorithm = &RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY;
             let rsa = UnparsedPublicKey::new(algorithm, &key.bytes);
             let is_rsa = key.algorithm == *alg_id::RSA_ENCRYPTION;
             return match is_rsa && rsa.verify(&self.signed, &self.signature).is_ok() {
-                true => SignatureCheck::ValidWithSha1,
-                false => SignatureCheck::Invalid,
+                true => CertificateSignatureCheckResult::ValidWithSha1,
+                false => CertificateSignatureCheckResult::Invalid,
             };
         }
         let mut algorithms = ALGORITHMS.all.to_vec();
         algorithms.retain(|algorithm| *algorithm.signature_alg_id() == *self.signature_algorithm);
         if algorithms.is_empty() {
-            return SignatureCheck::UnsupportedAlgorithm;
+            return CertificateSignatureCheckResult::UnsupportedAlgorithm;
         }
         match key.has_signed(&algorithms, &self.signed, &self.signature) {
-            true => SignatureCheck::Valid,
-            false => SignatureCheck::Invalid,
+            true => CertificateSignatureCheckResult::Valid,
+            false => CertificateSignatureCheckResult::Invalid,
         }
     }
 }
 
-impl PublicKey {
-    fn of(info: &SubjectPublicKeyInfo<'_>) -> Option<PublicKey> {
+impl CertificatePublicKey {
+    fn of(info: &SubjectPublicKeyInfo<'_>) -> Option<CertificatePublicKey> {
         let [algorithm, _] = DerElement::sequence(info.raw)?[..] else {
             return None;
         };
@@ -201,7 +201,7 @@ impl PublicKey {
             }
         };
         let supported = "RSA of 2048 to 8192 bits, EC P-256, P-384 and P-521, and Ed25519";
-        Some(PublicKey {
+        Some(CertificatePublicKey {
             der: info.raw.to_vec(),
             algorithm: algorithm.content.to_vec(),
             bytes: info.subject_public_key.data.to_vec(),
@@ -240,7 +240,7 @@ impl CertificateExtensions {
         let number = identifier_text(extension.oid.as_bytes())?;
         match extension.parsed_extension() {
             // x509-parser leaves out the constraints that it cannot parse.
-            _ if number == NAME_CONSTRAINTS => match NameConstraints::parse(extension.value) {
+            _ if number == NAME_CONSTRAINTS => match X509NameConstraints::parse(extension.value) {
                 Some(constraints) => self.name_constraints = Some(constraints),
                 None => self.unsupported = Some(number),
             },
@@ -264,8 +264,9 @@ impl CertificateExtensions {
             }
             ParsedExtension::SubjectAlternativeName(_) => {
                 let names = DerElement::sequence(extension.value)?.into_iter();
-                self.alternative_names =
-                    names.map(AlternativeName::parse).collect::<Option<_>>()?;
+                self.alternative_names = names
+                    .map(X509SubjectAlternativeName::parse)
+                    .collect::<Option<_>>()?;
                 self.has_critical_names = extension.critical && !self.alternative_names.is_empty();
             }
             ParsedExtension::CertificatePolicies(policies) => {

@@ -16,15 +16,15 @@ use crate::key_store::{KeyStore, PrivateKeyEntry};
 
 /// The content of a key store.
 #[derive(Debug, Default)]
-pub(super) struct CertifiedKeys {
+pub(super) struct ParsedTlsKeyStore {
     /// RSA keys come last: their signatures cost the most.
-    pub usable: Vec<KeyWithChain>,
+    pub usable: Vec<PrivateKeyWithCertificateChain>,
     /// The certificates that the store has as entries of their own, usually those of authorities.
     pub other_certificates: Vec<Certificate>,
 }
 
 #[derive(Debug)]
-pub(super) struct KeyWithChain {
+pub(super) struct PrivateKeyWithCertificateChain {
     /// The own certificate, followed by those of its issuers.
     pub chain: Vec<Certificate>,
     certified: Arc<CertifiedKey>,
@@ -33,21 +33,21 @@ pub(super) struct KeyWithChain {
 /// Chooses a server's certificate.
 #[derive(Debug)]
 pub(super) struct ServerCertificateResolver {
-    pub identities: Arc<CertifiedKeys>,
+    pub identities: Arc<ParsedTlsKeyStore>,
     pub suites: Vec<SupportedCipherSuite>,
 }
 
-impl CertifiedKeys {
+impl ParsedTlsKeyStore {
     /// Prepares the keys of a store, which messages call `setting`. One that cannot be used is an error
     /// unless another one can.
     pub fn new(
         store: KeyStore,
         setting: &str,
         warnings: &mut Vec<String>,
-    ) -> Result<CertifiedKeys, TlsConfigError> {
+    ) -> Result<ParsedTlsKeyStore, TlsConfigError> {
         let (mut usable, mut faults) = (Vec::new(), Vec::new());
         for entry in store.identities {
-            match KeyWithChain::new(entry) {
+            match PrivateKeyWithCertificateChain::new(entry) {
                 Ok(identity) => usable.push(identity),
                 Err(cause) => faults.push(format!("{setting}: {cause}")),
             }
@@ -73,15 +73,17 @@ impl CertifiedKeys {
             (identity.chain[0].check_dates(now).is_err(), is_rsa)
         });
         let others = store.trusted.iter().filter_map(|it| Certificate::parse(it));
-        Ok(CertifiedKeys {
+        Ok(ParsedTlsKeyStore {
             usable,
             other_certificates: others.collect(),
         })
     }
 }
 
-impl KeyWithChain {
-    fn new(PrivateKeyEntry { chain, key }: PrivateKeyEntry) -> Result<KeyWithChain, String> {
+impl PrivateKeyWithCertificateChain {
+    fn new(
+        PrivateKeyEntry { chain, key }: PrivateKeyEntry,
+    ) -> Result<PrivateKeyWithCertificateChain, String> {
         let parsed: Option<Vec<_>> = chain.iter().map(|it| Certificate::parse(it)).collect();
         let parsed = parsed.ok_or("one of its certificates is malformed")?;
         let own = parsed.first().ok_or("a private key has no certificate")?;
@@ -100,7 +102,7 @@ impl KeyWithChain {
                 "the private key does not belong to the first certificate, that of {name}"
             ));
         }
-        Ok(KeyWithChain {
+        Ok(PrivateKeyWithCertificateChain {
             chain: parsed,
             certified: Arc::new(CertifiedKey::new(chain, key)),
         })
@@ -126,19 +128,21 @@ impl ServerCertificateResolver {
 
 impl ResolvesServerCert for ServerCertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let has_suite = |identity: &KeyWithChain| {
+        let has_suite = |identity: &PrivateKeyWithCertificateChain| {
             let mut suites = self.suites.iter().filter(|suite| identity.can_use(suite));
             suites.any(|suite| hello.cipher_suites().contains(&suite.suite()))
         };
         let all = &self.identities.usable;
-        let fits = |it: &&KeyWithChain| it.can_sign(hello.signature_schemes()) && has_suite(it);
+        let fits = |it: &&PrivateKeyWithCertificateChain| {
+            it.can_sign(hello.signature_schemes()) && has_suite(it)
+        };
         // With a key that does not fit, rustls reports what is missing.
         let chosen = all.iter().find(fits).or(all.first())?;
         Some(chosen.certified.clone())
     }
 }
 
-impl ResolvesClientCert for CertifiedKeys {
+impl ResolvesClientCert for ParsedTlsKeyStore {
     /// As Java does, sends no certificate if the server has named its authorities and none has issued the chain.
     fn resolve(
         &self,

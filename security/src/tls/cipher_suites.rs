@@ -7,7 +7,7 @@ use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};
 
 /// A setting with a list of names.
 #[derive(Clone, Copy, Debug)]
-pub struct NameListSetting<'l> {
+pub struct TlsCipherOrProtocolListSetting<'l> {
     /// The key of the setting, for messages.
     pub key: &'l str,
     /// The elements of its value.
@@ -17,8 +17,8 @@ pub struct NameListSetting<'l> {
 /// The cipher suites that both settings allow, in the order of `suites`; all of those versions if `suites`
 /// is empty. The settings may also name suites and versions that only Java has: they are older.
 pub fn select(
-    versions: NameListSetting<'_>,
-    suites: NameListSetting<'_>,
+    versions: TlsCipherOrProtocolListSetting<'_>,
+    suites: TlsCipherOrProtocolListSetting<'_>,
 ) -> Result<Vec<SupportedCipherSuite>, String> {
     let given_versions = format!("{}={}", versions.key, versions.names.join(","));
     let mut available = aws_lc_rs::ALL_CIPHER_SUITES.to_vec();

@@ -7,22 +7,22 @@ use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
-use super::stores::{LoadedStores, system_authorities};
-use super::verifier::ServerVerifier;
+use super::stores::{LoadedKeyAndTrustStores, system_authorities};
+use super::verifier::TlsServerCertificateVerifier;
 use super::{TlsConfigError, TlsSettings, cipher_suites, printable, reject};
 
 /// A client's settings with the content of its stores.
 #[derive(Clone, Debug)]
-pub struct ClientTls {
+pub struct TlsClientContext {
     config: Arc<ClientConfig>,
-    stores: Arc<LoadedStores>,
+    stores: Arc<LoadedKeyAndTrustStores>,
     checks_host_names: bool,
 }
 
-impl ClientTls {
+impl TlsClientContext {
     /// Reads the stores. Without a trust store, the public authorities of the system are trusted. Blocks.
-    pub fn load(settings: &TlsSettings) -> Result<ClientTls, TlsConfigError> {
-        let mut stores = LoadedStores::load(settings)?;
+    pub fn load(settings: &TlsSettings) -> Result<TlsClientContext, TlsConfigError> {
+        let mut stores = LoadedKeyAndTrustStores::load(settings)?;
         if let Some(key_store) = &settings.key_store
             && stores.identities.usable.is_empty()
         {
@@ -30,22 +30,29 @@ impl ClientTls {
             let warning = format!("{setting} has no private key, so no certificate is sent");
             stores.warnings.push(warning);
         }
-        ClientTls::new(Arc::new(stores))
+        TlsClientContext::new(Arc::new(stores))
     }
 
-    pub(super) fn new(stores: Arc<LoadedStores>) -> Result<ClientTls, TlsConfigError> {
+    pub(super) fn new(
+        stores: Arc<LoadedKeyAndTrustStores>,
+    ) -> Result<TlsClientContext, TlsConfigError> {
         let verifier = verifier(&stores)?;
-        Ok(ClientTls::with_verifier(stores, verifier))
+        Ok(TlsClientContext::with_verifier(stores, verifier))
     }
 
     /// A client for a handshake in memory, in which the server has no name.
-    pub(super) fn for_any_host(stores: Arc<LoadedStores>) -> Result<ClientTls, TlsConfigError> {
+    pub(super) fn for_any_host(
+        stores: Arc<LoadedKeyAndTrustStores>,
+    ) -> Result<TlsClientContext, TlsConfigError> {
         let mut verifier = verifier(&stores)?;
         verifier.checks_host_names = false;
-        Ok(ClientTls::with_verifier(stores, verifier))
+        Ok(TlsClientContext::with_verifier(stores, verifier))
     }
 
-    fn with_verifier(stores: Arc<LoadedStores>, verifier: ServerVerifier) -> ClientTls {
+    fn with_verifier(
+        stores: Arc<LoadedKeyAndTrustStores>,
+        verifier: TlsServerCertificateVerifier,
+    ) -> TlsClientContext {
         let checks_host_names = verifier.checks_host_names;
         let (provider, versions) = cipher_suites::provider(&stores.settings.client_suites);
         let mut config = ClientConfig::builder_with_provider(provider)
@@ -56,7 +63,7 @@ impl ClientTls {
             .with_client_cert_resolver(stores.identities.clone());
         config.resumption = Resumption::disabled();
         config.enable_secret_extraction = true;
-        ClientTls {
+        TlsClientContext {
             config: Arc::new(config),
             stores,
             checks_host_names,
@@ -99,12 +106,14 @@ impl ClientTls {
     }
 }
 
-fn verifier(stores: &LoadedStores) -> Result<ServerVerifier, TlsConfigError> {
+fn verifier(
+    stores: &LoadedKeyAndTrustStores,
+) -> Result<TlsServerCertificateVerifier, TlsConfigError> {
     let trusted = match stores.trusted()? {
         Some(trusted) => trusted,
         None => Arc::new(system_authorities()?),
     };
-    Ok(ServerVerifier {
+    Ok(TlsServerCertificateVerifier {
         trusted,
         checks_host_names: stores.settings.checks_host_names,
     })

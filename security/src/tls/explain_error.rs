@@ -6,32 +6,32 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 
-use super::{CertificateRejection, PeerRole, printable};
+use super::{CertificateRejection, TlsPeerRole, printable};
 
 const VERSIONS: &str = "it has no version of TLS in common with this side: check ssl.enabled.protocols \
                         on both. Versions before TLSv1.2 are not supported";
 
 /// Explains an error of a connection whose other end is `peer`.
-pub fn explain(error: &Error, peer: PeerRole) -> String {
+pub fn explain(error: &Error, peer: TlsPeerRole) -> String {
     let text = match (error, peer) {
         (Error::InvalidCertificate(error), _) => return certificate(error),
         (Error::AlertReceived(description), _) => return alert(*description, peer),
         (Error::PeerIncompatible(reason), _) => return incompatibility(reason),
-        (Error::NoCertificatesPresented, PeerRole::Client) => {
+        (Error::NoCertificatesPresented, TlsPeerRole::Client) => {
             "it has sent no certificate, which ssl.client.auth=required demands. A Java client sends none \
              if its issuer is not in this listener's trust store"
         }
-        (Error::NoCertificatesPresented, PeerRole::Server) => "it has sent no certificate",
+        (Error::NoCertificatesPresented, TlsPeerRole::Server) => "it has sent no certificate",
         (
             Error::InvalidMessage(
                 InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
             ),
             _,
         ) => match peer {
-            PeerRole::Client => {
+            TlsPeerRole::Client => {
                 "it does not use TLS: its security.protocol must be SSL or SASL_SSL"
             }
-            PeerRole::Server => "it does not respond in TLS: is this its port for TLS?",
+            TlsPeerRole::Server => "it does not respond in TLS: is this its port for TLS?",
         },
         (Error::InvalidMessage(InvalidMessage::HandshakePayloadTooLarge), _) => {
             "it has sent a handshake message of more than 64 KiB"
@@ -61,7 +61,7 @@ pub fn explain(error: &Error, peer: PeerRole) -> String {
 }
 
 /// Explains an error of reading or writing, if it is one of TLS.
-pub fn explain_io(error: &io::Error, peer: PeerRole) -> Option<String> {
+pub fn explain_io(error: &io::Error, peer: TlsPeerRole) -> Option<String> {
     Some(explain(error.get_ref()?.downcast_ref()?, peer))
 }
 
@@ -82,7 +82,7 @@ fn certificate(error: &CertificateError) -> String {
     }
 }
 
-fn alert(description: AlertDescription, peer: PeerRole) -> String {
+fn alert(description: AlertDescription, peer: TlsPeerRole) -> String {
     let text = match (description, peer) {
         (AlertDescription::ProtocolVersion, _) => VERSIONS,
         (AlertDescription::CertificateRequired, _) => {
@@ -103,11 +103,11 @@ fn alert(description: AlertDescription, peer: PeerRole) -> String {
             | AlertDescription::DecryptError,
             _,
         ) => match peer {
-            PeerRole::Client => {
+            TlsPeerRole::Client => {
                 "it rejects this listener's certificate: its trust store needs the issuer, and the \
                  certificate must be valid now and have the host name that the client uses"
             }
-            PeerRole::Server => {
+            TlsPeerRole::Server => {
                 "it rejects the certificate of this side, or requires one: check ssl.keystore.location, \
                  the certificate's dates, and that the server's trust store has its issuer"
             }

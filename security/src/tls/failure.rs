@@ -1,6 +1,6 @@
 //! The ways in which a TLS connection fails.
 
-use super::{PeerRole, explain};
+use super::{TlsPeerRole, explain};
 
 /// Why TLS failed.
 #[derive(Debug)]
@@ -27,14 +27,16 @@ impl From<rustls::Error> for TlsFailure {
 
 impl TlsFailure {
     /// The cause, as a sentence about the peer.
-    pub fn explain(&self, peer: PeerRole) -> String {
+    pub fn explain(&self, peer: TlsPeerRole) -> String {
         match self {
             Self::Protocol(error) => explain(error, peer),
             Self::NotARecord => match peer {
-                PeerRole::Client => "it sent bytes that are not TLS; its security.protocol must \
+                TlsPeerRole::Client => {
+                    "it sent bytes that are not TLS; its security.protocol must \
                                      be SSL or SASL_SSL for this listener"
-                    .to_owned(),
-                PeerRole::Server => "it sent bytes that are not TLS".to_owned(),
+                        .to_owned()
+                }
+                TlsPeerRole::Server => "it sent bytes that are not TLS".to_owned(),
             },
             Self::HandshakeTooLarge(max) => format!("its handshake has more than {max} bytes"),
             Self::Renegotiation => "it requested a renegotiation, which is not supported".into(),

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::alternative_name::AlternativeName;
+use super::alternative_name::X509SubjectAlternativeName;
 use super::certificate::Certificate;
 use super::printable;
 
@@ -11,7 +11,7 @@ pub(super) fn check(certificate: &Certificate, host: &str) -> Result<(), String>
     let names = &certificate.extensions.alternative_names;
     let has_host = match host.parse::<IpAddr>() {
         Ok(address) => names.iter().any(|name| match name {
-            AlternativeName::Ip(other) => other.to_canonical() == address.to_canonical(),
+            X509SubjectAlternativeName::Ip(other) => other.to_canonical() == address.to_canonical(),
             _ => false,
         }),
         Err(_) => {
@@ -26,7 +26,7 @@ pub(super) fn check(certificate: &Certificate, host: &str) -> Result<(), String>
         true => "it has no subject alternative name".to_owned(),
         false => format!(
             "its subject alternative names are {}",
-            AlternativeName::list(names)
+            X509SubjectAlternativeName::list(names)
         ),
     };
     Err(format!(
@@ -44,7 +44,7 @@ pub(super) fn is_pattern(name: &str) -> bool {
 fn dns_names(certificate: &Certificate) -> impl Iterator<Item = &str> {
     let names = certificate.extensions.alternative_names.iter();
     names.filter_map(|name| match name {
-        AlternativeName::Dns(name) => Some(name.as_str()),
+        X509SubjectAlternativeName::Dns(name) => Some(name.as_str()),
         _ => None,
     })
 }

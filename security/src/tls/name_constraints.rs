@@ -5,9 +5,9 @@
 
 use std::net::IpAddr;
 
-use super::alternative_name::AlternativeName;
+use super::alternative_name::X509SubjectAlternativeName;
 use super::certificate::Certificate;
-use super::{PeerRole, host_name};
+use super::{TlsPeerRole, host_name};
 use crate::der_element::{DerElement, SEQUENCE};
 
 /// How many pairs of a name and a constraint are compared for one peer. A constrained authority can issue
@@ -21,15 +21,15 @@ const NO_MINIMUM: &[u8] = b"\x80\x01\x00";
 
 /// The names that may be in the certificates below an authority.
 #[derive(Debug)]
-pub(super) struct NameConstraints {
+pub(super) struct X509NameConstraints {
     /// All names of a type are permitted if there is none of this type.
-    permitted: Vec<AlternativeName>,
-    excluded: Vec<AlternativeName>,
+    permitted: Vec<X509SubjectAlternativeName>,
+    excluded: Vec<X509SubjectAlternativeName>,
 }
 
-impl NameConstraints {
+impl X509NameConstraints {
     /// Returns `None` if the extension is malformed or has distances, which RFC 5280 does not allow.
-    pub fn parse(der: &[u8]) -> Option<NameConstraints> {
+    pub fn parse(der: &[u8]) -> Option<X509NameConstraints> {
         let (permitted, excluded) = match DerElement::sequence(der)?[..] {
             [] => (Vec::new(), Vec::new()),
             [only] if only.tag == PERMITTED => (bases(only, PERMITTED)?, Vec::new()),
@@ -37,14 +37,14 @@ impl NameConstraints {
             [first, second] => (bases(first, PERMITTED)?, bases(second, EXCLUDED)?),
             _ => return None,
         };
-        Some(NameConstraints {
+        Some(X509NameConstraints {
             permitted,
             excluded,
         })
     }
 
-    fn allow(&self, name: &AlternativeName) -> bool {
-        let has_type = |base: &&AlternativeName| base.has_type_of(name);
+    fn allow(&self, name: &X509SubjectAlternativeName) -> bool {
+        let has_type = |base: &&X509SubjectAlternativeName| base.has_type_of(name);
         let mut permitted = self.permitted.iter().filter(has_type).peekable();
         let mut excluded = self.excluded.iter().filter(has_type);
         (permitted.peek().is_none() || permitted.any(|base| contains(base, name) == Some(true)))
@@ -57,7 +57,7 @@ impl NameConstraints {
 pub(super) fn check(
     path: &[&Certificate],
     at: usize,
-    peer: PeerRole,
+    peer: TlsPeerRole,
     comparisons_left: &mut usize,
 ) -> Result<(), String> {
     if at > 0 && path[at].is_self_issued() {
@@ -74,7 +74,7 @@ pub(super) fn check(
         if let Some(name) = names.iter().find(|name| !constraints.allow(name)) {
             return Err(format!(
                 "has the name {}, which the name constraints of {} forbid",
-                AlternativeName::list([name]),
+                X509SubjectAlternativeName::list([name]),
                 issuer.name()
             ));
         }
@@ -82,10 +82,10 @@ pub(super) fn check(
     Ok(())
 }
 
-fn bases(subtrees: DerElement<'_>, tag: u8) -> Option<Vec<AlternativeName>> {
+fn bases(subtrees: DerElement<'_>, tag: u8) -> Option<Vec<X509SubjectAlternativeName>> {
     let base = |subtree: DerElement<'_>| match subtree.children(SEQUENCE)?[..] {
-        [base] => AlternativeName::parse(base),
-        [base, minimum] if minimum.encoded == NO_MINIMUM => AlternativeName::parse(base),
+        [base] => X509SubjectAlternativeName::parse(base),
+        [base, minimum] if minimum.encoded == NO_MINIMUM => X509SubjectAlternativeName::parse(base),
         _ => None,
     };
     subtrees.children(tag)?.into_iter().map(base).collect()
@@ -93,25 +93,31 @@ fn bases(subtrees: DerElement<'_>, tag: u8) -> Option<Vec<AlternativeName>> {
 
 /// The subject, the alternative names, and the parts of the subject that stand for missing ones. `role` is
 /// `None` for an authority.
-fn names(certificate: &Certificate, role: Option<PeerRole>) -> Vec<AlternativeName> {
+fn names(certificate: &Certificate, role: Option<TlsPeerRole>) -> Vec<X509SubjectAlternativeName> {
     let subject = &certificate.subject;
     let mut names = certificate.extensions.alternative_names.clone();
     if names.is_empty() {
-        names.extend(subject.emails.iter().cloned().map(AlternativeName::Email));
+        names.extend(
+            subject
+                .emails
+                .iter()
+                .cloned()
+                .map(X509SubjectAlternativeName::Email),
+        );
     }
     let common_name = subject.common_name.as_deref().and_then(|name| {
         // Java exempts a CN with `*` or `_`, although it would accept the first as a server's name.
         let is_host = is_plain_host_name(name)
-            || (role == Some(PeerRole::Server) && host_name::is_pattern(name));
+            || (role == Some(TlsPeerRole::Server) && host_name::is_pattern(name));
         match name.parse() {
-            Ok(address) => Some(AlternativeName::Ip(address)),
-            Err(_) => is_host.then(|| AlternativeName::Dns(name.to_ascii_lowercase())),
+            Ok(address) => Some(X509SubjectAlternativeName::Ip(address)),
+            Err(_) => is_host.then(|| X509SubjectAlternativeName::Dns(name.to_ascii_lowercase())),
         }
     });
     let common_name = common_name.filter(|it| !names.iter().any(|name| name.has_type_of(it)));
     names.extend(common_name);
     if !subject.is_empty() {
-        names.push(AlternativeName::Directory(subject.clone()));
+        names.push(X509SubjectAlternativeName::Directory(subject.clone()));
     }
     names
 }
@@ -125,13 +131,16 @@ fn is_plain_host_name(name: &str) -> bool {
 }
 
 /// Whether the name, or a host that it is accepted for, can be in the subtree.
-fn may_contain(base: &AlternativeName, name: &AlternativeName) -> bool {
+fn may_contain(base: &X509SubjectAlternativeName, name: &X509SubjectAlternativeName) -> bool {
     let stands_for_part = match (base, name) {
-        (AlternativeName::Dns(domain), AlternativeName::Dns(pattern)) => {
+        (X509SubjectAlternativeName::Dns(domain), X509SubjectAlternativeName::Dns(pattern)) => {
             host_name::matches(pattern, domain)
         }
-        (_, AlternativeName::Ip(IpAddr::V6(address))) => {
-            contains(base, &AlternativeName::Ip(address.to_canonical())) == Some(true)
+        (_, X509SubjectAlternativeName::Ip(IpAddr::V6(address))) => {
+            contains(
+                base,
+                &X509SubjectAlternativeName::Ip(address.to_canonical()),
+            ) == Some(true)
         }
         _ => false,
     };
@@ -139,27 +148,31 @@ fn may_contain(base: &AlternativeName, name: &AlternativeName) -> bool {
 }
 
 /// Whether a name is in the subtree of a base of its type; `None` if they cannot be compared.
-fn contains(base: &AlternativeName, name: &AlternativeName) -> Option<bool> {
+fn contains(base: &X509SubjectAlternativeName, name: &X509SubjectAlternativeName) -> Option<bool> {
     match (base, name) {
-        (AlternativeName::Dns(domain), AlternativeName::Dns(name)) => {
+        (X509SubjectAlternativeName::Dns(domain), X509SubjectAlternativeName::Dns(name)) => {
             let has_dot = domain.is_empty() || domain.starts_with('.');
             let below = name.strip_suffix(domain.as_str());
             Some(below.is_some_and(|below| has_dot || below.is_empty() || below.ends_with('.')))
         }
-        (AlternativeName::Email(base), AlternativeName::Email(address)) => {
+        (X509SubjectAlternativeName::Email(base), X509SubjectAlternativeName::Email(address)) => {
             let (_, host) = address.rsplit_once('@')?;
             Some(match base.contains('@') {
                 true => base.eq_ignore_ascii_case(address),
                 false => has_host(base, host),
             })
         }
-        (AlternativeName::Uri(base), AlternativeName::Uri(uri)) => {
+        (X509SubjectAlternativeName::Uri(base), X509SubjectAlternativeName::Uri(uri)) => {
             Some(has_host(base, host_of(uri)?))
         }
-        (AlternativeName::Directory(base), AlternativeName::Directory(name)) => {
-            Some(name.is_within(base))
-        }
-        (AlternativeName::Other(_, network), AlternativeName::Ip(address)) => match address {
+        (
+            X509SubjectAlternativeName::Directory(base),
+            X509SubjectAlternativeName::Directory(name),
+        ) => Some(name.is_within(base)),
+        (
+            X509SubjectAlternativeName::Other(_, network),
+            X509SubjectAlternativeName::Ip(address),
+        ) => match address {
             IpAddr::V4(address) => has_address(network, &address.octets()),
             IpAddr::V6(address) => has_address(network, &address.octets()),
         },

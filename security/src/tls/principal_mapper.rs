@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use super::printable;
-use crate::java_pattern::JavaReplacement;
+use crate::java_pattern::JavaRegexWithReplacement;
 
 /// The longest subject that patterns are matched with, which limits their time.
 const SUBJECT_BYTES_MAX: usize = 4096;
@@ -16,12 +16,12 @@ const SUBJECT_BYTES_MAX: usize = 4096;
 #[derive(Clone, Debug)]
 pub struct SslPrincipalMapper {
     text: String,
-    rules: Arc<[MappingRule]>,
+    rules: Arc<[SslPrincipalMappingRule]>,
 }
 
 /// Why a client with an accepted certificate has no principal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PrincipalError {
+pub enum SslPrincipalMappingError {
     /// No rule matches the subject.
     #[error("no rule of ssl.principal.mapping.rules matches the subject {0}")]
     NoRule(String),
@@ -43,13 +43,13 @@ pub enum PrincipalError {
 }
 
 #[derive(Debug)]
-enum MappingRule {
+enum SslPrincipalMappingRule {
     Default,
-    Replace(Box<JavaReplacement>, LetterCase),
+    Replace(Box<JavaRegexWithReplacement>, SslPrincipalCaseConversion),
 }
 
 #[derive(Clone, Copy, Debug)]
-enum LetterCase {
+enum SslPrincipalCaseConversion {
     Unchanged,
     Lower,
     Upper,
@@ -66,7 +66,7 @@ impl SslPrincipalMapper {
                 break;
             }
             let (number, rule) = (rules.len() + 1, rest);
-            let parsed = MappingRule::parse(&mut rest);
+            let parsed = SslPrincipalMappingRule::parse(&mut rest);
             rules.push(parsed.map_err(|cause| {
                 format!(
                     "rule {number}, at '{}', is invalid: {cause}",
@@ -81,20 +81,20 @@ impl SslPrincipalMapper {
     }
 
     /// The user name for a subject in the form of RFC 2253.
-    pub fn name(&self, subject: &str) -> Result<String, PrincipalError> {
+    pub fn name(&self, subject: &str) -> Result<String, SslPrincipalMappingError> {
         for (rule, number) in self.rules.iter().zip(1..) {
-            let name = rule
-                .apply(subject)
-                .map_err(|cause| PrincipalError::Undecided {
-                    number,
-                    subject: printable(subject),
-                    cause,
-                })?;
+            let name =
+                rule.apply(subject)
+                    .map_err(|cause| SslPrincipalMappingError::Undecided {
+                        number,
+                        subject: printable(subject),
+                        cause,
+                    })?;
             if let Some(name) = name {
                 return Ok(name);
             }
         }
-        Err(PrincipalError::NoRule(printable(subject)))
+        Err(SslPrincipalMappingError::NoRule(printable(subject)))
     }
 }
 
@@ -106,23 +106,26 @@ impl PartialEq for SslPrincipalMapper {
 
 impl Eq for SslPrincipalMapper {}
 
-impl MappingRule {
+impl SslPrincipalMappingRule {
     /// Parses the rule at the start of `rest`, and removes it.
-    fn parse(rest: &mut &str) -> Result<MappingRule, String> {
+    fn parse(rest: &mut &str) -> Result<SslPrincipalMappingRule, String> {
         let rule = if take(rest, "DEFAULT") {
-            MappingRule::Default
+            SslPrincipalMappingRule::Default
         } else if take(rest, "RULE:") {
             let pattern = take_to_slash(rest).ok_or("the / after the pattern is missing")?;
             let replacement =
                 take_to_slash(rest).ok_or("the / after the replacement is missing")?;
             let case = if take(rest, "L") {
-                LetterCase::Lower
+                SslPrincipalCaseConversion::Lower
             } else if take(rest, "U") {
-                LetterCase::Upper
+                SslPrincipalCaseConversion::Upper
             } else {
-                LetterCase::Unchanged
+                SslPrincipalCaseConversion::Unchanged
             };
-            MappingRule::Replace(Box::new(JavaReplacement::new(pattern, replacement)?), case)
+            SslPrincipalMappingRule::Replace(
+                Box::new(JavaRegexWithReplacement::new(pattern, replacement)?),
+                case,
+            )
         } else {
             return Err("it must be DEFAULT or RULE:pattern/replacement/".to_owned());
         };
@@ -133,16 +136,16 @@ impl MappingRule {
     }
 
     fn apply(&self, subject: &str) -> Result<Option<String>, String> {
-        let MappingRule::Replace(replacement, case) = self else {
+        let SslPrincipalMappingRule::Replace(replacement, case) = self else {
             return Ok(Some(subject.to_owned()));
         };
         if subject.len() > SUBJECT_BYTES_MAX {
             return Err(format!("it is longer than {SUBJECT_BYTES_MAX} bytes"));
         }
         Ok(replacement.apply(subject)?.map(|name| match case {
-            LetterCase::Unchanged => name,
-            LetterCase::Lower => name.to_lowercase(),
-            LetterCase::Upper => name.to_uppercase(),
+            SslPrincipalCaseConversion::Unchanged => name,
+            SslPrincipalCaseConversion::Lower => name.to_lowercase(),
+            SslPrincipalCaseConversion::Upper => name.to_uppercase(),
         }))
     }
 }

@@ -36,7 +36,7 @@ pub fn complete_record_bytes(bytes: &[u8]) -> Result<Option<usize>, TlsFailure> 
 }
 
 /// The key of one direction, and the number of its next record.
-pub(super) struct RecordCipher {
+pub(super) struct TlsRecordCipher {
     key: LessSafeKey,
     iv: Iv,
     sequence: u64,
@@ -45,11 +45,11 @@ pub(super) struct RecordCipher {
     explicit_nonce_bytes: usize,
 }
 
-impl RecordCipher {
+impl TlsRecordCipher {
     pub(super) fn new(
         (sequence, secrets): (u64, ConnectionTrafficSecrets),
         version: ProtocolVersion,
-    ) -> Result<RecordCipher, Error> {
+    ) -> Result<TlsRecordCipher, Error> {
         let unsupported = || Error::General("the cipher is not supported".to_owned());
         let (algorithm, key, iv) = match secrets {
             ConnectionTrafficSecrets::Aes128Gcm { key, iv } => (&AES_128_GCM, key, iv),
@@ -59,7 +59,7 @@ impl RecordCipher {
         };
         let key = UnboundKey::new(algorithm, key.as_ref()).map_err(|_| unsupported())?;
         let is_tls13 = version == ProtocolVersion::TLSv1_3;
-        Ok(RecordCipher {
+        Ok(TlsRecordCipher {
             key: LessSafeKey::new(key),
             iv,
             sequence,

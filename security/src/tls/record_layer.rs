@@ -13,8 +13,8 @@ use rustls::{
     PeerMisbehaved, ProtocolVersion, SupportedCipherSuite,
 };
 
-use super::record_cipher::{OVERHEAD_BYTES, PLAINTEXT_BYTES_MAX, RecordCipher};
-use super::{PeerRole, TlsFailure, complete_record_bytes};
+use super::record_cipher::{OVERHEAD_BYTES, PLAINTEXT_BYTES_MAX, TlsRecordCipher};
+use super::{TlsFailure, TlsPeerRole, complete_record_bytes};
 
 /// The message KeyUpdate, which requests none in return.
 const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
@@ -30,10 +30,10 @@ const FATAL: u8 = 2;
 
 /// One side of a connection whose handshake is complete.
 pub struct TlsRecordLayer {
-    schedule: KeySchedule,
+    schedule: TlsKeySchedule,
     version: ProtocolVersion,
-    sending: RecordCipher,
-    receiving: RecordCipher,
+    sending: TlsRecordCipher,
+    receiving: TlsRecordCipher,
     /// The number of records that one key encrypts safely.
     records_per_key_max: u64,
     /// The peer has asked for a key update, which precedes the next data.
@@ -49,7 +49,7 @@ pub struct TlsRecordLayer {
     last_alert: Option<(u8, AlertDescription)>,
 }
 
-enum KeySchedule {
+enum TlsKeySchedule {
     Server(KernelConnection<ServerConnectionData>),
     Client(KernelConnection<ClientConnectionData>),
 }
@@ -59,27 +59,27 @@ impl TlsRecordLayer {
     pub fn of_server(connection: UnbufferedServerConnection) -> Result<TlsRecordLayer, Error> {
         let (secrets, schedule) = connection.dangerous_into_kernel_connection()?;
         let suite = schedule.negotiated_cipher_suite();
-        TlsRecordLayer::new(secrets, suite, KeySchedule::Server(schedule))
+        TlsRecordLayer::new(secrets, suite, TlsKeySchedule::Server(schedule))
     }
 
     /// Like [`TlsRecordLayer::of_server`].
     pub fn of_client(connection: UnbufferedClientConnection) -> Result<TlsRecordLayer, Error> {
         let (secrets, schedule) = connection.dangerous_into_kernel_connection()?;
         let suite = schedule.negotiated_cipher_suite();
-        TlsRecordLayer::new(secrets, suite, KeySchedule::Client(schedule))
+        TlsRecordLayer::new(secrets, suite, TlsKeySchedule::Client(schedule))
     }
 
     fn new(
         secrets: ExtractedSecrets,
         suite: SupportedCipherSuite,
-        schedule: KeySchedule,
+        schedule: TlsKeySchedule,
     ) -> Result<TlsRecordLayer, Error> {
         let version = suite.version().version;
         Ok(TlsRecordLayer {
             schedule,
             version,
-            sending: RecordCipher::new(secrets.tx, version)?,
-            receiving: RecordCipher::new(secrets.rx, version)?,
+            sending: TlsRecordCipher::new(secrets.tx, version)?,
+            receiving: TlsRecordCipher::new(secrets.rx, version)?,
             records_per_key_max: match suite {
                 SupportedCipherSuite::Tls12(suite) => suite.common.confidentiality_limit,
                 SupportedCipherSuite::Tls13(suite) => suite.common.confidentiality_limit,
@@ -151,10 +151,10 @@ impl TlsRecordLayer {
     }
 
     /// Whether the peer is the client or the server.
-    pub fn peer(&self) -> PeerRole {
+    pub fn peer(&self) -> TlsPeerRole {
         match self.schedule {
-            KeySchedule::Server(_) => PeerRole::Client,
-            KeySchedule::Client(_) => PeerRole::Server,
+            TlsKeySchedule::Server(_) => TlsPeerRole::Client,
+            TlsKeySchedule::Client(_) => TlsPeerRole::Server,
         }
     }
 
@@ -187,10 +187,10 @@ impl TlsRecordLayer {
             .sending
             .seal(ContentType::Handshake, &KEY_UPDATE, record)?;
         let next = match &mut self.schedule {
-            KeySchedule::Server(schedule) => schedule.update_tx_secret(),
-            KeySchedule::Client(schedule) => schedule.update_tx_secret(),
+            TlsKeySchedule::Server(schedule) => schedule.update_tx_secret(),
+            TlsKeySchedule::Client(schedule) => schedule.update_tx_secret(),
         };
-        self.sending = RecordCipher::new(next?, self.version)?;
+        self.sending = TlsRecordCipher::new(next?, self.version)?;
         self.is_key_update_due = false;
         Ok(written)
     }
@@ -273,9 +273,11 @@ impl TlsRecordLayer {
     fn check_message_header(&self, kind: HandshakeType, length: usize) -> Result<(), Error> {
         match (kind, self.peer(), length) {
             (HandshakeType::KeyUpdate, _, 1)
-            | (HandshakeType::NewSessionTicket, PeerRole::Server, ..=MESSAGE_BYTES_MAX) => Ok(()),
+            | (HandshakeType::NewSessionTicket, TlsPeerRole::Server, ..=MESSAGE_BYTES_MAX) => {
+                Ok(())
+            }
             (HandshakeType::KeyUpdate, ..) => Err(InvalidMessage::InvalidKeyUpdate.into()),
-            (HandshakeType::NewSessionTicket, PeerRole::Server, _) => {
+            (HandshakeType::NewSessionTicket, TlsPeerRole::Server, _) => {
                 Err(InvalidMessage::HandshakePayloadTooLarge.into())
             }
             (got_type, ..) => Err(Error::InappropriateHandshakeMessage {
@@ -291,10 +293,10 @@ impl TlsRecordLayer {
         };
         self.is_key_update_due |= is_requested == 1;
         let next = match &mut self.schedule {
-            KeySchedule::Server(schedule) => schedule.update_rx_secret(),
-            KeySchedule::Client(schedule) => schedule.update_rx_secret(),
+            TlsKeySchedule::Server(schedule) => schedule.update_rx_secret(),
+            TlsKeySchedule::Client(schedule) => schedule.update_rx_secret(),
         };
-        self.receiving = RecordCipher::new(next?, self.version)?;
+        self.receiving = TlsRecordCipher::new(next?, self.version)?;
         Ok(())
     }
 

@@ -3,17 +3,19 @@
 use rustls::pki_types::UnixTime;
 use rustls::{Connection, Error, ServerConnection};
 
-use super::alternative_name::AlternativeName;
+use super::alternative_name::X509SubjectAlternativeName;
 use super::certificate::Certificate;
-use super::certified_keys::CertifiedKeys;
+use super::certified_keys::ParsedTlsKeyStore;
 use super::settings::{ALLOW_DN_CHANGES, ALLOW_SAN_CHANGES};
-use super::{ClientTls, PeerRole, ServerTls, TlsConfigError, TlsSettings, explain, reject};
+use super::{
+    TlsClientContext, TlsConfigError, TlsPeerRole, TlsServerContext, TlsSettings, explain, reject,
+};
 
-impl ServerTls {
+impl TlsServerContext {
     /// Checks Kafka's conditions for a reload: no trust store is added, and each entry of the key store has a
     /// successor with the same subject and at least the same alternative names, unless the settings allow
     /// such changes. The order of the entries does not matter.
-    pub fn check_replacement(&self, new: &ServerTls) -> Result<(), TlsConfigError> {
+    pub fn check_replacement(&self, new: &TlsServerContext) -> Result<(), TlsConfigError> {
         let settings = new.settings();
         if self.settings().trust_store.is_none() && settings.trust_store.is_some() {
             return reject("a trust store cannot be added to a running listener that has none");
@@ -37,9 +39,9 @@ impl ServerTls {
     }
 
     /// Checks that a certificate that is valid now is not replaced by one that is not.
-    pub fn check_successor_dates(&self, new: &ServerTls) -> Result<(), TlsConfigError> {
+    pub fn check_successor_dates(&self, new: &TlsServerContext) -> Result<(), TlsConfigError> {
         let now = UnixTime::now();
-        let has_valid = |tls: &ServerTls| {
+        let has_valid = |tls: &TlsServerContext| {
             let mut all = tls.stores.identities.usable.iter();
             all.any(|it| it.chain[0].check_dates(now).is_ok())
         };
@@ -54,7 +56,7 @@ impl ServerTls {
     }
 
     /// The warning about a new key store that may lack an intermediate certificate.
-    pub fn shorter_chain_warning(&self, new: &ServerTls) -> Option<String> {
+    pub fn shorter_chain_warning(&self, new: &TlsServerContext) -> Option<String> {
         let [old, new] = [self, new].map(|tls| &tls.stores.identities.usable[0].chain);
         (new.len() < old.len()).then(|| {
             format!(
@@ -69,7 +71,7 @@ impl ServerTls {
 
     /// Checks that a broker with these stores and one with the other's can connect to each other, by
     /// handshakes in memory. Host names are not checked. Blocks.
-    pub fn check_inter_broker(&self, other: &ServerTls) -> Result<(), TlsConfigError> {
+    pub fn check_inter_broker(&self, other: &TlsServerContext) -> Result<(), TlsConfigError> {
         let is_same = std::sync::Arc::ptr_eq(&self.stores, &other.stores);
         let directions: &[_] = match is_same {
             true => &[(
@@ -91,13 +93,14 @@ impl ServerTls {
             ],
         };
         for (client, server, failure) in directions {
-            let client = ClientTls::for_any_host(client.stores.clone())?.connect("127.0.0.1")?;
+            let client =
+                TlsClientContext::for_any_host(client.stores.clone())?.connect("127.0.0.1")?;
             let server = ServerConnection::new(server.config());
             let server = server.map_err(|error| TlsConfigError(error.to_string()))?;
             if let Err((peer, error)) = shake_hands(&mut client.into(), &mut server.into()) {
                 let rejection = match peer {
-                    PeerRole::Client => "the server rejects the client",
-                    PeerRole::Server => "the client rejects the server",
+                    TlsPeerRole::Client => "the server rejects the client",
+                    TlsPeerRole::Server => "the client rejects the server",
                 };
                 let cause = explain(&error, peer);
                 return reject(format!(
@@ -110,7 +113,7 @@ impl ServerTls {
 }
 
 /// The certificates of a key store by their kind.
-fn entries(store: &CertifiedKeys) -> [(&'static str, Vec<&Certificate>); 2] {
+fn entries(store: &ParsedTlsKeyStore) -> [(&'static str, Vec<&Certificate>); 2] {
     let own = store.usable.iter().map(|identity| &identity.chain[0]);
     [
         ("private keys", own.collect()),
@@ -160,7 +163,7 @@ fn check_successor(
         return reject(format!(
             "the new certificate of {} lacks the subject alternative names {}. {ALLOW_SAN_CHANGES} allows that",
             new.name(),
-            AlternativeName::list(&missing)
+            X509SubjectAlternativeName::list(&missing)
         ));
     }
     Ok(())
@@ -170,13 +173,13 @@ fn check_successor(
 pub(super) fn shake_hands(
     client: &mut Connection,
     server: &mut Connection,
-) -> Result<(), (PeerRole, Error)> {
+) -> Result<(), (TlsPeerRole, Error)> {
     while client.wants_write() || server.wants_write() {
-        transfer(client, server).map_err(|error| (PeerRole::Client, error))?;
-        transfer(server, client).map_err(|error| (PeerRole::Server, error))?;
+        transfer(client, server).map_err(|error| (TlsPeerRole::Client, error))?;
+        transfer(server, client).map_err(|error| (TlsPeerRole::Server, error))?;
     }
     match client.is_handshaking() || server.is_handshaking() {
-        true => Err((PeerRole::Server, Error::HandshakeNotComplete)),
+        true => Err((TlsPeerRole::Server, Error::HandshakeNotComplete)),
         false => Ok(()),
     }
 }

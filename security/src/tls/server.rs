@@ -8,30 +8,31 @@ use rustls::server::NoServerSessionStorage;
 
 use super::certificate::Certificate;
 use super::certified_keys::ServerCertificateResolver;
-use super::stores::LoadedStores;
-use super::verifier::ClientVerifier;
+use super::stores::LoadedKeyAndTrustStores;
+use super::verifier::TlsClientCertificateVerifier;
 use super::{
-    ClientAuth, ClientTls, PrincipalError, TlsConfigError, TlsSettings, cipher_suites, reject,
+    SslClientAuth, SslPrincipalMappingError, TlsClientContext, TlsConfigError, TlsSettings,
+    cipher_suites, reject,
 };
 use crate::principal::KafkaPrincipal;
 
 /// A listener's settings with the content of its stores. Immutable: a reload creates another one.
 #[derive(Clone, Debug)]
-pub struct ServerTls {
+pub struct TlsServerContext {
     config: Arc<ServerConfig>,
-    pub(super) stores: Arc<LoadedStores>,
+    pub(super) stores: Arc<LoadedKeyAndTrustStores>,
 }
 
-impl ServerTls {
+impl TlsServerContext {
     /// Reads the stores. Blocks.
-    pub fn load(settings: &TlsSettings) -> Result<ServerTls, TlsConfigError> {
+    pub fn load(settings: &TlsSettings) -> Result<TlsServerContext, TlsConfigError> {
         let Some(key_store) = &settings.key_store else {
             return reject(
                 "a listener with TLS needs a key store: set ssl.keystore.location, or ssl.keystore.key \
                  and ssl.keystore.certificate.chain",
             );
         };
-        let stores = LoadedStores::load(settings)?;
+        let stores = LoadedKeyAndTrustStores::load(settings)?;
         if stores.identities.usable.is_empty() {
             let setting = key_store.described();
             return reject(format!("{setting} has no private key with a certificate"));
@@ -59,7 +60,7 @@ impl ServerTls {
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         config.enable_secret_extraction = true;
-        Ok(ServerTls {
+        Ok(TlsServerContext {
             config: Arc::new(config),
             stores: Arc::new(stores),
         })
@@ -84,18 +85,18 @@ impl ServerTls {
     pub fn principal(
         &self,
         chain: Option<&[CertificateDer<'_>]>,
-    ) -> Result<KafkaPrincipal, PrincipalError> {
+    ) -> Result<KafkaPrincipal, SslPrincipalMappingError> {
         let Some([own, ..]) = chain else {
             return Ok(KafkaPrincipal::anonymous());
         };
-        let own = Certificate::parse(own).ok_or(PrincipalError::MalformedCertificate)?;
+        let own = Certificate::parse(own).ok_or(SslPrincipalMappingError::MalformedCertificate)?;
         let name = self.settings().principal_mapper.name(&own.subject.text)?;
         Ok(KafkaPrincipal::user(&name))
     }
 
     /// The same settings and stores for connections to other brokers. Blocks if no trust store is set.
-    pub fn client(&self) -> Result<ClientTls, TlsConfigError> {
-        ClientTls::new(self.stores.clone())
+    pub fn client(&self) -> Result<TlsClientContext, TlsConfigError> {
+        TlsClientContext::new(self.stores.clone())
     }
 
     /// Whether the content of a store's file is no longer the one that was loaded. Blocks.
@@ -104,8 +105,10 @@ impl ServerTls {
     }
 }
 
-fn client_verifier(stores: &LoadedStores) -> Result<Option<ClientVerifier>, TlsConfigError> {
-    if stores.settings.client_auth == ClientAuth::None {
+fn client_verifier(
+    stores: &LoadedKeyAndTrustStores,
+) -> Result<Option<TlsClientCertificateVerifier>, TlsConfigError> {
+    if stores.settings.client_auth == SslClientAuth::None {
         return Ok(None);
     }
     // Kafka takes the authorities of its JVM, which may be others than the system's.
@@ -115,9 +118,9 @@ fn client_verifier(stores: &LoadedStores) -> Result<Option<ClientVerifier>, TlsC
              ssl.truststore.certificates",
         );
     };
-    Ok(Some(ClientVerifier {
+    Ok(Some(TlsClientCertificateVerifier {
         subjects: trusted.subjects(),
         trusted,
-        requires_certificate: stores.settings.client_auth == ClientAuth::Required,
+        requires_certificate: stores.settings.client_auth == SslClientAuth::Required,
     }))
 }

@@ -2,9 +2,9 @@
 
 use rustls::{CipherSuite, SupportedCipherSuite};
 
-use super::cipher_suites::{self, NameListSetting};
+use super::cipher_suites::{self, TlsCipherOrProtocolListSetting};
 use super::store_settings::{CERTIFICATES, CHAIN, KEY};
-use super::{SslPrincipalMapper, StoreSettings, TlsConfigError, reject};
+use super::{KeyOrTrustStoreSettings, SslPrincipalMapper, TlsConfigError, reject};
 
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const VERSION: &str = "ssl.protocol";
@@ -70,7 +70,7 @@ const JAVA_CODE: [(&str, &[&str]); 6] = [
 
 /// Whether a server requests a certificate from clients: `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClientAuth {
+pub enum SslClientAuth {
     /// It does not.
     None,
     /// A client may have none, but one that it sends must be valid.
@@ -83,11 +83,11 @@ pub enum ClientAuth {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsSettings {
     /// The own certificates and their private keys.
-    pub key_store: Option<StoreSettings>,
+    pub key_store: Option<KeyOrTrustStoreSettings>,
     /// The certificates that peers are checked against.
-    pub trust_store: Option<StoreSettings>,
+    pub trust_store: Option<KeyOrTrustStoreSettings>,
     /// `ssl.client.auth`; only servers use it.
-    pub client_auth: ClientAuth,
+    pub client_auth: SslClientAuth,
     /// Whether a client requires the host name that it has connected to in the server's certificate.
     pub checks_host_names: bool,
     /// In the order of preference. They also determine the versions of TLS.
@@ -121,8 +121,8 @@ impl TlsSettings {
         let principal_mapper = SslPrincipalMapper::parse(&rules)
             .map_err(|cause| TlsConfigError(format!("{RULES}: {cause}")))?;
         Ok(TlsSettings {
-            key_store: StoreSettings::key_store(values)?,
-            trust_store: StoreSettings::trust_store(values)?,
+            key_store: KeyOrTrustStoreSettings::key_store(values)?,
+            trust_store: KeyOrTrustStoreSettings::trust_store(values)?,
             client_auth: client_auth(values)?,
             checks_host_names: checks_host_names(values)?,
             server_suites: suites.iter().map(SupportedCipherSuite::suite).collect(),
@@ -189,12 +189,12 @@ fn reject_java_code(values: TlsProperties<'_>) -> Result<(), TlsConfigError> {
     Ok(())
 }
 
-fn client_auth(values: TlsProperties<'_>) -> Result<ClientAuth, TlsConfigError> {
+fn client_auth(values: TlsProperties<'_>) -> Result<SslClientAuth, TlsConfigError> {
     let value = values.text(CLIENT_AUTH).map(|value| value.to_lowercase());
     match value.as_deref() {
-        None | Some("none") => Ok(ClientAuth::None),
-        Some("requested") => Ok(ClientAuth::Requested),
-        Some("required") => Ok(ClientAuth::Required),
+        None | Some("none") => Ok(SslClientAuth::None),
+        Some("requested") => Ok(SslClientAuth::Requested),
+        Some("required") => Ok(SslClientAuth::Required),
         Some(other) => reject(format!(
             "{CLIENT_AUTH}={other}: it must be required, requested or none"
         )),
@@ -233,7 +233,7 @@ fn suites(
     };
     warn(VERSIONS, &versions, &|name| supported.contains(&name));
     warn(SUITES, &names, &cipher_suites::is_supported);
-    let list = |key, names| NameListSetting { key, names };
+    let list = |key, names| TlsCipherOrProtocolListSetting { key, names };
     cipher_suites::select(list(VERSIONS, &versions), list(SUITES, &names)).map_err(TlsConfigError)
 }
 

@@ -14,17 +14,17 @@ pub(super) const CERTIFICATES: &str = "ssl.truststore.certificates";
 
 /// Where a store is, and how it is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoreSettings {
+pub struct KeyOrTrustStoreSettings {
     /// `ssl.keystore` or `ssl.truststore`.
     pub(super) prefix: &'static str,
-    pub(super) source: StoreSource,
+    pub(super) source: KeyOrTrustStoreSource,
     /// `ssl.key.password`.
     pub(super) key_password: Option<Secret>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum StoreSource {
-    File(StoreFileSettings),
+pub(super) enum KeyOrTrustStoreSource {
+    File(KeyOrTrustStoreFileSettings),
     /// PEM text in the settings. A trust store has no key.
     Inline {
         certificates: Secret,
@@ -33,19 +33,19 @@ pub(super) enum StoreSource {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct StoreFileSettings {
+pub(super) struct KeyOrTrustStoreFileSettings {
     pub path: PathBuf,
     pub format: KeyStoreFormat,
     pub password: Option<Secret>,
 }
 
-impl StoreSettings {
+impl KeyOrTrustStoreSettings {
     pub(super) fn key_store(values: TlsProperties<'_>) -> Result<Option<Self>, TlsConfigError> {
         let prefix = "ssl.keystore";
         let source = match (values.text(KEY), values.text(CHAIN)) {
             (Some(key), Some(chain)) => {
                 check_inline(values, prefix, KEY)?;
-                Some(StoreSource::Inline {
+                Some(KeyOrTrustStoreSource::Inline {
                     certificates: Secret(chain),
                     key: Some(Secret(key)),
                 })
@@ -54,7 +54,7 @@ impl StoreSettings {
             (None, Some(_)) => return reject(format!("{CHAIN} is set without {KEY}")),
             (None, None) => file(values, prefix)?,
         };
-        if let Some(StoreSource::File(StoreFileSettings {
+        if let Some(KeyOrTrustStoreSource::File(KeyOrTrustStoreFileSettings {
             format: KeyStoreFormat::Java,
             password: None,
             ..
@@ -65,7 +65,7 @@ impl StoreSettings {
                  {prefix}.type=PEM"
             ));
         }
-        Ok(source.map(|source| StoreSettings {
+        Ok(source.map(|source| KeyOrTrustStoreSettings {
             prefix,
             source,
             key_password: values.text(KEY_PASSWORD).map(Secret),
@@ -77,14 +77,14 @@ impl StoreSettings {
         let source = match values.text(CERTIFICATES) {
             Some(certificates) => {
                 check_inline(values, prefix, CERTIFICATES)?;
-                Some(StoreSource::Inline {
+                Some(KeyOrTrustStoreSource::Inline {
                     certificates: Secret(certificates),
                     key: None,
                 })
             }
             None => file(values, prefix)?,
         };
-        Ok(source.map(|source| StoreSettings {
+        Ok(source.map(|source| KeyOrTrustStoreSettings {
             prefix,
             source,
             key_password: None,
@@ -94,14 +94,14 @@ impl StoreSettings {
     /// The store's file; `None` if the settings have its content.
     pub fn path(&self) -> Option<&Path> {
         match &self.source {
-            StoreSource::File(file) => Some(&file.path),
-            StoreSource::Inline { .. } => None,
+            KeyOrTrustStoreSource::File(file) => Some(&file.path),
+            KeyOrTrustStoreSource::Inline { .. } => None,
         }
     }
 
     /// Whether the store has a password that is not empty.
     pub(super) fn has_password(&self) -> bool {
-        let StoreSource::File(file) = &self.source else {
+        let KeyOrTrustStoreSource::File(file) = &self.source else {
             return false;
         };
         file.password.as_ref().is_some_and(|it| !it.0.is_empty())
@@ -110,11 +110,11 @@ impl StoreSettings {
     /// The setting that names the store, for messages.
     pub(super) fn described(&self) -> String {
         match &self.source {
-            StoreSource::File(file) => {
+            KeyOrTrustStoreSource::File(file) => {
                 format!("{}.location={}", self.prefix, file.path.display())
             }
-            StoreSource::Inline { key: Some(_), .. } => CHAIN.to_owned(),
-            StoreSource::Inline { key: None, .. } => CERTIFICATES.to_owned(),
+            KeyOrTrustStoreSource::Inline { key: Some(_), .. } => CHAIN.to_owned(),
+            KeyOrTrustStoreSource::Inline { key: None, .. } => CERTIFICATES.to_owned(),
         }
     }
 }
@@ -144,14 +144,19 @@ fn check_inline(values: TlsProperties<'_>, prefix: &str, key: &str) -> Result<()
     }
 }
 
-fn file(values: TlsProperties<'_>, prefix: &str) -> Result<Option<StoreSource>, TlsConfigError> {
+fn file(
+    values: TlsProperties<'_>,
+    prefix: &str,
+) -> Result<Option<KeyOrTrustStoreSource>, TlsConfigError> {
     let password = values.exact(&format!("{prefix}.password"));
     match values.text(&format!("{prefix}.location")) {
-        Some(path) => Ok(Some(StoreSource::File(StoreFileSettings {
-            path: path.into(),
-            format: format(values, prefix)?,
-            password: password.map(Secret),
-        }))),
+        Some(path) => Ok(Some(KeyOrTrustStoreSource::File(
+            KeyOrTrustStoreFileSettings {
+                path: path.into(),
+                format: format(values, prefix)?,
+                password: password.map(Secret),
+            },
+        ))),
         None if password.is_some_and(|password| !password.is_empty()) => reject(format!(
             "{prefix}.password is set without {prefix}.location"
         )),

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
 
-use super::certified_keys::CertifiedKeys;
-use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, StoreSource};
-use super::{StoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
+use super::certified_keys::ParsedTlsKeyStore;
+use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, KeyOrTrustStoreSource};
+use super::{KeyOrTrustStoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
 use crate::key_store::{
     KeyStore, KeyStoreError, KeyStoreFormat, NO_TRUSTED_CERTIFICATE, PrivateKeyEntry, pem,
 };
@@ -29,7 +29,7 @@ const SYSTEM_AUTHORITIES: [&str; 4] = [
 
 /// Identifies the contents of the files of a key store and a trust store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FileDigest {
+pub struct KeyAndTrustStoreDigests {
     /// `None` without a file, and for one that cannot be read.
     key_store: Option<[u8; 32]>,
     trust_store: Option<[u8; 32]>,
@@ -37,41 +37,42 @@ pub struct FileDigest {
 
 /// The stores of one set of settings, as they were when they were read.
 #[derive(Debug)]
-pub(super) struct LoadedStores {
+pub(super) struct LoadedKeyAndTrustStores {
     pub settings: TlsSettings,
-    pub identities: Arc<CertifiedKeys>,
+    pub identities: Arc<ParsedTlsKeyStore>,
     /// The error is that of a trust store without its password, which counts only if the store is used.
     trusted: Result<Option<Arc<TrustedCertificates>>, TlsConfigError>,
-    pub digest: FileDigest,
+    pub digest: KeyAndTrustStoreDigests,
     pub warnings: Vec<String>,
 }
 
 impl TlsSettings {
     /// Reads the files of the stores, and returns what identifies their present contents. Blocks.
-    pub fn file_digest(&self) -> FileDigest {
-        let of = |store: &Option<StoreSettings>| {
+    pub fn file_digest(&self) -> KeyAndTrustStoreDigests {
+        let of = |store: &Option<KeyOrTrustStoreSettings>| {
             let bytes = read_file(store.as_ref()?.path()?).ok()?;
             Some(Sha256::digest(bytes).into())
         };
-        FileDigest {
+        KeyAndTrustStoreDigests {
             key_store: of(&self.key_store),
             trust_store: of(&self.trust_store),
         }
     }
 }
 
-impl LoadedStores {
-    pub fn load(settings: &TlsSettings) -> Result<LoadedStores, TlsConfigError> {
-        let mut loaded = LoadedStores {
+impl LoadedKeyAndTrustStores {
+    pub fn load(settings: &TlsSettings) -> Result<LoadedKeyAndTrustStores, TlsConfigError> {
+        let mut loaded = LoadedKeyAndTrustStores {
             settings: settings.clone(),
             identities: Arc::default(),
             trusted: Ok(None),
-            digest: FileDigest::default(),
+            digest: KeyAndTrustStoreDigests::default(),
             warnings: settings.warnings.clone(),
         };
         if let Some(store) = &settings.key_store {
             let content = read_key_store(store, &mut loaded.digest.key_store)?;
-            let identities = CertifiedKeys::new(content, &store.described(), &mut loaded.warnings)?;
+            let identities =
+                ParsedTlsKeyStore::new(content, &store.described(), &mut loaded.warnings)?;
             loaded.identities = Arc::new(identities);
         }
         if let Some(store) = &settings.trust_store {
@@ -132,12 +133,12 @@ pub(super) fn system_authorities() -> Result<TrustedCertificates, TlsConfigError
 }
 
 fn read_key_store(
-    store: &StoreSettings,
+    store: &KeyOrTrustStoreSettings,
     digest: &mut Option<[u8; 32]>,
 ) -> Result<KeyStore, TlsConfigError> {
     let key_password = &store.key_password;
     match &store.source {
-        StoreSource::File(file) => {
+        KeyOrTrustStoreSource::File(file) => {
             let bytes = read_store_file(store, &file.path, digest)?;
             let passwords = [&file.password, key_password];
             let read = in_either_encoding(passwords, |[password, key_password]| {
@@ -145,7 +146,7 @@ fn read_key_store(
             });
             read.map_err(|error| fault(store, &store.described(), error))
         }
-        StoreSource::Inline { certificates, key } => {
+        KeyOrTrustStoreSource::Inline { certificates, key } => {
             let chain = pem::certificates(&certificates.0);
             let chain = chain.map_err(|error| fault(store, CHAIN, error))?;
             let key = in_either_encoding([key_password], |[password]| {
@@ -162,11 +163,11 @@ fn read_key_store(
 
 /// Returns `None` if the store needs a password and none is set.
 fn read_trust_store(
-    store: &StoreSettings,
+    store: &KeyOrTrustStoreSettings,
     digest: &mut Option<[u8; 32]>,
 ) -> Result<Option<KeyStore>, TlsConfigError> {
     match &store.source {
-        StoreSource::File(file) => {
+        KeyOrTrustStoreSource::File(file) => {
             let bytes = read_store_file(store, &file.path, digest)?;
             let read = in_either_encoding([&file.password], |[password]| {
                 KeyStore::read_trusted(&bytes, file.format, password)
@@ -177,7 +178,7 @@ fn read_trust_store(
                 Err(error) => Err(fault(store, &store.described(), error)),
             }
         }
-        StoreSource::Inline { certificates, .. } => {
+        KeyOrTrustStoreSource::Inline { certificates, .. } => {
             let trusted = pem::certificates(&certificates.0);
             Ok(Some(KeyStore {
                 trusted: trusted.map_err(|error| fault(store, CERTIFICATES, error))?,
@@ -206,7 +207,7 @@ fn exposed(secret: &Option<Secret>) -> Option<&str> {
     secret.as_ref().map(|secret| secret.0.as_str())
 }
 
-fn fault(store: &StoreSettings, setting: &str, error: KeyStoreError) -> TlsConfigError {
+fn fault(store: &KeyOrTrustStoreSettings, setting: &str, error: KeyStoreError) -> TlsConfigError {
     let solution = match error {
         KeyStoreError::Password if !store.has_password() => {
             let prefix = store.prefix;
@@ -225,7 +226,7 @@ fn fault(store: &StoreSettings, setting: &str, error: KeyStoreError) -> TlsConfi
 }
 
 fn read_store_file(
-    store: &StoreSettings,
+    store: &KeyOrTrustStoreSettings,
     path: &Path,
     digest: &mut Option<[u8; 32]>,
 ) -> Result<Vec<u8>, TlsConfigError> {

@@ -51,12 +51,12 @@ impl TestSettings {
         TlsSettings::parse(&|key| Some(self.0.iter().rfind(|it| it.0 == key)?.1.clone()))
     }
 
-    fn server(&self) -> Result<ServerTls, TlsConfigError> {
-        ServerTls::load(&self.parse()?)
+    fn server(&self) -> Result<TlsServerContext, TlsConfigError> {
+        TlsServerContext::load(&self.parse()?)
     }
 
-    fn client(&self) -> Result<ClientTls, TlsConfigError> {
-        ClientTls::load(&self.parse()?)
+    fn client(&self) -> Result<TlsClientContext, TlsConfigError> {
+        TlsClientContext::load(&self.parse()?)
     }
 }
 
@@ -90,7 +90,11 @@ fn key_pem(name: &str) -> String {
 }
 
 /// The server's end after a handshake, or why one end has rejected the other.
-fn connect(client: &ClientTls, server: &ServerTls, host: &str) -> Result<Connection, String> {
+fn connect(
+    client: &TlsClientContext,
+    server: &TlsServerContext,
+    host: &str,
+) -> Result<Connection, String> {
     let mut client = client.connect(host).map_err(|error| error.0)?.into();
     let mut server = ServerConnection::new(server.config()).unwrap().into();
     let result = reload_check::shake_hands(&mut client, &mut server);
@@ -108,7 +112,7 @@ fn connect_with(
 }
 
 /// A client and a server that agree on the cipher suite with this name.
-pub(super) fn ends_with_suite(suite: &str) -> (ClientTls, ServerTls) {
+pub(super) fn ends_with_suite(suite: &str) -> (TlsClientContext, TlsServerContext) {
     let own = if suite.contains("_RSA_") {
         "rsa"
     } else {

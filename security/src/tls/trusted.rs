@@ -11,8 +11,8 @@ use std::sync::Arc;
 use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::certificate::{Certificate, SignatureCheck};
-use super::{PeerRole, certificate_policies, host_name, name_constraints, printable};
+use super::certificate::{Certificate, CertificateSignatureCheckResult};
+use super::{TlsPeerRole, certificate_policies, host_name, name_constraints, printable};
 
 /// How many certificates a peer may send, as in Java.
 const CHAIN_CERTIFICATES_MAX: usize = 10;
@@ -35,11 +35,11 @@ pub struct TrustedCertificates {
 pub struct CertificateRejection(pub(super) String);
 
 /// The search for a path from a peer's certificate to a trusted one.
-struct PathSearch<'s> {
+struct CertificateChainSearch<'s> {
     trusted: &'s TrustedCertificates,
     /// The other certificates that the peer has sent, in any order.
     sent: &'s [Certificate],
-    peer: PeerRole,
+    peer: TlsPeerRole,
     now: UnixTime,
     /// The peer's certificate, followed by its issuers so far.
     path: Vec<&'s Certificate>,
@@ -71,7 +71,7 @@ impl TrustedCertificates {
     pub fn verify(
         &self,
         (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
-        peer: PeerRole,
+        peer: TlsPeerRole,
         host: Option<&str>,
         now: UnixTime,
     ) -> Result<(), CertificateRejection> {
@@ -114,7 +114,7 @@ impl TrustedCertificates {
         &self,
         own: &Certificate,
         sent: &[Certificate],
-        peer: PeerRole,
+        peer: TlsPeerRole,
         now: UnixTime,
     ) -> Result<(), String> {
         // Java does not check the dates of a certificate that is in the trust store.
@@ -125,7 +125,7 @@ impl TrustedCertificates {
         if self.certificates.iter().any(|it| it.der == own.der) {
             return Ok(());
         }
-        let mut search = PathSearch {
+        let mut search = CertificateChainSearch {
             trusted: self,
             sent,
             peer,
@@ -141,8 +141,8 @@ impl TrustedCertificates {
         check_extensions(own)?;
         if let Some(extension) = own.forbids(peer) {
             let role = match peer {
-                PeerRole::Client => "client",
-                PeerRole::Server => "server",
+                TlsPeerRole::Client => "client",
+                TlsPeerRole::Server => "server",
             };
             return Err(format!(
                 "cannot be used by a {role}: its {extension} does not allow that"
@@ -152,7 +152,7 @@ impl TrustedCertificates {
     }
 }
 
-impl<'s> PathSearch<'s> {
+impl<'s> CertificateChainSearch<'s> {
     /// Extends the path until a trusted certificate has issued its last one. Returns whether one has.
     fn run(&mut self) -> bool {
         let last = *self.path.last().expect("it has the peer's certificate");
@@ -223,11 +223,15 @@ impl<'s> PathSearch<'s> {
         self.signatures_left = left.ok_or("is one of too many with this name")?;
         let last = self.path.last().expect("it has the peer's certificate");
         let cause = match last.check_signature(&issuer.public_key) {
-            SignatureCheck::Valid => return Ok(()),
-            SignatureCheck::ValidWithSha1 if !self.trusted.is_public => return Ok(()),
-            SignatureCheck::ValidWithSha1 => "has signed with SHA-1",
-            SignatureCheck::UnsupportedAlgorithm => "has signed with an unsupported algorithm",
-            SignatureCheck::Invalid => {
+            CertificateSignatureCheckResult::Valid => return Ok(()),
+            CertificateSignatureCheckResult::ValidWithSha1 if !self.trusted.is_public => {
+                return Ok(());
+            }
+            CertificateSignatureCheckResult::ValidWithSha1 => "has signed with SHA-1",
+            CertificateSignatureCheckResult::UnsupportedAlgorithm => {
+                "has signed with an unsupported algorithm"
+            }
+            CertificateSignatureCheckResult::Invalid => {
                 "has not signed it: it is from another authority with the same name"
             }
         };

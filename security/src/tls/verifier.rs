@@ -14,18 +14,18 @@ use rustls::{
 };
 
 use super::certificate::{ALGORITHMS, Certificate};
-use super::{PeerRole, TrustedCertificates};
+use super::{TlsPeerRole, TrustedCertificates};
 
 /// Checks the certificate of a server, on the client.
 #[derive(Debug)]
-pub(super) struct ServerVerifier {
+pub(super) struct TlsServerCertificateVerifier {
     pub trusted: Arc<TrustedCertificates>,
     pub checks_host_names: bool,
 }
 
 /// Checks the certificate of a client, on the server. A client's host name is never checked.
 #[derive(Debug)]
-pub(super) struct ClientVerifier {
+pub(super) struct TlsClientCertificateVerifier {
     pub trusted: Arc<TrustedCertificates>,
     pub subjects: Vec<DistinguishedName>,
     pub requires_certificate: bool,
@@ -58,7 +58,7 @@ macro_rules! handshake_signature_methods {
     };
 }
 
-impl ServerCertVerifier for ServerVerifier {
+impl ServerCertVerifier for TlsServerCertificateVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -69,14 +69,14 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let host = self.checks_host_names.then(|| name.to_str());
         let Self { trusted, .. } = self;
-        trusted.verify((own, others), PeerRole::Server, host.as_deref(), now)?;
+        trusted.verify((own, others), TlsPeerRole::Server, host.as_deref(), now)?;
         Ok(ServerCertVerified::assertion())
     }
 
     handshake_signature_methods!();
 }
 
-impl ClientCertVerifier for ClientVerifier {
+impl ClientCertVerifier for TlsClientCertificateVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.requires_certificate
     }
@@ -92,7 +92,7 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let Self { trusted, .. } = self;
-        trusted.verify((own, others), PeerRole::Client, None, now)?;
+        trusted.verify((own, others), TlsPeerRole::Client, None, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

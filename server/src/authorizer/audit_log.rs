@@ -5,29 +5,31 @@
 
 use std::fmt;
 
-use controller::acls::{AclDecision, AclOperation, AuthorizerKind, ResourceType, host_text};
+use controller::acls::{
+    AclDecision, AclOperation, KraftOrZkAuthorizerKind, ResourceType, host_text,
+};
 use tracing::Level;
 
 use super::AuthorizationContext;
 use crate::logging::levels::AUTHORIZER;
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 
 /// Ids of groups and transactions may have 32 KiB.
 const NAME_BYTES_MAX: usize = 1000;
 
 /// Any client can cause denials. One principal cannot use up the lines of all.
-static DENIALS: LogLineLimiter = LogLineLimiter::new(1000, 200);
+static DENIALS: LoggingRateLimiter = LoggingRateLimiter::new(1000, 200);
 
 /// The results of a check that are logged above TRACE.
 #[derive(Clone, Copy)]
-pub(super) enum AuditedResults {
+pub(super) enum AclResultLoggingPolicy {
     Both,
     Allowed,
     Neither,
 }
 
 /// A check and its result.
-pub(super) struct AuditedAction<'a> {
+pub(super) struct AuditedAclCheck<'a> {
     pub operation: AclOperation,
     pub resource_type: ResourceType,
     pub pattern_type: &'static str,
@@ -46,22 +48,22 @@ pub(super) fn logs_allowed() -> bool {
 
 pub(super) fn log(
     context: &AuthorizationContext,
-    action: &AuditedAction<'_>,
-    audited: AuditedResults,
+    action: &AuditedAclCheck<'_>,
+    audited: AclResultLoggingPolicy,
 ) {
-    let line = AuditLine { context, action };
+    let line = AuthorizerAuditLogLine { context, action };
     match (action.is_allowed, audited) {
-        (false, AuditedResults::Both) => {
+        (false, AclResultLoggingPolicy::Both) => {
             if tracing::enabled!(target: AUTHORIZER, Level::INFO)
                 && let Some(more) = DENIALS.due(context.principal.as_str())
             {
                 tracing::info!(target: AUTHORIZER, "{line}{more}");
             }
         }
-        (true, AuditedResults::Both | AuditedResults::Allowed) => {
+        (true, AclResultLoggingPolicy::Both | AclResultLoggingPolicy::Allowed) => {
             tracing::debug!(target: AUTHORIZER, "{line}");
         }
-        (false, AuditedResults::Allowed) | (_, AuditedResults::Neither) => {
+        (false, AclResultLoggingPolicy::Allowed) | (_, AclResultLoggingPolicy::Neither) => {
             tracing::trace!(target: AUTHORIZER, "{line}");
         }
     }
@@ -69,7 +71,7 @@ pub(super) fn log(
 
 /// Logs the search for a topic that the client may write to, as `AclAuthorizer` does.
 pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
-    let action = AuditedAction {
+    let action = AuditedAclCheck {
         operation: AclOperation::Write,
         resource_type: ResourceType::Topic,
         pattern_type: "UNKNOWN",
@@ -78,17 +80,17 @@ pub(super) fn log_any_topic(context: &AuthorizationContext, is_allowed: bool) {
         is_allowed,
         decision: None,
     };
-    log(context, &action, AuditedResults::Both);
+    log(context, &action, AclResultLoggingPolicy::Both);
 }
 
-struct AuditLine<'a> {
+struct AuthorizerAuditLogLine<'a> {
     context: &'a AuthorizationContext,
-    action: &'a AuditedAction<'a>,
+    action: &'a AuditedAclCheck<'a>,
 }
 
-impl fmt::Display for AuditLine<'_> {
+impl fmt::Display for AuthorizerAuditLogLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let AuditLine { context, action } = self;
+        let AuthorizerAuditLogLine { context, action } = self;
         let result = if action.is_allowed {
             "Allowed"
         } else {
@@ -96,10 +98,12 @@ impl fmt::Display for AuditLine<'_> {
         };
         write!(f, "Principal = {} is {result} ", context.principal)?;
         match context.kind {
-            AuthorizerKind::Standard => {
+            KraftOrZkAuthorizerKind::Standard => {
                 write!(f, "operation = {}", action.operation.constant_name())?
             }
-            AuthorizerKind::ZooKeeper => write!(f, "Operation = {}", action.operation.name())?,
+            KraftOrZkAuthorizerKind::ZooKeeper => {
+                write!(f, "Operation = {}", action.operation.name())?
+            }
         }
         let (name, rest) = action
             .name
@@ -115,9 +119,9 @@ impl fmt::Display for AuditLine<'_> {
             action.references
         )?;
         match (context.kind, action.decision) {
-            (AuthorizerKind::ZooKeeper, _) => Ok(()),
-            (AuthorizerKind::Standard, None) => f.write_str(" based on rule SuperUser"),
-            (AuthorizerKind::Standard, Some(decision)) => {
+            (KraftOrZkAuthorizerKind::ZooKeeper, _) => Ok(()),
+            (KraftOrZkAuthorizerKind::Standard, None) => f.write_str(" based on rule SuperUser"),
+            (KraftOrZkAuthorizerKind::Standard, Some(decision)) => {
                 write!(
                     f,
                     " based on rule {}",

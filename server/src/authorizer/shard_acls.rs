@@ -16,17 +16,17 @@ const NAMES_BYTES_MAX: usize = 512;
 
 /// The ACLs that a shard has used last.
 #[derive(Default)]
-pub struct ShardAcls(RefCell<Option<Rc<CachedAcls>>>);
+pub struct ShardAclCache(RefCell<Option<Rc<AclSnapshotWithDecisionCache>>>);
 
 /// One version of the ACLs, and checks that it allows.
-pub(super) struct CachedAcls {
+pub(super) struct AclSnapshotWithDecisionCache {
     pub index: AclIndex,
-    allowed: RefCell<Vec<AllowedCheck>>,
+    allowed: RefCell<Vec<AllowedAclCheckCacheEntry>>,
 }
 
 /// All that a decision depends on, besides the ACLs and the result without ACLs, which only a restart changes.
 #[derive(Clone, Copy)]
-pub(super) struct AclCheck<'a> {
+pub(super) struct AclDecisionCacheKey<'a> {
     pub subject: AclSubject<'a>,
     pub operation: AclOperation,
     pub resource_type: ResourceType,
@@ -34,28 +34,28 @@ pub(super) struct AclCheck<'a> {
 }
 
 #[derive(Clone, Default)]
-struct AllowedCheck {
+struct AllowedAclCheckCacheEntry {
     /// `None` in an unused slot.
     action: Option<(IpAddr, AclOperation, ResourceType)>,
     principal: String,
     name: String,
 }
 
-impl ShardAcls {
+impl ShardAclCache {
     /// Returns `index`, with the remembered checks if it has not changed since the last call.
-    pub(super) fn of(&self, index: &AclIndex) -> Rc<CachedAcls> {
+    pub(super) fn of(&self, index: &AclIndex) -> Rc<AclSnapshotWithDecisionCache> {
         let mut last = self.0.borrow_mut();
         last.take_if(|last| !last.index.is_same(index));
         let new = || {
             let (index, allowed) = (index.clone(), RefCell::default());
-            Rc::new(CachedAcls { index, allowed })
+            Rc::new(AclSnapshotWithDecisionCache { index, allowed })
         };
         last.get_or_insert_with(new).clone()
     }
 }
 
-impl CachedAcls {
-    pub(super) fn has_allowed(&self, check: AclCheck<'_>) -> bool {
+impl AclSnapshotWithDecisionCache {
+    pub(super) fn has_allowed(&self, check: AclDecisionCacheKey<'_>) -> bool {
         self.allowed.borrow().get(check.slot()).is_some_and(|it| {
             it.action == Some(check.action())
                 && it.principal == check.subject.principal
@@ -63,12 +63,12 @@ impl CachedAcls {
         })
     }
 
-    pub(super) fn remember_allowed(&self, check: AclCheck<'_>) {
+    pub(super) fn remember_allowed(&self, check: AclDecisionCacheKey<'_>) {
         if check.subject.principal.len() + check.name.len() > NAMES_BYTES_MAX {
             return;
         }
         let mut allowed = self.allowed.borrow_mut();
-        allowed.resize_with(SLOTS, AllowedCheck::default);
+        allowed.resize_with(SLOTS, AllowedAclCheckCacheEntry::default);
         let slot = &mut allowed[check.slot()];
         slot.action = Some(check.action());
         check.subject.principal.clone_into(&mut slot.principal);
@@ -76,7 +76,7 @@ impl CachedAcls {
     }
 }
 
-impl AclCheck<'_> {
+impl AclDecisionCacheKey<'_> {
     fn action(self) -> (IpAddr, AclOperation, ResourceType) {
         (self.subject.address, self.operation, self.resource_type)
     }
@@ -97,9 +97,9 @@ impl AclCheck<'_> {
 mod tests {
     use super::*;
 
-    fn check<'a>(principal: &'a str, host: u32, name: &'a str) -> AclCheck<'a> {
+    fn check<'a>(principal: &'a str, host: u32, name: &'a str) -> AclDecisionCacheKey<'a> {
         let address = IpAddr::V4(host.into());
-        AclCheck {
+        AclDecisionCacheKey {
             subject: AclSubject { principal, address },
             operation: AclOperation::Write,
             resource_type: ResourceType::Topic,
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn only_an_equal_check_with_the_same_acls_is_remembered() {
-        let (shard, index) = (ShardAcls::default(), AclIndex::default());
+        let (shard, index) = (ShardAclCache::default(), AclIndex::default());
         let allowed = check("User:Aa", 1, "Aa");
         assert!(!shard.of(&index).has_allowed(allowed));
         shard.of(&index).remember_allowed(allowed);
@@ -121,7 +121,7 @@ mod tests {
             check("User:Aa", 1, "BB"),
             check("User:A", 1, "aAa"),
             check("User:Aa", 257, "Aa"),
-            AclCheck {
+            AclDecisionCacheKey {
                 resource_type: ResourceType::Group,
                 ..allowed
             },
@@ -131,7 +131,7 @@ mod tests {
             assert!(!acls.has_allowed(other));
         }
         let operation = AclOperation::Read;
-        assert!(!acls.has_allowed(AclCheck {
+        assert!(!acls.has_allowed(AclDecisionCacheKey {
             operation,
             ..allowed
         }));

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::acls::{AclIndex, AuthorizerKind, ResultWithoutAcls};
+use controller::acls::{AclIndex, KraftOrZkAuthorizerKind, ResultWithoutAcls};
 use controller::image::ConfigOverrides;
 use security::principal::KafkaPrincipal;
 
@@ -24,7 +24,7 @@ const ZOOKEEPER_TUNING: [&str; 3] = [
 /// How requests are authorized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthorizerSettings {
-    pub kind: AuthorizerKind,
+    pub kind: KraftOrZkAuthorizerKind,
     /// `super.users`, each with its type.
     super_users: BTreeSet<String>,
     /// `allow.everyone.if.no.acl.found`.
@@ -38,7 +38,7 @@ impl AuthorizerSettings {
             return Ok(None);
         };
         let kind = kind_of(&name, values)?;
-        if kind == AuthorizerKind::ZooKeeper {
+        if kind == KraftOrZkAuthorizerKind::ZooKeeper {
             check_same_zookeeper(values)?;
         }
         Ok(Some(AuthorizerSettings {
@@ -94,8 +94,10 @@ pub(super) fn warnings(values: &ValidatedConfigValues) -> Vec<String> {
     let unused = given.filter_map(|name| {
         let rest = name.strip_prefix(ZOOKEEPER_PREFIX)?;
         match settings.kind {
-            AuthorizerKind::Standard => Some(format!("{name} has no effect on a standalone node.")),
-            AuthorizerKind::ZooKeeper => ZOOKEEPER_TUNING.contains(&rest).then(|| {
+            KraftOrZkAuthorizerKind::Standard => {
+                Some(format!("{name} has no effect on a standalone node."))
+            }
+            KraftOrZkAuthorizerKind::ZooKeeper => ZOOKEEPER_TUNING.contains(&rest).then(|| {
                 format!(
                     "{name} has no effect: ACLs are read in the broker's own session, which has \
                      zookeeper.{rest}."
@@ -141,8 +143,14 @@ fn is_list_with_commas(principal: &str) -> bool {
 }
 
 /// Each class finds its ACLs in one mode only. In the other it would decide without them.
-fn kind_of(name: &str, values: &ValidatedConfigValues) -> Result<AuthorizerKind, ConfigError> {
-    let (zookeeper, standard) = (AuthorizerKind::ZooKeeper, AuthorizerKind::Standard);
+fn kind_of(
+    name: &str,
+    values: &ValidatedConfigValues,
+) -> Result<KraftOrZkAuthorizerKind, ConfigError> {
+    let (zookeeper, standard) = (
+        KraftOrZkAuthorizerKind::ZooKeeper,
+        KraftOrZkAuthorizerKind::Standard,
+    );
     let (kind, other, mode) = match values.text("zookeeper.connect") {
         Some(_) => (zookeeper, standard, "a broker with zookeeper.connect"),
         None => (standard, zookeeper, "a standalone node"),
@@ -160,10 +168,12 @@ fn kind_of(name: &str, values: &ValidatedConfigValues) -> Result<AuthorizerKind,
     ))
 }
 
-fn class_name(kind: AuthorizerKind) -> &'static str {
+fn class_name(kind: KraftOrZkAuthorizerKind) -> &'static str {
     match kind {
-        AuthorizerKind::ZooKeeper => "kafka.security.authorizer.AclAuthorizer",
-        AuthorizerKind::Standard => "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        KraftOrZkAuthorizerKind::ZooKeeper => "kafka.security.authorizer.AclAuthorizer",
+        KraftOrZkAuthorizerKind::Standard => {
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+        }
     }
 }
 
@@ -298,7 +308,7 @@ mod tests {
             (ALLOW_EVERYONE, " TRUE"),
         ]);
         let settings = config.unwrap().authorizer.unwrap();
-        assert_eq!(settings.kind, AuthorizerKind::ZooKeeper);
+        assert_eq!(settings.kind, KraftOrZkAuthorizerKind::ZooKeeper);
         assert_eq!(settings.default_result, ResultWithoutAcls::Allow);
     }
 
@@ -331,7 +341,7 @@ mod tests {
     fn without_acls_the_default_result_decides_everything() {
         let class = (
             "authorizer.class.name",
-            class_name(AuthorizerKind::Standard),
+            class_name(KraftOrZkAuthorizerKind::Standard),
         );
         for (text, expected) in [("true", true), ("false", false)] {
             let config = ServerConfig::local([class, (ALLOW_EVERYONE, text)]);

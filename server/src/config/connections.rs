@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use super::listeners::comma_separated;
 use super::load::{ConfigError, reject};
-use super::{ListenerEndpoint, QuotaWindows, ValidatedConfigValues};
+use super::{ListenerEndpoint, QuotaWindowDurations, ValidatedConfigValues};
 
 /// The limits on connections. Field names are Kafka's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionLimitSettings {
     /// The limits of all listeners together.
-    pub broker: ConnectionQuota,
+    pub broker: ConnectionCountAndRateLimits,
     /// The limits of each listener by name: its own, or else the broker's.
-    pub listeners: BTreeMap<String, ConnectionQuota>,
+    pub listeners: BTreeMap<String, ConnectionCountAndRateLimits>,
     /// The inter-broker listener, if clients have separate ones. Its connections count for the
     /// broker's limits, but are not delayed by them.
     pub protected_listener: Option<String>,
@@ -22,12 +22,12 @@ pub struct ConnectionLimitSettings {
     /// `max.connections.per.ip.overrides`, by address or host name.
     pub per_ip_overrides: BTreeMap<String, usize>,
     /// How the rates are measured.
-    pub windows: QuotaWindows,
+    pub windows: QuotaWindowDurations,
 }
 
 /// The limits that the broker and each listener have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConnectionQuota {
+pub struct ConnectionCountAndRateLimits {
     /// `max.connections`.
     pub connections: usize,
     /// `max.connection.creation.rate`, per second.
@@ -43,7 +43,7 @@ impl ConnectionLimitSettings {
     ) -> Result<Self, ConfigError> {
         let names = listeners.iter().map(|listener| &listener.name);
         Ok(Self {
-            broker: ConnectionQuota {
+            broker: ConnectionCountAndRateLimits {
                 connections: values.count("max.connections"),
                 creation_rate: values.count("max.connection.creation.rate") as u32,
             },
@@ -53,14 +53,14 @@ impl ConnectionLimitSettings {
             protected_listener: (listeners.len() > 1).then(|| inter_broker.to_owned()),
             per_ip: values.count("max.connections.per.ip"),
             per_ip_overrides: overrides(values)?,
-            windows: QuotaWindows::of(values),
+            windows: QuotaWindowDurations::of(values),
         })
     }
 }
 
 /// The limits of a listener. A limit of 0 would close it permanently, which Kafka rejects at run
 /// time; here 0 means no limit.
-fn of_listener(values: &ValidatedConfigValues, listener: &str) -> ConnectionQuota {
+fn of_listener(values: &ValidatedConfigValues, listener: &str) -> ConnectionCountAndRateLimits {
     let limit = |key: &str| {
         let own = format!("listener.name.{}.{key}", listener.to_lowercase());
         match values.is_given(&own) {
@@ -68,7 +68,7 @@ fn of_listener(values: &ValidatedConfigValues, listener: &str) -> ConnectionQuot
             false => Some(values.count(key)),
         }
     };
-    ConnectionQuota {
+    ConnectionCountAndRateLimits {
         connections: limit("max.connections").unwrap_or(usize::MAX),
         creation_rate: limit("max.connection.creation.rate").map_or(u32::MAX, |rate| rate as u32),
     }
@@ -123,7 +123,7 @@ mod tests {
             ("listener.name.plaintext.max.connection.creation.rate", "0"),
         ])
         .unwrap();
-        let limits = |connections, creation_rate| ConnectionQuota {
+        let limits = |connections, creation_rate| ConnectionCountAndRateLimits {
             connections,
             creation_rate,
         };

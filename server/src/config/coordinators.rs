@@ -9,7 +9,7 @@ use super::ValidatedConfigValues;
 
 /// The settings of consumer groups and committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupSettings {
+pub struct ConsumerGroupAndOffsetSettings {
     /// `group.min.session.timeout.ms`.
     pub session_timeout_min: Duration,
     /// `group.max.session.timeout.ms`.
@@ -43,7 +43,7 @@ pub struct TransactionSettings {
     pub expired_check_interval: Duration,
 }
 
-impl GroupSettings {
+impl ConsumerGroupAndOffsetSettings {
     pub(super) fn of(values: &ValidatedConfigValues) -> Self {
         Self {
             session_timeout_min: values.millis("group.min.session.timeout.ms"),

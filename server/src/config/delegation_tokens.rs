@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::delegation_tokens::TokenLifetimes;
-use security::delegation_token::TokenSigner;
+use controller::delegation_tokens::DelegationTokenLifetimeConfig;
+use security::delegation_token::DelegationTokenSigner;
 use security::secret::Secret;
 
 use super::ValidatedConfigValues;
@@ -13,8 +13,8 @@ use super::ValidatedConfigValues;
 #[derive(Clone, Debug)]
 pub struct DelegationTokenSettings {
     /// Shared by all shards, since it keeps the credentials that it has derived.
-    pub signer: Arc<TokenSigner>,
-    pub lifetimes: TokenLifetimes,
+    pub signer: Arc<DelegationTokenSigner>,
+    pub lifetimes: DelegationTokenLifetimeConfig,
     pub expiry_check_interval: Duration,
 }
 
@@ -24,8 +24,8 @@ impl DelegationTokenSettings {
         let names = ["delegation.token.secret.key", "delegation.token.master.key"];
         let name = names.into_iter().find(|name| values.is_given(name))?;
         Some(DelegationTokenSettings {
-            signer: Arc::new(TokenSigner::new(&Secret(values.text(name)?))),
-            lifetimes: TokenLifetimes {
+            signer: Arc::new(DelegationTokenSigner::new(&Secret(values.text(name)?))),
+            lifetimes: DelegationTokenLifetimeConfig {
                 total_ms_max: values.whole("delegation.token.max.lifetime.ms"),
                 renewal_ms: values.whole("delegation.token.expiry.time.ms"),
             },

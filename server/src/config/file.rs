@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use security::properties_file::{KeyOrigins, PropertiesFile};
+use security::properties_file::{ConfigKeySourceLocations, PropertiesFile};
 
 use super::authorizer::SUPER_USERS;
 use super::{ConfigError, keys};
@@ -19,7 +19,7 @@ pub(super) struct ServerProperties {
     pub(super) given: BTreeMap<String, String>,
     /// Warnings about ignored lines, and about directories with an ambiguous spelling.
     pub(super) warnings: Vec<String>,
-    pub(super) origins: KeyOrigins,
+    pub(super) origins: ConfigKeySourceLocations,
 }
 
 /// Reads the file. A file without any known key is rejected: it is not a `server.properties`, and
@@ -80,7 +80,7 @@ fn on_disk<'d>(key: &str, ours: &'d str, kafkas: &'d str, warnings: &mut Vec<Str
     let (weight, kafkas_weight) = (directory_presence(ours), directory_presence(kafkas));
     if weight == kafkas_weight {
         let found = match weight {
-            DirectoryPresence::Missing => "neither exists",
+            DirectoryMissingEmptyOrFilled::Missing => "neither exists",
             _ => "both exist",
         };
         warnings.push(format!(
@@ -95,17 +95,17 @@ fn on_disk<'d>(key: &str, ours: &'d str, kafkas: &'d str, warnings: &mut Vec<Str
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum DirectoryPresence {
+enum DirectoryMissingEmptyOrFilled {
     Missing,
     Empty,
     Filled,
 }
 
-fn directory_presence(directory: &str) -> DirectoryPresence {
+fn directory_presence(directory: &str) -> DirectoryMissingEmptyOrFilled {
     match std::fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {
-        Ok(true) => DirectoryPresence::Filled,
-        Ok(false) => DirectoryPresence::Empty,
-        Err(_) => DirectoryPresence::Missing,
+        Ok(true) => DirectoryMissingEmptyOrFilled::Filled,
+        Ok(false) => DirectoryMissingEmptyOrFilled::Empty,
+        Err(_) => DirectoryMissingEmptyOrFilled::Missing,
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use security::properties_file::KeyOrigins;
+use security::properties_file::ConfigKeySourceLocations;
 use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
 use security::tls::TlsSettings;
 
@@ -76,7 +76,7 @@ impl ListenerSecuritySettings {
 
 impl ConfigError {
     /// Adds where the setting of a listener is set, if the error is about one.
-    pub(crate) fn with_origin(mut self, origins: &KeyOrigins) -> ConfigError {
+    pub(crate) fn with_origin(mut self, origins: &ConfigKeySourceLocations) -> ConfigError {
         if let ConfigError::ListenerSecurity { listener, reason } = &mut self
             && let Some(located) = origins.locate(reason, &prefix_of(listener))
         {
@@ -180,7 +180,7 @@ pub(super) fn warnings(
 
 #[cfg(test)]
 mod tests {
-    use security::tls::ClientAuth;
+    use security::tls::SslClientAuth;
 
     use crate::config::{ConfigError, ServerConfig};
 
@@ -201,14 +201,14 @@ mod tests {
         ServerConfig::local(base.iter().chain(more).copied())
     }
 
-    fn client_auth(config: &ServerConfig) -> Vec<ClientAuth> {
+    fn client_auth(config: &ServerConfig) -> Vec<SslClientAuth> {
         let all = config.listener_security.values();
         all.map(|it| it.tls.clone().unwrap().client_auth).collect()
     }
 
     #[test]
     fn client_certificates_on_sasl_ssl_need_the_listeners_own_key() {
-        use ClientAuth::{None, Requested, Required};
+        use SslClientAuth::{None, Requested, Required};
         let general = ("ssl.client.auth", "required");
         let of_b = config(&[general, ("listener.name.b.ssl.client.auth", "requested")]).unwrap();
         assert_eq!(client_auth(&of_b), [Required, Requested, None]);

@@ -12,19 +12,19 @@ use std::time::Duration;
 
 use controller::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
-use security::properties_file::KeyOrigins;
+use security::properties_file::ConfigKeySourceLocations;
 
 use super::connections::ConnectionLimitSettings;
-use super::coordinators::{self, GroupSettings, TransactionSettings};
+use super::coordinators::{self, ConsumerGroupAndOffsetSettings, TransactionSettings};
 use super::delegation_tokens::DelegationTokenSettings;
 use super::file::{self, ServerProperties};
 use super::listener_security;
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
-use super::stored_passwords::PasswordCodec;
+use super::stored_passwords::DynamicConfigPasswordCodec;
 use super::{
-    AuthorizerSettings, BatchValidationLevel, ControllerSettings, MetadataLogSettings,
-    QuotaWindows, ReplicationSettings, ServerConfig, ValidatedConfigValues, ZooKeeperSettings,
-    keys, replication, unsupported_features, warnings, zk_mode_hints,
+    AuthorizerSettings, BatchValidationLevel, MetadataLogSettings, QuotaWindowDurations,
+    ReplicationSettings, ServerConfig, ValidatedConfigValues, ZkControllerSettings,
+    ZooKeeperSettings, keys, replication, unsupported_features, warnings, zk_mode_hints,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -170,7 +170,7 @@ fn local_defaults() -> ServerProperties {
     ServerProperties {
         given: BTreeMap::from_iter(pairs.map(|&(name, value)| (name.into(), value.into()))),
         warnings: Vec::new(),
-        origins: KeyOrigins::default(),
+        origins: ConfigKeySourceLocations::default(),
     }
 }
 
@@ -376,10 +376,10 @@ pub(super) fn configured_id(values: &ValidatedConfigValues) -> Option<BrokerId> 
     (id >= 0).then_some(BrokerId(id as i32))
 }
 
-fn kernel_interface(values: &ValidatedConfigValues) -> Option<ring::IoInterface> {
+fn kernel_interface(values: &ValidatedConfigValues) -> Option<ring::KernelIoInterfaceKind> {
     match &*values.text("chiplog.io")? {
-        "io_uring" => Some(ring::IoInterface::IoUring),
-        "epoll" => Some(ring::IoInterface::Epoll),
+        "io_uring" => Some(ring::KernelIoInterfaceKind::IoUring),
+        "epoll" => Some(ring::KernelIoInterfaceKind::Epoll),
         _ => None,
     }
 }
@@ -406,11 +406,11 @@ fn build(
     warnings.extend(listener_security::warnings(v, &listeners));
     Ok(ServerConfig {
         warnings,
-        origins: KeyOrigins::default(),
+        origins: ConfigKeySourceLocations::default(),
         listener_security: listener_security::read(v, &listeners, inter_broker)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
-        password_codec: PasswordCodec::of(v),
+        password_codec: DynamicConfigPasswordCodec::of(v),
         delegation_tokens: DelegationTokenSettings::of(v),
         rack: v.text("broker.rack"),
         authorizer: AuthorizerSettings::of(v)?,
@@ -434,7 +434,7 @@ fn build(
         socket_listen_backlog_size: v.whole("socket.listen.backlog.size") as u32,
         connections_max_idle: unless_forever(v, "connections.max.idle.ms"),
         connections,
-        quota_windows: QuotaWindows::of(v),
+        quota_windows: QuotaWindowDurations::of(v),
         fetch_max_bytes: v.count("fetch.max.bytes"),
         max_incremental_fetch_session_cache_slots: v
             .count("max.incremental.fetch.session.cache.slots"),
@@ -460,9 +460,9 @@ fn build(
             v,
             "replica.alter.log.dirs.io.max.bytes.per.second",
         ),
-        controller: ControllerSettings::of(v, &replication.inter_broker_listener),
+        controller: ZkControllerSettings::of(v, &replication.inter_broker_listener),
         replication,
-        groups: GroupSettings::of(v),
+        groups: ConsumerGroupAndOffsetSettings::of(v),
         transactions: TransactionSettings::of(v),
         producer_id_expiration_check_interval: v.millis("producer.id.expiration.check.interval.ms"),
         values,
@@ -491,7 +491,7 @@ pub(super) fn set_at_run_time(values: &ValidatedConfigValues, name: &str) -> u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::replication::ReplicaSelector;
+    use crate::config::replication::ReadReplicaSelectionPolicy;
 
     fn rejected(overrides: &[(&str, &str)]) -> String {
         match ServerConfig::local(overrides.iter().copied()) {
@@ -601,10 +601,10 @@ mod tests {
         let class = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
         let with_space = format!("{class} ");
         let cases = [
-            ("", ReplicaSelector::Leader, 0),
-            (class, ReplicaSelector::RackAware, 0),
-            (&with_space, ReplicaSelector::RackAware, 0),
-            ("com.example.Nearest", ReplicaSelector::Leader, 1),
+            ("", ReadReplicaSelectionPolicy::Leader, 0),
+            (class, ReadReplicaSelectionPolicy::RackAware, 0),
+            (&with_space, ReadReplicaSelectionPolicy::RackAware, 0),
+            ("com.example.Nearest", ReadReplicaSelectionPolicy::Leader, 1),
         ];
         for (value, selector, warnings) in cases {
             let config = ServerConfig::local([("replica.selector.class", value)]).unwrap();

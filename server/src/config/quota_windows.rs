@@ -6,7 +6,7 @@ use super::ValidatedConfigValues;
 
 /// What Kafka's numbers and sizes of windows mean for a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QuotaWindows {
+pub struct QuotaWindowDurations {
     /// `quota.window.size.seconds`: the longest delay for request time and for connections.
     pub size: Duration,
     /// The time whose quota an idle client may use at once: all windows but one, and at least one.
@@ -15,13 +15,13 @@ pub struct QuotaWindows {
     pub mutation_burst: Duration,
 }
 
-impl QuotaWindows {
-    pub(super) fn of(values: &ValidatedConfigValues) -> QuotaWindows {
+impl QuotaWindowDurations {
+    pub(super) fn of(values: &ValidatedConfigValues) -> QuotaWindowDurations {
         let count = |key| values.count(key) as u64;
         let size_s = count("quota.window.size.seconds");
         let mutation_burst_s =
             count("controller.quota.window.num") * count("controller.quota.window.size.seconds");
-        QuotaWindows {
+        QuotaWindowDurations {
             size: Duration::from_secs(size_s),
             burst: Duration::from_secs(size_s * (count("quota.window.num") - 1).max(1)),
             mutation_burst: Duration::from_secs(mutation_burst_s),

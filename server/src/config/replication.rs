@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::load::set_at_run_time;
-use super::{InterBrokerVersions, ValidatedConfigValues};
+use super::{ReplicaFetcherRequestVersions, ValidatedConfigValues};
 
 /// The only class of `replica.selector.class` that is built in.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
 /// Where a leader sends consumers that may read from any replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReplicaSelector {
+pub enum ReadReplicaSelectionPolicy {
     /// Nowhere: the leader serves them itself.
     Leader,
     /// To a follower in their rack.
@@ -23,7 +23,7 @@ pub struct ReplicationSettings {
     /// `inter.broker.listener.name`, or the name of `security.inter.broker.protocol`.
     pub inter_broker_listener: String,
     /// `inter.broker.protocol.version`, as far as requests depend on it.
-    pub request_versions: InterBrokerVersions,
+    pub request_versions: ReplicaFetcherRequestVersions,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
     /// `replica.fetch.max.bytes`.
@@ -39,7 +39,7 @@ pub struct ReplicationSettings {
     /// `replica.socket.timeout.ms`.
     pub socket_timeout: Duration,
     /// `replica.selector.class`.
-    pub replica_selector: ReplicaSelector,
+    pub replica_selector: ReadReplicaSelectionPolicy,
     pub controller_socket_timeout: Duration,
     /// `leader.replication.throttled.rate`, in bytes a second. It can only be set at run time.
     pub leader_throttled_rate: u64,
@@ -55,12 +55,12 @@ pub struct ReplicationSettings {
 impl ReplicationSettings {
     pub(super) fn of(values: &ValidatedConfigValues, inter_broker_listener: String) -> Self {
         let protocol = values.text("inter.broker.protocol.version");
-        let versions = InterBrokerVersions::of(&protocol.unwrap_or_default());
+        let versions = ReplicaFetcherRequestVersions::of(&protocol.unwrap_or_default());
         let int = |name| i32::try_from(values.whole(name)).expect("an INT key");
         Self {
             inter_broker_listener,
             // Older ones are rejected in ZooKeeper mode. Standalone nodes have no other brokers.
-            request_versions: versions.unwrap_or(InterBrokerVersions::newest()),
+            request_versions: versions.unwrap_or(ReplicaFetcherRequestVersions::newest()),
             lag_time_max: values.millis("replica.lag.time.max.ms"),
             fetch_bytes_max: int("replica.fetch.max.bytes"),
             fetch_response_bytes_max: int("replica.fetch.response.max.bytes"),
@@ -69,8 +69,8 @@ impl ReplicationSettings {
             fetch_backoff: values.millis("replica.fetch.backoff.ms"),
             socket_timeout: values.millis("replica.socket.timeout.ms"),
             replica_selector: match values.text("replica.selector.class").as_deref() {
-                Some(RACK_AWARE) => ReplicaSelector::RackAware,
-                _ => ReplicaSelector::Leader,
+                Some(RACK_AWARE) => ReadReplicaSelectionPolicy::RackAware,
+                _ => ReadReplicaSelectionPolicy::Leader,
             },
             controller_socket_timeout: values.millis("controller.socket.timeout.ms"),
             leader_throttled_rate: set_at_run_time(values, "leader.replication.throttled.rate"),

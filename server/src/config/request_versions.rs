@@ -15,14 +15,14 @@ pub const ADD_PARTITIONS_TO_TXN: i16 = 4;
 
 /// The versions that depend on `inter.broker.protocol.version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InterBrokerVersions {
+pub struct ReplicaFetcherRequestVersions {
     /// The version of Fetch. Before 13 it names topics, after that it has their ids.
     pub fetch: i16,
     pub list_offsets: i16,
 }
 
 /// Each with the protocol that begins to use it.
-const SINCE: [(&str, InterBrokerVersions); 7] = [
+const SINCE: [(&str, ReplicaFetcherRequestVersions); 7] = [
     ("2.8-IV0", versions(12, 6)),
     ("3.0-IV1", versions(12, 7)),
     ("3.1-IV0", versions(13, 7)),
@@ -32,14 +32,14 @@ const SINCE: [(&str, InterBrokerVersions); 7] = [
     ("3.9-IV0", versions(17, 9)),
 ];
 
-const fn versions(fetch: i16, list_offsets: i16) -> InterBrokerVersions {
-    InterBrokerVersions {
+const fn versions(fetch: i16, list_offsets: i16) -> ReplicaFetcherRequestVersions {
+    ReplicaFetcherRequestVersions {
         fetch,
         list_offsets,
     }
 }
 
-impl InterBrokerVersions {
+impl ReplicaFetcherRequestVersions {
     /// The versions in a cluster with this `inter.broker.protocol.version`; `None` if it is too old.
     pub fn of(protocol: &str) -> Option<Self> {
         let protocol = MetadataVersion::parse(protocol)?;
@@ -91,14 +91,22 @@ mod tests {
     fn versions_are_those_of_kafka() {
         for (protocol, fetch, list_offsets) in OF_KAFKA {
             let expected = Some(versions(fetch, list_offsets));
-            assert_eq!(InterBrokerVersions::of(protocol), expected, "{protocol}");
+            assert_eq!(
+                ReplicaFetcherRequestVersions::of(protocol),
+                expected,
+                "{protocol}"
+            );
         }
         assert_eq!(
-            InterBrokerVersions::of("3.9"),
-            Some(InterBrokerVersions::newest())
+            ReplicaFetcherRequestVersions::of("3.9"),
+            Some(ReplicaFetcherRequestVersions::newest())
         );
         for too_old in ["0.10.2", "2.7", "2.7-IV2"] {
-            assert_eq!(InterBrokerVersions::of(too_old), None, "{too_old}");
+            assert_eq!(
+                ReplicaFetcherRequestVersions::of(too_old),
+                None,
+                "{too_old}"
+            );
         }
     }
 }

@@ -11,7 +11,9 @@ use std::sync::{Arc, Mutex};
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
 use controller::image::ConfigOverrides;
-use security::password_encoder::{self, EncodingParameters, PasswordEncoderError, is_encoded};
+use security::password_encoder::{
+    self, PasswordEncoderError, PasswordEncoderParameters, is_encoded,
+};
 use security::secret::Secret;
 
 use super::dynamic::DynamicConfigScope;
@@ -55,10 +57,12 @@ pub(super) fn warning(values: &ValidatedConfigValues) -> Option<String> {
     ))
 }
 
-fn parameters(values: &ValidatedConfigValues) -> Result<EncodingParameters, PasswordEncoderError> {
+fn parameters(
+    values: &ValidatedConfigValues,
+) -> Result<PasswordEncoderParameters, PasswordEncoderError> {
     let key_factory = values.text("password.encoder.keyfactory.algorithm");
     let cipher = values.text("password.encoder.cipher.algorithm");
-    EncodingParameters::new(
+    PasswordEncoderParameters::new(
         key_factory.as_deref(),
         &cipher.unwrap_or_default(),
         values.whole("password.encoder.key.length"),
@@ -67,33 +71,33 @@ fn parameters(values: &ValidatedConfigValues) -> Result<EncodingParameters, Pass
 }
 
 /// A stored password names its parameters, so Kafka decodes it whatever its own settings are.
-fn default_parameters() -> EncodingParameters {
+fn default_parameters() -> PasswordEncoderParameters {
     let defaults = ValidatedConfigValues::new(Default::default(), keys::find);
     parameters(&defaults.expect("no value is given")).expect("the defaults are supported")
 }
 
 /// Encodes and decodes the passwords of a broker in ZooKeeper mode.
-pub struct PasswordCodec {
-    secret: Option<(Secret, EncodingParameters)>,
+pub struct DynamicConfigPasswordCodec {
+    secret: Option<(Secret, PasswordEncoderParameters)>,
     old_secret: Option<Secret>,
     /// Stored texts with their results, the most recently used last.
-    kept: Mutex<VecDeque<(String, Result<DecodedPassword, String>)>>,
+    kept: Mutex<VecDeque<(String, Result<DecryptedConfigPassword, String>)>>,
 }
 
 #[derive(Clone)]
-struct DecodedPassword {
+struct DecryptedConfigPassword {
     clear: Secret,
     /// Whether it is encrypted with the present secret.
     is_current: bool,
 }
 
-impl PasswordCodec {
+impl DynamicConfigPasswordCodec {
     /// `None` on a standalone node.
     pub(super) fn of(values: &ValidatedConfigValues) -> Option<Arc<Self>> {
         values.text("zookeeper.connect")?;
         let parameters = parameters(values).unwrap_or_else(|_| default_parameters());
         let secret = values.text("password.encoder.secret");
-        Some(Arc::new(PasswordCodec {
+        Some(Arc::new(DynamicConfigPasswordCodec {
             secret: secret.map(|secret| (Secret(secret), parameters)),
             old_secret: values.text("password.encoder.old.secret").map(Secret),
             kept: Mutex::default(),
@@ -106,7 +110,7 @@ impl PasswordCodec {
         let clear = Secret(password.to_owned());
         let encoded = parameters.encode(secret, &clear);
         let is_current = true;
-        self.keep(&encoded, Ok(DecodedPassword { clear, is_current }));
+        self.keep(&encoded, Ok(DecryptedConfigPassword { clear, is_current }));
         Some(encoded)
     }
 
@@ -116,7 +120,7 @@ impl PasswordCodec {
         self.encode(&outdated.clear.0)
     }
 
-    /// Checks that each new password is the result of [`PasswordCodec::encode`]. The error is for the client.
+    /// Checks that each new password is the result of [`DynamicConfigPasswordCodec::encode`]. The error is for the client.
     pub(super) fn check(
         &self,
         settings: &ConfigOverrides,
@@ -145,11 +149,11 @@ impl PasswordCodec {
     }
 
     /// A text that is not encoded is the password itself, as earlier releases stored it.
-    fn decode(&self, stored: &str) -> Result<DecodedPassword, String> {
+    fn decode(&self, stored: &str) -> Result<DecryptedConfigPassword, String> {
         if let Some(result) = self.find(stored) {
             return result;
         }
-        let outdated = |clear| DecodedPassword {
+        let outdated = |clear| DecryptedConfigPassword {
             clear,
             is_current: false,
         };
@@ -163,7 +167,7 @@ impl PasswordCodec {
         };
         let is_current = true;
         let result = match (current, &self.old_secret) {
-            (Ok(clear), _) => Ok(DecodedPassword { clear, is_current }),
+            (Ok(clear), _) => Ok(DecryptedConfigPassword { clear, is_current }),
             (Err(_), Some(old_secret)) => decode(old_secret).map(outdated),
             (Err(reason), None) => Err(reason),
         };
@@ -171,7 +175,7 @@ impl PasswordCodec {
         result
     }
 
-    fn find(&self, stored: &str) -> Option<Result<DecodedPassword, String>> {
+    fn find(&self, stored: &str) -> Option<Result<DecryptedConfigPassword, String>> {
         let mut kept = self.kept.lock().expect("lock poisoned");
         let at = kept.iter().rposition(|(text, _)| text == stored)?;
         let entry = kept.remove(at)?;
@@ -180,7 +184,7 @@ impl PasswordCodec {
         Some(result)
     }
 
-    fn keep(&self, stored: &str, result: Result<DecodedPassword, String>) {
+    fn keep(&self, stored: &str, result: Result<DecryptedConfigPassword, String>) {
         let mut kept = self.kept.lock().expect("lock poisoned");
         if kept.len() >= KEPT_MAX {
             kept.pop_front();
@@ -189,9 +193,10 @@ impl PasswordCodec {
     }
 }
 
-impl fmt::Debug for PasswordCodec {
+impl fmt::Debug for DynamicConfigPasswordCodec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PasswordCodec").finish_non_exhaustive()
+        f.debug_struct("DynamicConfigPasswordCodec")
+            .finish_non_exhaustive()
     }
 }
 
@@ -247,7 +252,10 @@ impl ServerConfig {
     }
 }
 
-fn undecodable(codec: &PasswordCodec, settings: &ConfigOverrides) -> Vec<(String, String)> {
+fn undecodable(
+    codec: &DynamicConfigPasswordCodec,
+    settings: &ConfigOverrides,
+) -> Vec<(String, String)> {
     let passwords = settings.iter().filter(|(name, _)| is_password(name));
     let errors =
         passwords.filter_map(|(name, text)| Some((name.clone(), codec.decode(text).err()?)));
@@ -265,7 +273,7 @@ mod tests {
         ServerConfig::local(member.into_iter().chain(settings.iter().copied()))
     }
 
-    fn codec(settings: &[(&str, &str)]) -> Arc<PasswordCodec> {
+    fn codec(settings: &[(&str, &str)]) -> Arc<DynamicConfigPasswordCodec> {
         config(settings).unwrap().password_codec.unwrap()
     }
 

@@ -5,7 +5,7 @@ use controller::config_key::ConfigValue;
 use controller::config_source::BrokerConfigSources;
 use controller::image::ConfigOverrides;
 use controller::topic_config::topic_key;
-use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, StoredCompression};
+use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, TopicCompressionConfig};
 use protocol::compression::{CodecAndLevel, Compression};
 
 use super::describe::BrokerConfigDescriber;
@@ -69,7 +69,7 @@ impl TopicConfigResolver<'_> {
     }
 
     /// `compression.type`, and the level of its codec.
-    fn stored_compression(&self) -> StoredCompression {
+    fn stored_compression(&self) -> TopicCompressionConfig {
         let level = |name| i32::try_from(self.whole(name)).ok();
         let (compression, level) = match &*self.text("compression.type") {
             "uncompressed" => (Compression::None, None),
@@ -77,9 +77,9 @@ impl TopicConfigResolver<'_> {
             "snappy" => (Compression::Snappy, None),
             "lz4" => (Compression::Lz4, level("compression.lz4.level")),
             "zstd" => (Compression::Zstd, level("compression.zstd.level")),
-            _ => return StoredCompression::Producer,
+            _ => return TopicCompressionConfig::Producer,
         };
-        StoredCompression::Always(CodecAndLevel { compression, level })
+        TopicCompressionConfig::Always(CodecAndLevel { compression, level })
     }
 
     fn has_word(&self, name: &str, word: &str) -> bool {
@@ -220,7 +220,7 @@ mod tests {
         );
         assert_eq!(
             settings.log.compression,
-            StoredCompression::Always(CodecAndLevel {
+            TopicCompressionConfig::Always(CodecAndLevel {
                 compression: Compression::Gzip,
                 level: Some(9)
             })
@@ -229,6 +229,6 @@ mod tests {
         assert_eq!(plain.log.segment_age_ms_max, 3_600_000);
         assert_eq!(plain.log.retention_ms_max, Some(604_800_000));
         assert_eq!(plain.log.retention_bytes_max, None);
-        assert_eq!(plain.log.compression, StoredCompression::Producer);
+        assert_eq!(plain.log.compression, TopicCompressionConfig::Producer);
     }
 }

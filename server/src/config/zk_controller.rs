@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use controller::metadata_version::MetadataVersion;
-use controller::zookeeper::FeaturesFormat;
+use controller::zookeeper::FeatureZnodeFormatVersion;
 
 use super::ValidatedConfigValues;
 
 /// What the controller needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ControllerSettings {
+pub struct ZkControllerSettings {
     /// `chiplog.controller.enable`.
     pub is_enabled: bool,
     /// The listener at which it connects to brokers: `control.plane.listener.name`, or else the one
@@ -20,22 +20,22 @@ pub struct ControllerSettings {
     /// `leader.imbalance.per.broker.percentage`.
     pub imbalance_percentage_max: i32,
     /// `inter.broker.protocol.version`, as far as the controller depends on it.
-    pub versions: ControllerFormatVersions,
+    pub versions: ControllerRequestAndZnodeVersions,
 }
 
 /// The versions of what a controller sends and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ControllerFormatVersions {
+pub struct ControllerRequestAndZnodeVersions {
     pub leader_and_isr: i16,
     pub update_metadata: i16,
     pub stop_replica: i16,
     /// Whether leaders learn that they were elected uncleanly (KIP-704).
     pub has_recovery_state: bool,
     /// The format of `/feature`.
-    pub features: FeaturesFormat,
+    pub features: FeatureZnodeFormatVersion,
 }
 
-impl ControllerSettings {
+impl ZkControllerSettings {
     pub(super) fn of(values: &ValidatedConfigValues, inter_broker_listener: &str) -> Self {
         let listener = values.text("control.plane.listener.name");
         let listener = listener.as_deref().unwrap_or(inter_broker_listener);
@@ -48,12 +48,12 @@ impl ControllerSettings {
                 .flag("auto.leader.rebalance.enable")
                 .then_some(Duration::from_secs(interval_s as u64)),
             imbalance_percentage_max: values.whole("leader.imbalance.per.broker.percentage") as i32,
-            versions: ControllerFormatVersions::of(&protocol.unwrap_or_default()),
+            versions: ControllerRequestAndZnodeVersions::of(&protocol.unwrap_or_default()),
         }
     }
 }
 
-impl ControllerFormatVersions {
+impl ControllerRequestAndZnodeVersions {
     /// The versions for a protocol from 2.8 on.
     pub fn of(protocol: &str) -> Self {
         let since = |first| MetadataVersion::parse(protocol) >= MetadataVersion::parse(first);
@@ -64,8 +64,8 @@ impl ControllerFormatVersions {
             stop_replica: 3 + changes(&["3.4-IV0"]),
             has_recovery_state: since("3.2-IV0"),
             features: match since("3.3-IV0") {
-                true => FeaturesFormat::Levels,
-                false => FeaturesFormat::WithLowestLevels,
+                true => FeatureZnodeFormatVersion::Levels,
+                false => FeatureZnodeFormatVersion::WithLowestLevels,
             },
         }
     }
@@ -85,7 +85,7 @@ mod tests {
             ("3.4", (7, 8, 4)),
             ("3.9", (7, 8, 4)),
         ] {
-            let of = ControllerFormatVersions::of(protocol);
+            let of = ControllerRequestAndZnodeVersions::of(protocol);
             let found = (of.leader_and_isr, of.update_metadata, of.stop_replica);
             assert_eq!(found, expected, "{protocol}");
         }

@@ -21,7 +21,7 @@ pub(super) const DEFAULTS: [(&str, &str); 3] = [
 
 /// The settings which suggest that a node is meant to run in ZooKeeper mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZkModeHints {
+pub struct SettingsSuggestingZkMode {
     /// An unknown key in place of `zookeeper.connect`.
     pub misspelt_key: Option<String>,
     /// Whether `zookeeper.connect` is set to nothing, as by a template with a variable that is not set.
@@ -32,9 +32,9 @@ pub struct ZkModeHints {
     pub are_overruled: bool,
 }
 
-impl ZkModeHints {
-    pub fn of(values: &ValidatedConfigValues) -> ZkModeHints {
-        ZkModeHints {
+impl SettingsSuggestingZkMode {
+    pub fn of(values: &ValidatedConfigValues) -> SettingsSuggestingZkMode {
+        SettingsSuggestingZkMode {
             misspelt_key: misspelled_keys::in_place_of_zookeeper_connect(values).map(str::to_owned),
             is_key_empty: values.is_given("zookeeper.connect"),
             replicas: for_several_brokers(values).into_iter().next(),

@@ -5,7 +5,9 @@ use std::time::Duration;
 use protocol::ids::BrokerId;
 
 use super::load::{configured_id, reject};
-use super::{ConfigError, InterBrokerVersions, ValidatedConfigValues, ZooKeeperTls};
+use super::{
+    ConfigError, ReplicaFetcherRequestVersions, ValidatedConfigValues, ZooKeeperTlsSettings,
+};
 
 /// How a broker connects to ZooKeeper, and under which id it registers there.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,7 +27,7 @@ pub struct ZooKeeperSettings {
     /// `reserved.broker.max.id`, above which ids are generated; `None` if that is not enabled.
     pub generated_ids_above: Option<i32>,
     /// `zookeeper.ssl.*`; `None` if connections are not encrypted.
-    pub tls: Option<ZooKeeperTls>,
+    pub tls: Option<ZooKeeperTlsSettings>,
     /// `zookeeper.set.acl`: whether only the user of this broker may change what it creates.
     pub protects_znodes: bool,
 }
@@ -52,7 +54,7 @@ impl ZooKeeperSettings {
             broker_id: configured_id(values),
             generated_ids_above: generates_ids
                 .then_some(values.whole("reserved.broker.max.id") as i32),
-            tls: ZooKeeperTls::of(values)?,
+            tls: ZooKeeperTlsSettings::of(values)?,
             protects_znodes: values.flag("zookeeper.set.acl"),
         }))
     }
@@ -81,7 +83,7 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
         );
     }
     let protocol = values.text("inter.broker.protocol.version");
-    if let Some(protocol) = protocol.filter(|it| InterBrokerVersions::of(it).is_none()) {
+    if let Some(protocol) = protocol.filter(|it| ReplicaFetcherRequestVersions::of(it).is_none()) {
         return reject(format!(
             "inter.broker.protocol.version={protocol}: a member of a cluster speaks 2.8 and later. Set 2.8 or \
              later on all brokers of the cluster before this one joins it"

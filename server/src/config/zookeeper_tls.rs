@@ -9,11 +9,11 @@ use super::load::reject;
 use super::{ConfigError, ValidatedConfigValues};
 use security::key_store::KeyStoreFormat;
 use security::secret::Secret;
-use security::tls::cipher_suites::{NameListSetting, select};
+use security::tls::cipher_suites::{TlsCipherOrProtocolListSetting, select};
 
 /// How connections to ZooKeeper are encrypted.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ZooKeeperTls {
+pub struct ZooKeeperTlsSettings {
     /// `zookeeper.ssl.truststore.*`.
     pub trust_store: TlsStoreFile,
     /// `zookeeper.ssl.keystore.*`: the certificate of this broker.
@@ -59,7 +59,7 @@ struct TlsStoreConfigKeys {
     kind: &'static str,
 }
 
-impl ZooKeeperTls {
+impl ZooKeeperTlsSettings {
     /// The settings; `None` if connections are not encrypted.
     pub(super) fn of(values: &ValidatedConfigValues) -> Result<Option<Self>, ConfigError> {
         if !values.flag(ENABLE) {
@@ -149,7 +149,7 @@ fn cipher_suites(values: &ValidatedConfigValues) -> Result<Vec<SupportedCipherSu
         versions => (VERSIONS, versions),
     };
     let names = values.words(SUITES);
-    let list = |key, names| NameListSetting { key, names };
+    let list = |key, names| TlsCipherOrProtocolListSetting { key, names };
     select(list(versions_key, &versions), list(SUITES, &names)).or_else(reject)
 }
 
@@ -167,7 +167,7 @@ mod tests {
         (TRUST_STORE.location, "/etc/trust.p12"),
     ];
 
-    fn tls(more: &[(&str, &str)]) -> Result<ZooKeeperTls, String> {
+    fn tls(more: &[(&str, &str)]) -> Result<ZooKeeperTlsSettings, String> {
         let overrides = ENABLED.into_iter().chain(more.iter().copied());
         let config = ServerConfig::local(overrides).map_err(|error| error.to_string())?;
         let member = config.zookeeper.expect("zookeeper.connect is set");

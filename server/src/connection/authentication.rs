@@ -11,18 +11,18 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use ring::net::OutgoingChunk;
+use ring::net::BytesOrFileSliceToSend;
 use security::principal::KafkaPrincipal;
 use security::sasl::{
-    AuthenticationFailure, SaslMechanism, SaslServer, SaslServerContext, SaslServerSession,
-    SaslSessionStep,
+    SaslClockAndApiVersionsSource, SaslMechanism, SaslServerFrameAction, SaslServerRejectionReason,
+    SaslServerSession, SharedSaslListenerMechanisms,
 };
 
 use crate::clock;
 use crate::connection::response_queue::ResponseQueue;
 use crate::handle;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::request::ConnectionCloseReason;
 use crate::shard::Shard;
 
@@ -32,7 +32,7 @@ pub struct SaslAuthenticator {
 }
 
 /// What the connection does with a frame.
-pub enum FrameAction {
+pub enum SaslFrameOutcome {
     /// It is a request of a valid session.
     Serve,
     /// It belongs to a login, and its response is queued.
@@ -44,7 +44,7 @@ pub enum FrameAction {
 struct ShardSaslContext<'s>(&'s Shard);
 
 impl SaslAuthenticator {
-    pub fn new(server: SaslServer) -> SaslAuthenticator {
+    pub fn new(server: SharedSaslListenerMechanisms) -> SaslAuthenticator {
         SaslAuthenticator {
             session: SaslServerSession::new(server),
         }
@@ -58,43 +58,43 @@ impl SaslAuthenticator {
         responses: &Rc<ResponseQueue>,
         peer: SocketAddr,
         frame: &[u8],
-    ) -> FrameAction {
+    ) -> SaslFrameOutcome {
         let respond = |response: Vec<u8>| {
-            let response = vec![OutgoingChunk::Bytes(Bytes::from(response))];
+            let response = vec![BytesOrFileSliceToSend::Bytes(Bytes::from(response))];
             responses.reserve().fill(Ok(response));
         };
         let reason = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
-            SaslSessionStep::Serve => return FrameAction::Serve,
-            SaslSessionStep::Respond(response) => {
+            SaslServerFrameAction::Serve => return SaslFrameOutcome::Serve,
+            SaslServerFrameAction::Respond(response) => {
                 respond(response);
-                return FrameAction::Handled;
+                return SaslFrameOutcome::Handled;
             }
-            SaslSessionStep::Reject(response, failure) => {
+            SaslServerFrameAction::Reject(response, failure) => {
                 self.log_failure(peer, &failure);
                 respond(response);
-                return FrameAction::Handled;
+                return SaslFrameOutcome::Handled;
             }
-            SaslSessionStep::LookUp(query) => {
+            SaslServerFrameAction::LookUp(query) => {
                 let credential = credentials::find(shard, &query).await;
                 respond(self.session.on_credential(credential));
-                return FrameAction::Handled;
+                return SaslFrameOutcome::Handled;
             }
-            SaslSessionStep::Authenticated(response, principal) => {
-                let name = QuotedText(principal.as_str());
+            SaslServerFrameAction::Authenticated(response, principal) => {
+                let name = QuotedTextForLogging(principal.as_str());
                 tracing::debug!(%peer, principal = %name, "a client has authenticated");
                 respond(response);
-                return FrameAction::Authenticated(principal);
+                return SaslFrameOutcome::Authenticated(principal);
             }
-            SaslSessionStep::Fail(response, failure) => {
+            SaslServerFrameAction::Fail(response, failure) => {
                 self.log_failure(peer, &failure);
                 // The delay slows down guessing, and clients that reconnect at once.
                 ring::timer::sleep(self.session.server().settings().failure_delay).await;
                 response.into_iter().for_each(respond);
                 "authentication failed".to_owned()
             }
-            SaslSessionStep::Expired(principal) => format!(
+            SaslServerFrameAction::Expired(principal) => format!(
                 "the SASL session of {} has expired, and the client did not re-authenticate",
-                QuotedText(principal.as_str())
+                QuotedTextForLogging(principal.as_str())
             ),
         };
         responses.reserve().fill(Err(ConnectionCloseReason(reason)));
@@ -112,24 +112,24 @@ impl SaslAuthenticator {
         (!self.is_complete()).then_some(settings.frame_bytes_max)
     }
 
-    fn log_failure(&self, peer: SocketAddr, failure: &AuthenticationFailure) {
-        static LINES: LogLineLimiter = LogLineLimiter::new(50, 1);
+    fn log_failure(&self, peer: SocketAddr, failure: &SaslServerRejectionReason) {
+        static LINES: LoggingRateLimiter = LoggingRateLimiter::new(50, 1);
         let Some(more) = LINES.due((peer.ip(), &failure.user, &failure.cause)) else {
             return;
         };
-        let user = failure.user.as_deref().map(QuotedText);
+        let user = failure.user.as_deref().map(QuotedTextForLogging);
         tracing::info!(
             %peer,
             listener = self.session.server().settings().listener,
             mechanism = self.session.mechanism().map(SaslMechanism::name),
             user = user.map(tracing::field::display),
-            cause = %QuotedText(&failure.cause),
+            cause = %QuotedTextForLogging(&failure.cause),
             "a client failed to authenticate{more}"
         );
     }
 }
 
-impl SaslServerContext for ShardSaslContext<'_> {
+impl SaslClockAndApiVersionsSource for ShardSaslContext<'_> {
     fn now(&self) -> Instant {
         ring::timer::now()
     }

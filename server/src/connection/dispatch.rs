@@ -10,17 +10,17 @@ use std::rc::Rc;
 use bytes::Bytes;
 use protocol::api::ApiKey;
 use protocol::messages::header::RequestHeader;
-use protocol::wire::Decoder;
-use ring::event::{FirstFinished, OneshotSender, first_of};
+use protocol::wire::WireDecoder;
+use ring::event::{FirstFinishedFutureOutput, OneshotSender, first_of};
 
 use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
-use crate::handle::{self, ApiDescriptor, RequestMemoryEstimate, RequestOrdering};
-use crate::logging::text::QuotedText;
-use crate::quota::connection_throttle::QuotaRequestInfo;
+use crate::handle::{self, ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering};
+use crate::logging::text::QuotedTextForLogging;
+use crate::quota::connection_throttle::RequestAttributesForQuotas;
 use crate::request::{self, ApiRequest, ConnectionCloseReason};
 use crate::shard::Shard;
-use crate::shard::memory_admission::MemoryPermit;
+use crate::shard::memory_admission::LargeRequestMemoryPermit;
 
 /// The memory of smaller frames is not estimated.
 const WEIGHED_BYTES_MIN: usize = 16 * 1024;
@@ -39,18 +39,18 @@ pub fn weight_bytes(frame: &Bytes) -> usize {
     let Ok((key, version, api)) = api_of(frame) else {
         return 0;
     };
-    let mut decoder = Decoder::new(frame);
+    let mut decoder = WireDecoder::new(frame);
     let header_version = key.spec().request_header_version(version);
     if RequestHeader::decode(&mut decoder, header_version).is_err() {
         return 0;
     }
     match api.weight {
-        RequestMemoryEstimate::Elements(walk) if walk(&mut decoder, version) => {
+        RequestMemoryEstimationMethod::Elements(walk) if walk(&mut decoder, version) => {
             decoder.elements_seen().saturating_mul(BYTES_PER_ELEMENT)
         }
         // An invalid request is rejected by its handler and takes no memory.
-        RequestMemoryEstimate::Elements(_) => 0,
-        RequestMemoryEstimate::Bytes => {
+        RequestMemoryEstimationMethod::Elements(_) => 0,
+        RequestMemoryEstimationMethod::Bytes => {
             (frame.len() * BYTES_PER_BYTE_DECODED).min(request::budget_bytes(frame.len()))
         }
     }
@@ -68,7 +68,7 @@ pub fn order_of(frame: &Bytes) -> RequestOrdering {
 }
 
 fn is_transactional_produce(frame: &Bytes, version: i16) -> bool {
-    let mut decoder = Decoder::new(frame);
+    let mut decoder = WireDecoder::new(frame);
     let header_version = ApiKey::Produce.spec().request_header_version(version);
     if RequestHeader::decode(&mut decoder, header_version).is_err() {
         return false;
@@ -86,7 +86,7 @@ fn is_transactional_produce(frame: &Bytes, version: i16) -> bool {
 #[derive(Default)]
 pub struct RequestAdmissionGuards {
     /// The permit of a large request.
-    pub permit: Option<MemoryPermit>,
+    pub permit: Option<LargeRequestMemoryPermit>,
     /// Sent or dropped when the next request of the connection may start, if that waits for this
     /// one.
     pub next: Option<OneshotSender<()>>,
@@ -113,7 +113,9 @@ pub fn begin(
     if may_wait_long {
         let connection = connection.clone();
         ring::spawn(async move {
-            if let FirstFinished::A(outcome) = first_of(outcome, connection.ended.wait()).await {
+            if let FirstFinishedFutureOutput::A(outcome) =
+                first_of(outcome, connection.ended.wait()).await
+            {
                 slot.fill(outcome);
             }
         });
@@ -123,7 +125,7 @@ pub fn begin(
 }
 
 /// Returns the API and version of a frame, and the table row of the API.
-fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, ApiDescriptor), String> {
+fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, ApiDispatchTableEntry), String> {
     let &[key_high, key_low, version_high, version_low] = frame
         .first_chunk()
         .ok_or_else(|| format!("a request of {} bytes has no header", frame.len()))?;
@@ -154,7 +156,7 @@ fn parse(
     if !handle::is_enabled(key, &shard.node) {
         return Err(disabled(key));
     }
-    let mut decoder = Decoder::new(&frame);
+    let mut decoder = WireDecoder::new(&frame);
     let header = RequestHeader::decode(&mut decoder, key.spec().request_header_version(version))
         .map_err(|error| format!("the header of {key:?} cannot be decoded: {error}"))?;
     let body_at = frame.len() - decoder.remaining();
@@ -162,13 +164,13 @@ fn parse(
         api = ?key,
         version,
         correlation_id = header.correlation_id,
-        client_id = %QuotedText(header.client_id.as_deref().unwrap_or_default()),
+        client_id = %QuotedTextForLogging(header.client_id.as_deref().unwrap_or_default()),
         peer = %connection.peer,
         bytes = frame.len(),
         "received a request"
     );
     let principal = connection.principal();
-    let begun = QuotaRequestInfo {
+    let begun = RequestAttributesForQuotas {
         user: principal.name(),
         client_id: header.client_id.as_deref().unwrap_or_default(),
         api: key,

@@ -9,7 +9,7 @@ use crate::connection::pending_logins::PendingLogins;
 use crate::connection::{ClientConnection, MovedConnection};
 use crate::node::connection_limits::ConnectionPermit;
 use crate::shard::Shard;
-use crate::shard::task_lock::TaskLock;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// How often connections are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,7 +37,7 @@ pub struct ConnectionRegistry {
     /// How often each listener was closed, by its number. Every shard is notified each time.
     closings: RefCell<HashMap<usize, u64>>,
     /// Held while the socket of a connection that has ended is closed.
-    removal: TaskLock,
+    removal: ShardLocalAsyncMutex,
     pub(super) logins: PendingLogins,
 }
 
@@ -184,9 +184,9 @@ mod tests {
     use security::principal::KafkaPrincipal;
 
     use super::*;
-    use crate::connection::MovedReaderState;
+    use crate::connection::MovedConnectionReaderState;
     use crate::shard::ShardId;
-    use crate::transport::Transport;
+    use crate::transport::PlaintextOrTlsSocket;
 
     #[test]
     fn a_limited_number_of_ended_connections_wait_to_be_closed() {
@@ -226,8 +226,8 @@ mod tests {
                     listener,
                     peer,
                     principal: KafkaPrincipal::anonymous(),
-                    transport: Transport::new(connect(peer).await.unwrap()),
-                    reader_state: MovedReaderState {
+                    transport: PlaintextOrTlsSocket::new(connect(peer).await.unwrap()),
+                    reader_state: MovedConnectionReaderState {
                         request: bytes::Bytes::new(),
                         authentication: None,
                     },

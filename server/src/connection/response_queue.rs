@@ -115,21 +115,23 @@ impl Drop for ResponseSlot {
 
 #[cfg(test)]
 mod tests {
-    use ring::net::OutgoingChunk;
+    use ring::net::BytesOrFileSliceToSend;
 
     use super::*;
 
     fn respond(text: &'static str) -> RequestOutcome {
-        Ok(vec![OutgoingChunk::Bytes(bytes::Bytes::from_static(
-            text.as_bytes(),
-        ))])
+        Ok(vec![BytesOrFileSliceToSend::Bytes(
+            bytes::Bytes::from_static(text.as_bytes()),
+        )])
     }
 
     fn texts(outcomes: &[RequestOutcome]) -> Vec<String> {
         let text = |outcome: &RequestOutcome| match outcome {
             Ok(pieces) => match pieces.first() {
-                Some(OutgoingChunk::Bytes(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
-                Some(OutgoingChunk::File { .. }) => "file".to_owned(),
+                Some(BytesOrFileSliceToSend::Bytes(bytes)) => {
+                    String::from_utf8_lossy(bytes).into_owned()
+                }
+                Some(BytesOrFileSliceToSend::File { .. }) => "file".to_owned(),
                 None => "none".to_owned(),
             },
             Err(ConnectionCloseReason(reason)) => reason.clone(),

@@ -3,30 +3,30 @@
 
 use std::rc::Rc;
 
-use ring::event::{FirstFinished, first_of};
+use ring::event::{FirstFinishedFutureOutput, first_of};
 use security::principal::KafkaPrincipal;
-use security::tls::ServerTls;
+use security::tls::TlsServerContext;
 
 use crate::connection::ClientConnection;
 use crate::connection::authentication::SaslAuthenticator;
 use crate::connection::pending_logins::PendingLoginGuard;
 use crate::connection::registry::ConnectionRegistry;
-use crate::logging::text::QuotedText;
+use crate::logging::text::QuotedTextForLogging;
 use crate::shard::Shard;
 use crate::transport::TransportError;
 
 /// What the task that reads requests needs for SASL. Both are `None` on listeners without it.
 #[derive(Default)]
-pub(super) struct SaslState<'a> {
+pub(super) struct ConnectionReaderSaslState<'a> {
     pub authentication: Option<Box<SaslAuthenticator>>,
     /// Held until the first login is complete.
     pub pending: Option<PendingLoginGuard<'a>>,
 }
 
-impl SaslState<'_> {
+impl ConnectionReaderSaslState<'_> {
     /// The state of a connection that comes from another shard.
     pub fn logged_in(authentication: Option<Box<SaslAuthenticator>>) -> Self {
-        SaslState {
+        ConnectionReaderSaslState {
             authentication,
             pending: None,
         }
@@ -42,14 +42,17 @@ impl SaslState<'_> {
 
 impl ClientConnection {
     /// Returns `None` if the connection has ended.
-    pub(super) async fn secure<'a>(self: &Rc<Self>, shard: &'a Shard) -> Option<SaslState<'a>> {
+    pub(super) async fn secure<'a>(
+        self: &Rc<Self>,
+        shard: &'a Shard,
+    ) -> Option<ConnectionReaderSaslState<'a>> {
         let name = shard.node.listener_names.name(self.listener);
         let Some(security) = shard.node.listener_security.of(&name) else {
             self.close("its listener was closed");
             return None;
         };
         if security.tls.is_none() && security.sasl.is_none() {
-            return Some(SaslState::default());
+            return Some(ConnectionReaderSaslState::default());
         }
         let logins = &ConnectionRegistry::of(shard).logins;
         let pending = logins.begin(self);
@@ -58,17 +61,17 @@ impl ClientConnection {
             // Boxed, so that the tasks of all connections stay small.
             let accepted = Box::pin(self.accept_tls(shard, tls, &pending, has_sasl));
             let ended = first_of(self.closed.wait(), accepted).await;
-            let FirstFinished::B(Some(principal)) = ended else {
+            let FirstFinishedFutureOutput::B(Some(principal)) = ended else {
                 return None;
             };
             self.principal.replace(principal);
         }
         Some(match &security.sasl {
-            Some(server) => SaslState {
+            Some(server) => ConnectionReaderSaslState {
                 authentication: Some(Box::new(SaslAuthenticator::new(server.clone()))),
                 pending: Some(pending),
             },
-            None => SaslState::default(),
+            None => ConnectionReaderSaslState::default(),
         })
     }
 
@@ -76,7 +79,7 @@ impl ClientConnection {
     async fn accept_tls(
         &self,
         shard: &Shard,
-        tls: &ServerTls,
+        tls: &TlsServerContext,
         pending: &PendingLoginGuard<'_>,
         has_sasl: bool,
     ) -> Option<KafkaPrincipal> {
@@ -105,7 +108,10 @@ impl ClientConnection {
         let mapped = queue.compute(move || tls.principal(Some(&certificates)));
         let rejected = |error: &_| {
             let cause = ToString::to_string(error);
-            self.close(&format!("it has no principal: {}", QuotedText(&cause)));
+            self.close(&format!(
+                "it has no principal: {}",
+                QuotedTextForLogging(&cause)
+            ));
         };
         mapped.await.inspect_err(rejected).ok()
     }

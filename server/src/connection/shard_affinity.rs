@@ -7,9 +7,9 @@ use protocol::api::ApiKey;
 use protocol::ids::PartitionIndex;
 use protocol::messages::fetch::in_frame::FetchRequest;
 use protocol::messages::header::RequestHeader;
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::{ShardId, owner};
 
 /// The first version that identifies topics by id and has the follower in `replica_state`.
@@ -19,7 +19,7 @@ const FULL: i32 = 0;
 
 /// The shard that should serve a connection, as far as one of its requests shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PreferredShardHint {
+pub enum ConnectionShardPreference {
     /// The request does not show it.
     Unknown,
     /// Any shard may serve the connection.
@@ -29,19 +29,19 @@ pub enum PreferredShardHint {
 }
 
 /// Where the connection of the request in `frame` belongs on a node with `shards`.
-pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> PreferredShardHint {
+pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> ConnectionShardPreference {
     let Some(request) = fetch_in(frame) else {
-        return PreferredShardHint::Unknown;
+        return ConnectionShardPreference::Unknown;
     };
     if request.replica_state.replica_id < 0 {
-        return PreferredShardHint::Any;
+        return ConnectionShardPreference::Any;
     }
     if request.session_epoch != FULL {
-        return PreferredShardHint::Unknown;
+        return ConnectionShardPreference::Unknown;
     }
     let mut owners = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(move |part| {
-            let key = PartitionKey {
+            let key = TopicIdAndPartitionIndex {
                 topic_id: topic.topic_id,
                 partition: PartitionIndex(part.partition),
             };
@@ -49,8 +49,10 @@ pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> PreferredShardHint {
         })
     });
     match owners.next() {
-        Some(first) if owners.all(|owner| owner == first) => PreferredShardHint::Owner(first),
-        _ => PreferredShardHint::Any,
+        Some(first) if owners.all(|owner| owner == first) => {
+            ConnectionShardPreference::Owner(first)
+        }
+        _ => ConnectionShardPreference::Any,
     }
 }
 
@@ -61,7 +63,7 @@ fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
     if key != ApiKey::Fetch.code() || version < VERSION_MIN {
         return None;
     }
-    let mut decoder = Decoder::new(frame);
+    let mut decoder = WireDecoder::new(frame);
     let header_version = ApiKey::Fetch.spec().request_header_version(version);
     RequestHeader::decode(&mut decoder, header_version).ok()?;
     FetchRequest::decode(&mut decoder, version).ok()
@@ -71,13 +73,13 @@ fn fetch_in(frame: &Bytes) -> Option<FetchRequest<'_>> {
 mod tests {
     use protocol::ids::Uuid;
     use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, ReplicaState};
-    use protocol::wire::Encoder;
+    use protocol::wire::WireEncoder;
 
     use super::*;
 
     const SHARDS: usize = 2;
 
-    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> PreferredShardHint {
+    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ConnectionShardPreference {
         let part = |partition: &i32| FetchPartition {
             partition: *partition,
             ..Default::default()
@@ -100,7 +102,7 @@ mod tests {
             request_api_version: VERSION_MIN,
             ..Default::default()
         };
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         header.encode(&mut encoder, 2).unwrap();
         request.encode(&mut encoder, VERSION_MIN).unwrap();
         shard_affinity_of(&encoder.finish().bytes.into(), SHARDS)
@@ -108,19 +110,22 @@ mod tests {
 
     #[test]
     fn a_followers_connection_belongs_to_the_owner_of_all_its_partitions() {
-        let (PreferredShardHint::Owner(even), PreferredShardHint::Owner(odd)) =
+        let (ConnectionShardPreference::Owner(even), ConnectionShardPreference::Owner(odd)) =
             (fetch(2, FULL, &[0]), fetch(2, FULL, &[1]))
         else {
             panic!("one partition has one owner");
         };
         assert_ne!(even, odd);
-        assert_eq!(fetch(2, FULL, &[0, 4, 2]), PreferredShardHint::Owner(even));
-        assert_eq!(fetch(2, FULL, &[0, 1]), PreferredShardHint::Any);
-        assert_eq!(fetch(2, FULL, &[]), PreferredShardHint::Any);
+        assert_eq!(
+            fetch(2, FULL, &[0, 4, 2]),
+            ConnectionShardPreference::Owner(even)
+        );
+        assert_eq!(fetch(2, FULL, &[0, 1]), ConnectionShardPreference::Any);
+        assert_eq!(fetch(2, FULL, &[]), ConnectionShardPreference::Any);
         for session_epoch in [FULL, -1, 5] {
             assert_eq!(
                 fetch(-1, session_epoch, &[0]),
-                PreferredShardHint::Any,
+                ConnectionShardPreference::Any,
                 "a consumer"
             );
         }
@@ -130,21 +135,21 @@ mod tests {
     fn other_requests_do_not_show_where_a_connection_belongs() {
         assert_eq!(
             fetch(2, 5, &[0]),
-            PreferredShardHint::Unknown,
+            ConnectionShardPreference::Unknown,
             "part of a session"
         );
         let api_versions = Bytes::from_static(&[0, 18, 0, 3, 0, 0, 0, 1]);
         assert_eq!(
             shard_affinity_of(&api_versions, SHARDS),
-            PreferredShardHint::Unknown
+            ConnectionShardPreference::Unknown
         );
         assert_eq!(
             shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), SHARDS),
-            PreferredShardHint::Unknown
+            ConnectionShardPreference::Unknown
         );
         assert_eq!(
             shard_affinity_of(&Bytes::new(), SHARDS),
-            PreferredShardHint::Unknown
+            ConnectionShardPreference::Unknown
         );
     }
 }

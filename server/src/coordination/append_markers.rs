@@ -16,8 +16,8 @@ use protocol::ids::PartitionIndex;
 use crate::clock;
 use crate::coordination::ShardCoordinators;
 use crate::coordination::driver::on_replicated;
-use crate::partition::PartitionKey;
-use crate::partition::result_collector::ResultCollector;
+use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -31,9 +31,9 @@ pub struct TxnMarker {
 }
 
 /// Appends markers to the partitions of one shard. Returns an error code for each.
-struct AppendTxnMarkers {
+struct AppendTxnMarkersShardRequest {
     deadline: Instant,
-    markers: Vec<(TxnMarker, PartitionKey)>,
+    markers: Vec<(TxnMarker, TopicIdAndPartitionIndex)>,
 }
 
 /// Appends markers, each to the partition of a topic with this name, and waits for all in-sync
@@ -51,7 +51,7 @@ pub async fn write<'a>(
         match known.filter(|known| known.partition(partition).is_some()) {
             None => scatter.add_result(ErrorCode::UnknownTopicOrPartition),
             Some(known) => {
-                let key = PartitionKey {
+                let key = TopicIdAndPartitionIndex {
                     topic_id: known.id,
                     partition,
                 };
@@ -59,15 +59,16 @@ pub async fn write<'a>(
             }
         }
     }
-    let shard_request = |markers| AppendTxnMarkers { deadline, markers };
+    let shard_request = |markers| AppendTxnMarkersShardRequest { deadline, markers };
     scatter.gather(shard, shard_request).await
 }
 
-impl ShardRequest for AppendTxnMarkers {
+impl ShardRequest for AppendTxnMarkersShardRequest {
     type Response = Vec<ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
-        let gather = ResultCollector::new(self.markers.len(), |errors| done.put(errors));
+        let gather =
+            PerPartitionResultCollector::new(self.markers.len(), |errors| done.put(errors));
         for (slot, (marker, key)) in self.markers.into_iter().enumerate() {
             let hosted = shard.hosted(&key);
             match hosted.and_then(|it| it.require_in_sync().map(|()| it)) {

@@ -10,17 +10,17 @@ use std::rc::Rc;
 
 use protocol::api::ApiKey;
 use protocol::ids::BrokerId;
-use protocol::wire::{EncodeError, Encoder};
+use protocol::wire::{EncodeError, WireEncoder};
 
 use crate::inter_broker::broker_connection::{
-    BrokerConnectionError, ResponseFrame, VersionedConnection,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
 };
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::shard::Shard;
 
 /// Why a request to another broker got no response.
 #[derive(Debug, thiserror::Error)]
-pub enum CoordinatorRequestError {
+pub enum CoordinatorToBrokerRequestError {
     /// The broker has left the cluster, or has no listener for brokers.
     #[error("its address is unknown")]
     Unknown,
@@ -33,13 +33,13 @@ pub enum CoordinatorRequestError {
 
 /// The connections of one shard's coordinators, by broker and API.
 #[derive(Default)]
-pub struct CoordinatorConnections {
-    connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<VersionedConnection>>>,
+pub struct CoordinatorToBrokerConnections {
+    connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<BrokerConnectionWithApiVersions>>>,
     /// Brokers whose last request failed.
     failing: RefCell<HashSet<BrokerId>>,
 }
 
-impl CoordinatorConnections {
+impl CoordinatorToBrokerConnections {
     /// Sends a request, and waits for the response up to `request.timeout.ms`. The first failure of a
     /// broker is logged.
     pub async fn send_request(
@@ -47,13 +47,13 @@ impl CoordinatorConnections {
         shard: &Shard,
         broker: BrokerId,
         (api, version): (ApiKey, i16),
-        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<ResponseFrame, CoordinatorRequestError> {
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<UndecodedInterBrokerResponse, CoordinatorToBrokerRequestError> {
         let response = self
             .try_send_request(shard, broker, (api, version), encode)
             .await;
         match &response {
-            Ok(_) | Err(CoordinatorRequestError::Unsupported(..)) => {
+            Ok(_) | Err(CoordinatorToBrokerRequestError::Unsupported(..)) => {
                 self.failing.borrow_mut().remove(&broker);
             }
             Err(error) => {
@@ -75,15 +75,16 @@ impl CoordinatorConnections {
         shard: &Shard,
         broker: BrokerId,
         (api, version): (ApiKey, i16),
-        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<ResponseFrame, CoordinatorRequestError> {
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<UndecodedInterBrokerResponse, CoordinatorToBrokerRequestError> {
         let known = self.connected.borrow().get(&(broker, api)).cloned();
         let peer = match known.filter(|peer| !peer.connection.is_closed()) {
             Some(peer) => peer,
             None => {
                 let endpoint =
-                    endpoint_of(shard, broker).ok_or(CoordinatorRequestError::Unknown)?;
-                let peer = Rc::new(VersionedConnection::open(&shard.node, &endpoint).await?);
+                    endpoint_of(shard, broker).ok_or(CoordinatorToBrokerRequestError::Unknown)?;
+                let peer =
+                    Rc::new(BrokerConnectionWithApiVersions::open(&shard.node, &endpoint).await?);
                 // Concurrent requests may each open a connection. The last one is kept.
                 let mut connected = self.connected.borrow_mut();
                 connected.insert((broker, api), peer.clone());
@@ -92,7 +93,7 @@ impl CoordinatorConnections {
         };
         let supported = peer.versions_of(api);
         if !supported.is_some_and(|versions| versions.contains(&version)) {
-            return Err(CoordinatorRequestError::Unsupported(api, version));
+            return Err(CoordinatorToBrokerRequestError::Unsupported(api, version));
         }
         let pending = peer.connection.send_request(api, version, encode)?;
         Ok(pending.response(shard.config.request_timeout).await?)

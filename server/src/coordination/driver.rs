@@ -16,7 +16,7 @@ use coordinator::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorWriteId,
     ProducerIdAndEpoch,
 };
-use coordinator::time::{CoordinatorTime, ElapsedMs};
+use coordinator::time::{CoordinatorMonotonicMs, CoordinatorTime};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
 use protocol::batch::control::TransactionResult;
@@ -25,15 +25,15 @@ use protocol::ids::Offset;
 use ring::event::{LocalNotify, first_of};
 
 use super::encode_batch::batch_of;
-use super::{CoordinatorResult, ShardCoordinator, load};
+use super::{CoordinatorResult, HostedCoordinatorStateMachine, load};
 use crate::clock;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::partition::result_collector::ResultCollector;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
 use crate::shard::Shard;
 
 /// The state machine of one partition with its queue of events.
-pub struct CoordinatorDriver<C: ShardCoordinator> {
+pub struct CoordinatorDriver<C: HostedCoordinatorStateMachine> {
     /// The shard that owns the partition.
     pub shard: Rc<Shard>,
     pub partition: Rc<Partition>,
@@ -50,7 +50,7 @@ pub struct CoordinatorDriver<C: ShardCoordinator> {
     began: Instant,
 }
 
-struct CoordinatorDriverState<C: ShardCoordinator> {
+struct CoordinatorDriverState<C: HostedCoordinatorStateMachine> {
     machine: C,
     stage: CoordinatorLifecycle,
     waiting: HashMap<CoordinatorRequestId, CoordinatorResponseSlot<C>>,
@@ -59,7 +59,7 @@ struct CoordinatorDriverState<C: ShardCoordinator> {
 }
 
 /// Where the response to a request goes.
-type CoordinatorResponseSlot<C> = (Rc<ResultCollector<CoordinatorResult<C>>>, usize);
+type CoordinatorResponseSlot<C> = (Rc<PerPartitionResultCollector<CoordinatorResult<C>>>, usize);
 
 /// The states of a driver, in this order. A failed driver can only end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,7 +80,7 @@ enum CoordinatorLifecycle {
 type CoordinatorEffectReporter<C> =
     Box<dyn FnOnce(&mut C, CoordinatorTime, &mut Vec<CoordinatorAction<C>>)>;
 
-enum CoordinatorEvent<C: ShardCoordinator> {
+enum CoordinatorEvent<C: HostedCoordinatorStateMachine> {
     Loaded,
     /// The origin is used for appends in a producer's transaction.
     Request(CoordinatorRequestId, C::Request, AppendOrigin),
@@ -91,7 +91,7 @@ enum CoordinatorEvent<C: ShardCoordinator> {
     End,
 }
 
-impl<C: ShardCoordinator> CoordinatorDriver<C> {
+impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
     /// Starts a driver, which replays its partition.
     pub fn begin(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Rc<CoordinatorDriver<C>> {
         let driver = Rc::new(CoordinatorDriver {
@@ -120,7 +120,7 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
         self: &Rc<Self>,
         request: C::Request,
         origin: AppendOrigin,
-        gather: Rc<ResultCollector<CoordinatorResult<C>>>,
+        gather: Rc<PerPartitionResultCollector<CoordinatorResult<C>>>,
         slot: usize,
     ) {
         let mut state = self.state.borrow_mut();
@@ -239,7 +239,7 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
         let elapsed = ring::timer::now().duration_since(self.began);
         CoordinatorTime {
             wall: clock::now_ms(),
-            elapsed: ElapsedMs(elapsed.as_millis() as i64),
+            elapsed: CoordinatorMonotonicMs(elapsed.as_millis() as i64),
         }
     }
 
@@ -324,7 +324,7 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
 
     /// Clients see only that the coordinator is not available.
     fn log_append(&self, result: Result<Offset, ErrorCode>) {
-        static FAILURES: LogLineLimiter = LogLineLimiter::few();
+        static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
         match result {
             Ok(_) | Err(ErrorCode::NotLeaderOrFollower) => tracing::debug!(
                 partition = %self.partition.name(),
@@ -391,7 +391,7 @@ pub(super) fn on_replicated(
     DelayedProduce {
         acks: Acks::All,
         deadline,
-        gather: ResultCollector::new(1, done),
+        gather: PerPartitionResultCollector::new(1, done),
         slot: 0,
     }
 }

@@ -5,24 +5,27 @@ use std::rc::Rc;
 use controller::topic_name::CONSUMER_OFFSETS;
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::GroupCoordinatorSettings;
-use coordinator::group::logged_events::GroupLogEvent;
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::logged_events::GroupRebalanceLogMessage;
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use coordinator::transaction::TxnTopicPartition;
 use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
 
 use super::internal_topic::partition_of;
 use super::{
-    CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDrivers, ShardCoordinator,
-    call_coordinator, call_coordinator_as, call_coordinators, transactions,
+    CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
+    HostedCoordinatorStateMachine, call_coordinator, call_coordinator_as, call_coordinators,
+    transactions,
 };
 use crate::coordination::ShardCoordinators;
-use crate::coordination::transactional_append::{BeginTxnVerification, ProduceTransaction};
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Partition, PartitionKey};
+use crate::coordination::transactional_append::{
+    BeginTxnVerificationShardRequest, ProduceRequestTxnIdentity,
+};
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::{STEPS_MAX, Shard};
 
-impl ShardCoordinator for GroupCoordinator {
+impl HostedCoordinatorStateMachine for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;
 
     fn new(shard: &Shard, _partition: &Partition) -> Self {
@@ -39,7 +42,7 @@ impl ShardCoordinator for GroupCoordinator {
         })
     }
 
-    fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self> {
+    fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self> {
         &ShardCoordinators::of(shard).groups
     }
 
@@ -50,7 +53,7 @@ impl ShardCoordinator for GroupCoordinator {
         }
     }
 
-    fn carry_out(_driver: &Rc<CoordinatorDriver<Self>>, report: GroupLogEvent) {
+    fn carry_out(_driver: &Rc<CoordinatorDriver<Self>>, report: GroupRebalanceLogMessage) {
         super::rebalance_logging::log(&report);
     }
 }
@@ -59,8 +62,8 @@ impl ShardCoordinator for GroupCoordinator {
 pub async fn send_request(
     shard: &Rc<Shard>,
     group: &str,
-    request: GroupRequest,
-) -> Result<GroupResponse, ErrorCode> {
+    request: GroupCoordinatorRequest,
+) -> Result<GroupCoordinatorResponse, ErrorCode> {
     if let Some(rejection) = request.rejection() {
         return Err(rejection);
     }
@@ -73,9 +76,9 @@ pub async fn send_request(
 pub async fn send_in_transaction(
     shard: &Rc<Shard>,
     group: &str,
-    request: GroupRequest,
-    transaction: &ProduceTransaction,
-) -> Result<GroupResponse, ErrorCode> {
+    request: GroupCoordinatorRequest,
+    transaction: &ProduceRequestTxnIdentity,
+) -> Result<GroupCoordinatorResponse, ErrorCode> {
     if let Some(rejection) = request.rejection() {
         return Err(rejection);
     }
@@ -87,14 +90,14 @@ pub async fn send_in_transaction(
 
 async fn verified_origin(
     shard: &Rc<Shard>,
-    key: PartitionKey,
-    transaction: &ProduceTransaction,
+    key: TopicIdAndPartitionIndex,
+    transaction: &ProduceRequestTxnIdentity,
 ) -> Result<AppendOrigin, ErrorCode> {
     if !shard.live().transactions.partition_verification_enable {
         return Ok(AppendOrigin::Coordinator);
     }
     let producer = transaction.producer;
-    let begin = BeginTxnVerification { key, producer };
+    let begin = BeginTxnVerificationShardRequest { key, producer };
     let guard = shard.send_request(shard.owner(&key), begin).await?;
     if guard.is_some() {
         let offsets = TxnTopicPartition {
@@ -123,8 +126,8 @@ fn committer_error(error: ErrorCode) -> ErrorCode {
 pub async fn send_to_each(
     shard: &Rc<Shard>,
     ids: Vec<String>,
-    request: impl Fn(String) -> GroupRequest,
-) -> Vec<(String, Result<GroupResponse, ErrorCode>)> {
+    request: impl Fn(String) -> GroupCoordinatorRequest,
+) -> Vec<(String, Result<GroupCoordinatorResponse, ErrorCode>)> {
     let Some(first) = ids.first() else {
         return Vec::new();
     };
@@ -143,8 +146,8 @@ pub async fn send_to_each(
 /// Deletes the offsets that this shard's groups committed for deleted topics.
 pub fn topics_deleted(shard: &Shard, topics: &[String]) {
     for driver in ShardCoordinators::of(shard).groups.all() {
-        let ignored = ResultCollector::new(1, |_| {});
-        let request = GroupRequest::TopicsDeleted(topics.to_vec());
+        let ignored = PerPartitionResultCollector::new(1, |_| {});
+        let request = GroupCoordinatorRequest::TopicsDeleted(topics.to_vec());
         driver.call_coordinator(request, AppendOrigin::Coordinator, ignored, 0);
     }
 }

@@ -11,17 +11,21 @@ use protocol::ids::{BrokerId, PartitionIndex};
 
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::metadata_mode::MetadataMode;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Returns the partition of `topic` for a group or a transactional id, or NOT_COORDINATOR if the
 /// topic does not exist.
-pub fn partition_of(shard: &Shard, topic: &str, key: &str) -> Result<PartitionKey, ErrorCode> {
+pub fn partition_of(
+    shard: &Shard,
+    topic: &str,
+    key: &str,
+) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
     let image = shard.image();
     let topic = image.topic(topic).ok_or(ErrorCode::NotCoordinator)?;
     let count = image.hashed_partitions(&topic.name);
     let count = count.unwrap_or(topic.partitions.len()) as u32;
-    Ok(PartitionKey {
+    Ok(TopicIdAndPartitionIndex {
         topic_id: topic.id,
         partition: PartitionIndex((hash(key) % count) as i32),
     })
@@ -44,12 +48,12 @@ pub fn leader_of(
 }
 
 /// Returns all partitions of `topic`; none if it does not exist.
-pub fn partitions(shard: &Shard, topic: &str) -> Vec<PartitionKey> {
+pub fn partitions(shard: &Shard, topic: &str) -> Vec<TopicIdAndPartitionIndex> {
     let image = shard.image();
     let topics = image.topic(topic).into_iter();
     let keys = topics.flat_map(|topic| {
         let indexes = topic.partitions.keys().copied();
-        indexes.map(|partition| PartitionKey {
+        indexes.map(|partition| TopicIdAndPartitionIndex {
             topic_id: topic.id,
             partition,
         })

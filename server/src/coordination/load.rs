@@ -8,14 +8,14 @@
 use std::io;
 use std::rc::Rc;
 
-use coordinator::state_machine::{ProducerIdAndEpoch, ReplayedBatchInfo};
-use engine::{LogReadPlan, LogReadRange, TopicPartition};
+use coordinator::state_machine::{CoordinatorReplayBatchMetadata, ProducerIdAndEpoch};
+use engine::{LogReadRange, ReadyOrPendingLogRead, TopicPartition};
 use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchView};
 use protocol::ids::{Offset, TimestampMs};
-use protocol::legacy_record_set::{self, LegacyEntryIter};
+use protocol::legacy_record_set::{self, LegacyRecordSetEntryIter};
 
-use super::{CoordinatorDriver, ShardCoordinator};
+use super::{CoordinatorDriver, HostedCoordinatorStateMachine};
 
 /// The size of a chunk. A larger batch is read whole.
 const CHUNK_BYTES: u32 = 128 << 10;
@@ -40,7 +40,7 @@ fn damaged(offset: Offset, reason: impl ToString) -> CoordinatorLoadError {
 
 /// Replays the log into the driver's machine, unless the driver ends before. Returns the number of
 /// records.
-pub async fn replay<C: ShardCoordinator>(
+pub async fn replay<C: HostedCoordinatorStateMachine>(
     driver: &Rc<CoordinatorDriver<C>>,
 ) -> Result<u64, CoordinatorLoadError> {
     let mut loading = CoordinatorLoader {
@@ -52,8 +52,8 @@ pub async fn replay<C: ShardCoordinator>(
     };
     while let Some(read) = loading.plan()? {
         let slice = match read {
-            LogReadPlan::Ready(slice) => slice,
-            LogReadPlan::Pending(plan) => plan.run().await?,
+            ReadyOrPendingLogRead::Ready(slice) => slice,
+            ReadyOrPendingLogRead::Pending(plan) => plan.run().await?,
         };
         if slice.is_empty() {
             // The records were removed by compaction. New ones may have been appended since.
@@ -67,7 +67,7 @@ pub async fn replay<C: ShardCoordinator>(
     Ok(loading.records)
 }
 
-struct CoordinatorLoader<'a, C: ShardCoordinator> {
+struct CoordinatorLoader<'a, C: HostedCoordinatorStateMachine> {
     driver: &'a CoordinatorDriver<C>,
     next: Offset,
     /// The end of the log when the current read was planned.
@@ -76,9 +76,9 @@ struct CoordinatorLoader<'a, C: ShardCoordinator> {
     scratch: Vec<u8>,
 }
 
-impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
+impl<C: HostedCoordinatorStateMachine> CoordinatorLoader<'_, C> {
     /// Returns the next read, or `None` at the end of the log.
-    fn plan(&mut self) -> Result<Option<LogReadPlan>, CoordinatorLoadError> {
+    fn plan(&mut self) -> Result<Option<ReadyOrPendingLogRead>, CoordinatorLoadError> {
         if self.driver.has_ended() {
             return Ok(None);
         }
@@ -132,7 +132,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
             id: header.producer_id,
             epoch: header.producer_epoch,
         };
-        let origin = ReplayedBatchInfo {
+        let origin = CoordinatorReplayBatchMetadata {
             producer: header.attributes.is_transactional().then_some(producer),
             timestamp: header.max_timestamp,
         };
@@ -158,14 +158,14 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
     /// Replays a message of formats 0 and 1, which an adopted log may contain. Returns its size, or
     /// `None` if it is incomplete.
     fn replay_old(&mut self, bytes: &[u8]) -> Result<Option<usize>, CoordinatorLoadError> {
-        let mut entries = LegacyEntryIter::new(bytes);
+        let mut entries = LegacyRecordSetEntryIter::new(bytes);
         let Some(Ok(_)) = entries.next() else {
             return Ok(None);
         };
         let size = entries.position();
         let mut last = self.next;
         let mut each = |record: legacy_record_set::LegacyRecord<'_>| {
-            let origin = ReplayedBatchInfo {
+            let origin = CoordinatorReplayBatchMetadata {
                 producer: None,
                 timestamp: record.timestamp.unwrap_or(TimestampMs::NONE),
             };
@@ -182,7 +182,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
     /// A record that cannot be decoded is skipped, as in Kafka.
     fn replay_record(
         &self,
-        origin: &ReplayedBatchInfo,
+        origin: &CoordinatorReplayBatchMetadata,
         offset: Offset,
         key: Option<&[u8]>,
         value: Option<&[u8]>,

@@ -2,15 +2,17 @@
 
 use std::mem::discriminant;
 
-use coordinator::group::logged_events::{GroupLogEvent, RebalanceCauseKind, RebalanceEvent};
+use coordinator::group::logged_events::{
+    GroupRebalanceLogMessage, RebalanceCauseKind, RebalanceEvent,
+};
 
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 
 /// A group that cannot become stable rebalances as fast as its members rejoin.
-static LINES: LogLineLimiter = LogLineLimiter::new(1000, 10);
+static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 10);
 
-pub fn log(report: &GroupLogEvent) {
+pub fn log(report: &GroupRebalanceLogMessage) {
     let (what, cause) = match &report.event {
         RebalanceEvent::Rebalance(cause) => ("a group begins to rebalance", Some(cause)),
         RebalanceEvent::Removed(cause) => (
@@ -25,13 +27,13 @@ pub fn log(report: &GroupLogEvent) {
     let Some(more) = LINES.due(subject) else {
         return;
     };
-    let (group, generation) = (QuotedText(&report.group), report.generation);
+    let (group, generation) = (QuotedTextForLogging(&report.group), report.generation);
     match (cause, &report.event) {
         (Some(cause), _) => tracing::info!(
             %group,
             generation,
-            member = %QuotedText(&cause.member),
-            client_reason = cause.client_reason.as_deref().map(|it| tracing::field::display(QuotedText(it))),
+            member = %QuotedTextForLogging(&cause.member),
+            client_reason = cause.client_reason.as_deref().map(|it| tracing::field::display(QuotedTextForLogging(it))),
             "{what}, because {}{more}",
             reason(cause.kind)
         ),

@@ -15,7 +15,7 @@ use protocol::messages::add_partitions_to_txn::{
 };
 
 use super::ShardCoordinators;
-use super::broker_connections::CoordinatorRequestError;
+use super::broker_connections::CoordinatorToBrokerRequestError;
 use crate::config::request_versions::ADD_PARTITIONS_TO_TXN;
 use crate::inter_broker::broker_connection::error_of;
 use crate::shard::Shard;
@@ -35,7 +35,7 @@ pub async fn send_request(
     let received = match peers.send_request(shard, coordinator, api, encode).await {
         Ok(received) => received,
         // As in Kafka, transactions are not verified until the coordinator is upgraded.
-        Err(CoordinatorRequestError::Unsupported(..)) => return Ok(Vec::new()),
+        Err(CoordinatorToBrokerRequestError::Unsupported(..)) => return Ok(Vec::new()),
         Err(_) => return Err(ErrorCode::CoordinatorNotAvailable),
     };
     let response = received.decode(AddPartitionsToTxnResponse::decode);

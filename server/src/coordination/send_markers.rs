@@ -16,7 +16,7 @@ use super::ShardCoordinators;
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
 use crate::config::request_versions::WRITE_TXN_MARKERS;
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 
 /// Writes markers. Returns the error code of each partition, in any order.
@@ -123,7 +123,7 @@ fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {
         ErrorCode::None => {}
         // Every election causes this for a moment, so it is no warning.
         ErrorCode::NotLeaderOrFollower => {
-            static LINES: LogLineLimiter = LogLineLimiter::few();
+            static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
             if let Some(more) = LINES.due(partition.to_string()) {
                 tracing::info!(
                     %partition,
@@ -147,7 +147,7 @@ fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {
             );
         }
         error => {
-            static LINES: LogLineLimiter = LogLineLimiter::few();
+            static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
             if let Some(more) = LINES.due((partition.to_string(), error)) {
                 tracing::warn!(
                     %partition,

@@ -6,8 +6,8 @@ use controller::image::PartitionImage as Assignment;
 use controller::record::{PartitionRecord, TopicRecord};
 use controller::{MetadataImage, MetadataRecord};
 use coordinator::group::request::{
-    GroupRequest, GroupResponse, JoinGroupInput, OffsetCommitInput, OffsetFetchInput,
-    TxnOffsetCommitInput,
+    GroupCoordinatorRequest, GroupCoordinatorResponse, JoinGroupRequestWithClient,
+    OffsetCommitWithSizeLimit, SingleGroupOffsetFetchRequest, TxnOffsetCommitWithSizeLimit,
 };
 use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::TopicPartition;
@@ -24,8 +24,8 @@ use protocol::messages::txn_offset_commit::{
 use super::append_markers::TxnMarker;
 use super::*;
 use crate::config::ServerConfig;
-use crate::directories::StandaloneDirectoryOpener;
-use crate::node::Node;
+use crate::directories::StandaloneLogDirOpener;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
 use crate::partition::OpenPartitionArgs;
 use crate::shard::messaging::ShardOutbox;
@@ -34,13 +34,13 @@ use crate::shard::{METADATA_SHARD, ShardId};
 
 const ME: BrokerId = BrokerId(0);
 const OTHER: BrokerId = BrokerId(1);
-const KEY: PartitionKey = PartitionKey {
+const KEY: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
     topic_id: Uuid([1; 16]),
     partition: PartitionIndex(0),
 };
 
 /// The only partition of the topic `t`.
-const RECORDS: PartitionKey = PartitionKey {
+const RECORDS: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
     topic_id: Uuid([2; 16]),
     partition: PartitionIndex(0),
 };
@@ -65,7 +65,9 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
     ];
     let config = ServerConfig::local(settings).unwrap();
     let mut image = MetadataImage::new("cluster");
-    for (name, PartitionKey { topic_id, .. }) in [(GroupCoordinator::TOPIC, KEY), ("t", RECORDS)] {
+    for (name, TopicIdAndPartitionIndex { topic_id, .. }) in
+        [(GroupCoordinator::TOPIC, KEY), ("t", RECORDS)]
+    {
         let topic = MetadataRecord::Topic(TopicRecord {
             name: name.into(),
             topic_id,
@@ -80,22 +82,27 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
             image.apply(&record).unwrap();
         }
     }
-    let opening = StandaloneDirectoryOpener::begin(&config).unwrap();
+    let opening = StandaloneLogDirOpener::begin(&config).unwrap();
     let directories = opening.finish(&config, &image).unwrap();
     let metadata_mode = MetadataMode::ZooKeeper(ZkBrokerStatus::new(BrokerEpoch(1)));
-    let node = Arc::new(Node::new(config, metadata_mode, directories, &image));
+    let node = Arc::new(SharedNodeState::new(
+        config,
+        metadata_mode,
+        directories,
+        &image,
+    ));
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
         let services = ShardServiceRegistry::default().with(ShardCoordinators::default());
         let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
-        let hooks: &[&dyn RoleChangeHook] = &[&CoordinatorRoleHook];
+        let hooks: &[&dyn ReplicaRoleChangeListener] = &[&CoordinatorLeadershipListener];
         let shard = Shard::new(ShardId(0), node, outbox, Arc::new(image), services, hooks);
         let partition = open(&shard, GroupCoordinator::TOPIC, KEY);
         test(Broker { shard, partition }).await;
     });
 }
 
-fn open(shard: &Rc<Shard>, topic: &str, key: PartitionKey) -> Rc<Partition> {
+fn open(shard: &Rc<Shard>, topic: &str, key: TopicIdAndPartitionIndex) -> Rc<Partition> {
     let settings = shard.node.topic_settings(&shard.image(), topic);
     let name = TopicPartition::new(topic, key.partition);
     let log_config = Arc::new(settings.log.clone());
@@ -118,7 +125,10 @@ impl Broker {
     }
 
     /// Sends the request once the partition is loaded.
-    async fn send_request(&self, request: GroupRequest) -> Result<GroupResponse, ErrorCode> {
+    async fn send_request(
+        &self,
+        request: GroupCoordinatorRequest,
+    ) -> Result<GroupCoordinatorResponse, ErrorCode> {
         loop {
             match groups::send_request(&self.shard, "g", request.clone()).await {
                 Err(ErrorCode::CoordinatorLoadInProgress) => ring::yield_now().await,
@@ -144,15 +154,15 @@ impl Broker {
             }],
             ..Default::default()
         };
-        let commit = OffsetCommitInput {
+        let commit = OffsetCommitWithSizeLimit {
             request,
             batch_bytes_max: None,
         };
         match self
-            .send_request(GroupRequest::Commit(Box::new(commit)))
+            .send_request(GroupCoordinatorRequest::Commit(Box::new(commit)))
             .await
         {
-            Ok(GroupResponse::Commit(response)) => {
+            Ok(GroupCoordinatorResponse::Commit(response)) => {
                 let code = response.topics[0].partitions[0].error_code;
                 ErrorCode::from_code(code).unwrap()
             }
@@ -178,14 +188,14 @@ impl Broker {
             }],
             ..Default::default()
         };
-        let commit = TxnOffsetCommitInput {
+        let commit = TxnOffsetCommitWithSizeLimit {
             request,
             batch_bytes_max: None,
         };
         let committed = self
-            .send_request(GroupRequest::TxnCommit(Box::new(commit)))
+            .send_request(GroupCoordinatorRequest::TxnCommit(Box::new(commit)))
             .await;
-        let Ok(GroupResponse::TxnCommit(response)) = committed else {
+        let Ok(GroupCoordinatorResponse::TxnCommit(response)) = committed else {
             panic!("{committed:?}")
         };
         assert_eq!(response.topics[0].partitions[0].error_code, 0);
@@ -193,13 +203,16 @@ impl Broker {
 
     /// The committed offset of `t`-0.
     async fn committed(&self) -> Result<Option<i64>, ErrorCode> {
-        let fetch = OffsetFetchInput {
+        let fetch = SingleGroupOffsetFetchRequest {
             group: "g".to_owned(),
             topics: None,
             require_stable: false,
         };
-        match self.send_request(GroupRequest::Fetch(fetch)).await? {
-            GroupResponse::Fetch(response) => {
+        match self
+            .send_request(GroupCoordinatorRequest::Fetch(fetch))
+            .await?
+        {
+            GroupCoordinatorResponse::Fetch(response) => {
                 let topic = response.topics.first();
                 Ok(topic.map(|topic| topic.partitions[0].committed_offset))
             }
@@ -218,7 +231,7 @@ fn led_by(leader: BrokerId, epoch: i32, isr: &[BrokerId]) -> Assignment {
     }
 }
 
-fn join() -> GroupRequest {
+fn join() -> GroupCoordinatorRequest {
     let request = JoinGroupRequest {
         group_id: "g".into(),
         session_timeout_ms: 10_000,
@@ -230,7 +243,7 @@ fn join() -> GroupRequest {
         }],
         ..Default::default()
     };
-    GroupRequest::Join(Box::new(JoinGroupInput {
+    GroupCoordinatorRequest::Join(Box::new(JoinGroupRequestWithClient {
         request,
         client_id: "client".to_owned(),
         client_host: "/127.0.0.1".to_owned(),
@@ -279,7 +292,7 @@ fn waiting_members_are_refused_when_the_leadership_moves() {
         broker.elect(ME, 0).await;
         assert_eq!(broker.committed().await, Ok(None));
         let gather = |response: ring::event::OneshotSender<_>| {
-            ResultCollector::new(1, |it| response.send(it))
+            PerPartitionResultCollector::new(1, |it| response.send(it))
         };
         let (response, responded) = ring::event::oneshot();
         let driver = GroupCoordinator::drivers(&broker.shard).of(&KEY).unwrap();
@@ -288,7 +301,7 @@ fn waiting_members_are_refused_when_the_leadership_moves() {
         broker.elect(OTHER, 1).await;
         broker.elect(ME, 2).await;
         let responses: Vec<CoordinatorResult<GroupCoordinator>> = responded.await.unwrap();
-        let [Ok(GroupResponse::Join(rejected))] = &responses[..] else {
+        let [Ok(GroupCoordinatorResponse::Join(rejected))] = &responses[..] else {
             panic!("{responses:?}")
         };
         assert_eq!(rejected.error_code, ErrorCode::NotCoordinator.code());

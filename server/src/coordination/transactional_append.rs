@@ -20,8 +20,8 @@ use protocol::error::ErrorCode;
 
 use crate::clock;
 use crate::coordination::transactions;
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{AppendErrorDetails, AppendOutcome, PartitionKey};
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::{AppendErrorDetails, AppendOutcome, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseAddress, ShardResponseSender};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
@@ -31,7 +31,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 const NO_SEQUENCE: i32 = -1;
 
 /// The transaction of a produce request.
-pub struct ProduceTransaction {
+pub struct ProduceRequestTxnIdentity {
     pub transactional_id: Arc<str>,
     /// The producer in the batches.
     pub producer: ProducerIdAndEpoch,
@@ -39,7 +39,7 @@ pub struct ProduceTransaction {
     pub supports_abortable: bool,
 }
 
-impl ProduceTransaction {
+impl ProduceRequestTxnIdentity {
     /// The error code for the client if the coordinator did not confirm the transaction.
     pub fn client_error(&self, error: ErrorCode) -> ErrorCode {
         match error {
@@ -53,7 +53,7 @@ impl ProduceTransaction {
 }
 
 /// The result of the first attempt to append a batch.
-enum TxnAppendAttempt {
+enum TxnAppendFirstAttemptResult {
     /// The batch was rejected before it was sent to a shard.
     Ended(AppendOutcome),
     /// The batch is being appended. The outcome is among those promised by the shard request with this
@@ -76,13 +76,13 @@ struct TxnAppendShardRequest {
 /// order of the request.
 pub async fn append(
     shard: &Rc<Shard>,
-    transaction: &ProduceTransaction,
+    transaction: &ProduceRequestTxnIdentity,
     scatter: PartitionsByShard<PartitionToAppend, AppendOutcome>,
     mut shard_request: impl FnMut(Vec<PartitionToAppend>) -> AppendShardRequest,
     placed: impl FnOnce(),
 ) -> Vec<AppendOutcome> {
     let mut promised = Vec::new();
-    let attempts = scatter.map_results(TxnAppendAttempt::Ended);
+    let attempts = scatter.map_results(TxnAppendFirstAttemptResult::Ended);
     let attempts = attempts.gather(shard, |partitions| {
         let (outcomes, pending) = shard.promise();
         promised.push(pending);
@@ -98,16 +98,20 @@ pub async fn append(
     let mut again = PartitionsByShard::new(shard.count());
     for (attempt, rejection) in attempts.into_iter().zip(rejections) {
         placed_by.push(match attempt {
-            TxnAppendAttempt::Appending(number) => Some(number),
-            TxnAppendAttempt::Ended(_) | TxnAppendAttempt::Unverified(_) => None,
+            TxnAppendFirstAttemptResult::Appending(number) => Some(number),
+            TxnAppendFirstAttemptResult::Ended(_) | TxnAppendFirstAttemptResult::Unverified(_) => {
+                None
+            }
         });
         match (attempt, rejection) {
-            (TxnAppendAttempt::Appending(_), _) => {}
-            (TxnAppendAttempt::Ended(outcome), _)
-            | (TxnAppendAttempt::Unverified(_), Some(outcome)) => {
+            (TxnAppendFirstAttemptResult::Appending(_), _) => {}
+            (TxnAppendFirstAttemptResult::Ended(outcome), _)
+            | (TxnAppendFirstAttemptResult::Unverified(_), Some(outcome)) => {
                 again.add_result(outcome);
             }
-            (TxnAppendAttempt::Unverified(part), None) => again.add(shard.owner(&part.key), part),
+            (TxnAppendFirstAttemptResult::Unverified(part), None) => {
+                again.add(shard.owner(&part.key), part)
+            }
         }
     }
     let again = again.send_requests(shard, shard_request);
@@ -131,12 +135,12 @@ pub async fn append(
 /// the coordinator rejected it.
 async fn rejections(
     shard: &Rc<Shard>,
-    transaction: &ProduceTransaction,
-    attempts: &[TxnAppendAttempt],
+    transaction: &ProduceRequestTxnIdentity,
+    attempts: &[TxnAppendFirstAttemptResult],
 ) -> Vec<Option<AppendOutcome>> {
     let image = shard.image();
-    let name = |attempt: &TxnAppendAttempt| {
-        let TxnAppendAttempt::Unverified(part) = attempt else {
+    let name = |attempt: &TxnAppendFirstAttemptResult| {
+        let TxnAppendFirstAttemptResult::Unverified(part) = attempt else {
             return None;
         };
         let topic = image.topic_by_id(part.key.topic_id)?;
@@ -151,7 +155,7 @@ async fn rejections(
     }
     let (id, producer) = (&transaction.transactional_id, transaction.producer);
     let verified = transactions::verify(shard, id, producer, names).await;
-    let rejection = |attempt: &TxnAppendAttempt| {
+    let rejection = |attempt: &TxnAppendFirstAttemptResult| {
         let name = name(attempt)?;
         match &verified {
             Err(error) => Some(rejected(transaction, *error)),
@@ -166,7 +170,7 @@ async fn rejections(
 
 /// The outcome for a producer whose transaction the coordinator did not confirm. Transient errors
 /// are returned as one that all clients retry.
-fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome {
+fn rejected(transaction: &ProduceRequestTxnIdentity, error: ErrorCode) -> AppendOutcome {
     let (error, message) = match transaction.client_error(error) {
         ErrorCode::InvalidTxnState => (
             ErrorCode::InvalidTxnState,
@@ -196,21 +200,21 @@ fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome
 }
 
 impl ShardRequest for TxnAppendShardRequest {
-    type Response = Vec<TxnAppendAttempt>;
+    type Response = Vec<TxnAppendFirstAttemptResult>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<TxnAppendAttempt>>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<TxnAppendFirstAttemptResult>>) {
         let mut shard_request = self.partitions;
         let mut attempts = Vec::with_capacity(shard_request.partitions.len());
         let mut verified = Vec::new();
         for part in std::mem::take(&mut shard_request.partitions) {
             attempts.push(match guard_of(shard, &part) {
-                Some(guard) => TxnAppendAttempt::Unverified(PartitionToAppend {
+                Some(guard) => TxnAppendFirstAttemptResult::Unverified(PartitionToAppend {
                     origin: AppendOrigin::Guarded(guard),
                     ..part
                 }),
                 None => {
                     verified.push(part);
-                    TxnAppendAttempt::Appending(self.number)
+                    TxnAppendFirstAttemptResult::Appending(self.number)
                 }
             });
         }
@@ -218,7 +222,8 @@ impl ShardRequest for TxnAppendShardRequest {
         if verified.is_empty() {
             outcomes.put(Vec::new());
         } else {
-            let gather = ResultCollector::new(verified.len(), |values| outcomes.put(values));
+            let gather =
+                PerPartitionResultCollector::new(verified.len(), |values| outcomes.put(values));
             shard_request.partitions = verified;
             shard_request.append(shard, &gather);
         }
@@ -243,12 +248,12 @@ fn guard_of(shard: &Rc<Shard>, part: &PartitionToAppend) -> Option<VerificationG
 
 /// Begins the verification of a producer's transaction on the shard that owns the partition.
 /// Returns its guard, or `None` if the transaction has already written to the partition.
-pub struct BeginTxnVerification {
-    pub key: PartitionKey,
+pub struct BeginTxnVerificationShardRequest {
+    pub key: TopicIdAndPartitionIndex,
     pub producer: ProducerIdAndEpoch,
 }
 
-impl ShardRequest for BeginTxnVerification {
+impl ShardRequest for BeginTxnVerificationShardRequest {
     type Response = Result<Option<VerificationGuard>, ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {

@@ -8,23 +8,25 @@ use controller::topic_name::TRANSACTION_STATE;
 use coordinator::state_machine::ProducerIdAndEpoch;
 pub use coordinator::transaction::TransactionCoordinator as Transactions;
 use coordinator::transaction::{
-    TxnCoordinatorEffect, TxnCoordinatorSettings, TxnRequest, TxnResponse, TxnTopicPartition,
+    TxnCoordinatorEffect, TxnCoordinatorRequest, TxnCoordinatorResponse, TxnCoordinatorSettings,
+    TxnTopicPartition,
 };
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 
 use super::internal_topic::{leader_of, partition_of};
 use super::{
-    CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDrivers, ShardCoordinator,
-    ShardCoordinators, call_coordinator, remote_verification, send_markers,
+    CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
+    HostedCoordinatorStateMachine, ShardCoordinators, call_coordinator, remote_verification,
+    send_markers,
 };
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::producer_ids::ProducerIdManager;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
-impl ShardCoordinator for Transactions {
+impl HostedCoordinatorStateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_STATE;
 
     fn new(shard: &Shard, partition: &Partition) -> Self {
@@ -43,7 +45,7 @@ impl ShardCoordinator for Transactions {
         })
     }
 
-    fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self> {
+    fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self> {
         &ShardCoordinators::of(shard).transactions
     }
 
@@ -70,10 +72,10 @@ impl ShardCoordinator for Transactions {
                 });
             }),
             TxnCoordinatorEffect::TimedOut(id) => {
-                static LINES: LogLineLimiter = LogLineLimiter::new(100, 1);
+                static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
                 if let Some(more) = LINES.due(&id) {
                     tracing::info!(
-                        transactional_id = %QuotedText(&id),
+                        transactional_id = %QuotedTextForLogging(&id),
                         "aborting a transaction that has exceeded its transaction.timeout.ms{more}"
                     );
                 }
@@ -90,14 +92,14 @@ fn timeout_ms_max(shard: &Shard) -> i32 {
 pub async fn send_request(
     shard: &Rc<Shard>,
     id: &str,
-    request: TxnRequest,
-) -> Result<TxnResponse, ErrorCode> {
+    request: TxnCoordinatorRequest,
+) -> Result<TxnCoordinatorResponse, ErrorCode> {
     if let Some(rejection) = request.rejection(timeout_ms_max(shard)) {
         return Err(rejection);
     }
     let key = partition_of(shard, TRANSACTION_STATE, id)?;
     match call_coordinator::<Transactions>(shard, key, request).await? {
-        TxnResponse::Rejected(error) => Err(error),
+        TxnCoordinatorResponse::Rejected(error) => Err(error),
         response => Ok(response),
     }
 }
@@ -118,13 +120,13 @@ pub async fn verify(
         return remote_verification::send_request(shard, coordinator, (id, producer), &partitions)
             .await;
     }
-    let request = TxnRequest::VerifyPartitions {
+    let request = TxnCoordinatorRequest::VerifyPartitions {
         transactional_id: id.into(),
         producer,
         partitions,
     };
     match send_request(shard, id, request).await? {
-        TxnResponse::Verified(mut results) => {
+        TxnCoordinatorResponse::Verified(mut results) => {
             results.retain(|(_, error)| *error != ErrorCode::None);
             Ok(results)
         }

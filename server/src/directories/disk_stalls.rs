@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use protocol::ids::Uuid;
-use ring::Disk;
+use ring::FileSystemHandle;
 
 use super::LogDirectories;
 
@@ -17,17 +17,17 @@ const BUSY_MAX: Duration = Duration::from_secs(1);
 
 impl LogDirectories {
     /// The file system of the directory with this id.
-    pub fn disk_of(&self, directory: Uuid) -> Disk {
+    pub fn disk_of(&self, directory: Uuid) -> FileSystemHandle {
         self.disk_at(self.index_of_own(directory))
     }
 
     /// The file system of the directory with this index.
-    pub fn disk_at(&self, n: usize) -> Disk {
+    pub fn disk_at(&self, n: usize) -> FileSystemHandle {
         self.all[n].disk()
     }
 
     /// The ids of the directories that are open, with their file systems.
-    pub fn disks(&self) -> impl Iterator<Item = (Uuid, Disk)> {
+    pub fn disks(&self) -> impl Iterator<Item = (Uuid, FileSystemHandle)> {
         let disks = self.all.iter().map(|directory| directory.disk());
         self.ids.iter().copied().zip(disks)
     }

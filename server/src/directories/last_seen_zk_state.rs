@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use controller::zk_broker::{LastSeenZkState, is_older_copy};
-use controller::zookeeper::MetadataChangeCount;
-use engine::ZooKeeperCheckpoint;
+use controller::zk_broker::{LastSeenZkClusterAndCounter, is_older_copy};
+use controller::zookeeper::BrokerZkChangeCounter;
+use engine::ZkBrokerChangeCountCheckpoint;
 use engine::directory::LogDirectory;
 use engine::log::Log;
 use protocol::ids::BrokerId;
@@ -16,20 +16,20 @@ use crate::logging::repeated;
 pub(super) fn read<'a>(
     directories: impl Iterator<Item = &'a Path>,
     cluster_id: &str,
-) -> Option<LastSeenZkState> {
+) -> Option<LastSeenZkClusterAndCounter> {
     let checkpoints = directories.filter_map(|path| {
-        ZooKeeperCheckpoint::read(path).unwrap_or_else(|error| {
-            let file = path.join(ZooKeeperCheckpoint::FILE);
+        ZkBrokerChangeCountCheckpoint::read(path).unwrap_or_else(|error| {
+            let file = path.join(ZkBrokerChangeCountCheckpoint::FILE);
             tracing::warn!(file = %file.display(), %error, "ignoring a file that cannot be read");
             None
         })
     });
     let own = checkpoints.filter(|checkpoint| checkpoint.cluster_id == cluster_id);
     let latest = own.max_by_key(|checkpoint| checkpoint.change_count)?;
-    Some(LastSeenZkState {
+    Some(LastSeenZkClusterAndCounter {
         cluster_id: latest.cluster_id,
         broker: latest.broker,
-        count: MetadataChangeCount(latest.change_count),
+        count: BrokerZkChangeCounter(latest.change_count),
     })
 }
 
@@ -44,11 +44,13 @@ impl LogDirectories {
         &self,
         cluster_id: &str,
         broker: BrokerId,
-        stored: Option<MetadataChangeCount>,
+        stored: Option<BrokerZkChangeCounter>,
     ) -> Vec<bool> {
         let is_older = |directory: &LogDirectory| {
             // The start has reported a file that cannot be read.
-            let found = ZooKeeperCheckpoint::read(directory.path()).ok().flatten();
+            let found = ZkBrokerChangeCountCheckpoint::read(directory.path())
+                .ok()
+                .flatten();
             let own = found.filter(|it| it.cluster_id == cluster_id && it.broker == broker);
             is_older_copy(own.map(|it| it.change_count), stored.map(|it| it.0))
         };
@@ -63,21 +65,21 @@ impl LogDirectories {
     /// Whether only Kafka, or a version without change counts, has used the directories.
     pub(super) fn have_no_count(&self) -> bool {
         let mut paths = self.all.iter().map(LogDirectory::path);
-        paths.all(|path| matches!(ZooKeeperCheckpoint::read(path), Ok(None)))
+        paths.all(|path| matches!(ZkBrokerChangeCountCheckpoint::read(path), Ok(None)))
     }
 
     /// Writes to the directory with this index, unless it has failed. Returns false after an error, which is logged.
-    pub fn write_last_seen(&self, directory: usize, seen: &LastSeenZkState) -> bool {
+    pub fn write_last_seen(&self, directory: usize, seen: &LastSeenZkClusterAndCounter) -> bool {
         if !self.is_usable(directory) {
             return true;
         }
         let directory = &self.all[directory];
-        let written = directory.write_zookeeper_checkpoint(&ZooKeeperCheckpoint {
+        let written = directory.write_zookeeper_checkpoint(&ZkBrokerChangeCountCheckpoint {
             cluster_id: seen.cluster_id.clone(),
             broker: seen.broker,
             change_count: seen.count.0,
         });
-        let file = directory.path().join(ZooKeeperCheckpoint::FILE);
+        let file = directory.path().join(ZkBrokerChangeCountCheckpoint::FILE);
         if let Err(error) = &written
             && let Some(more) = repeated::due(file.display().to_string())
         {

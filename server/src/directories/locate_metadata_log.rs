@@ -8,7 +8,8 @@ use std::fmt;
 use std::path::PathBuf;
 
 use engine::{
-    DirectoryContents, MetaProperties, MetaPropertiesVersion, MetadataLogStatus, TopicPartition,
+    LogDirectoryContentsSummary, MetaProperties, MetaPropertiesVersion, MetadataLogPresenceOnDisk,
+    TopicPartition,
 };
 use protocol::ids::BrokerId;
 
@@ -17,18 +18,18 @@ const NAMED_MAX: usize = 3;
 
 /// A configured directory and its contents.
 #[derive(Clone, Debug)]
-pub struct ScannedDirectory {
+pub struct ScannedLogDir {
     pub path: PathBuf,
     /// `None` if the path does not exist; an error if it cannot be read.
-    pub contents: Result<Option<DirectoryContents>, String>,
+    pub contents: Result<Option<LogDirectoryContentsSummary>, String>,
 }
 
 /// The configured directories and their contents.
 #[derive(Clone, Debug)]
-pub struct DirectoryScan {
+pub struct LogDirsScanResult {
     pub node: BrokerId,
     /// The directories of `log.dirs`, followed by `metadata.log.dir` if that is not one of them.
-    pub directories: Vec<ScannedDirectory>,
+    pub directories: Vec<ScannedLogDir>,
     /// The number of directories in `log.dirs`.
     pub log_dirs: usize,
     /// The index of `metadata.log.dir`, if it is set.
@@ -48,7 +49,7 @@ pub struct MetadataLogLocation {
 
 /// Why the node does not start. No directory was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DirectoryLayoutError {
+pub enum LogDirLayoutError {
     #[error("{first} and {second} are the same directory: name it once in log.dirs")]
     SameDirectory { first: String, second: String },
     /// A directory would be mistaken for a partition of the other.
@@ -134,35 +135,35 @@ pub enum DirectoryLayoutError {
          cluster: {0}. Nothing was changed. Is a disk not mounted, or a directory missing in \
          log.dirs or metadata.log.dir? If the metadata log is lost, see docs/log_directories.md"
     )]
-    NoMetadataLog(DirectoryContentsSummary),
+    NoMetadataLog(LogDirContentsSummaryText),
     /// Each directory of a ZooKeeper broker has a `meta.properties`.
     #[error(
         "these are the log directories of a ZooKeeper broker, and some of them are missing: {0}. \
          Nothing was changed. Is a disk not mounted? If a directory is new, copy meta.properties \
          into it without the line directory.id"
     )]
-    IncompleteZooKeeperBroker(DirectoryContentsSummary),
+    IncompleteZooKeeperBroker(LogDirContentsSummaryText),
     /// An unreadable directory may belong to a cluster.
     #[error("{0}. A new cluster is created only if all log directories can be read")]
-    Unreadable(DirectoryContentsSummary),
+    Unreadable(LogDirContentsSummaryText),
     /// With a new cluster id the missing directory could never be used again.
     #[error(
         "meta.properties is missing, and the directory with the cluster id may be missing too: \
          {0}. Nothing was changed. Mount its disk, restore the file from a copy, or remove the \
          empty directory from log.dirs for one start"
     )]
-    UnknownCluster(DirectoryContentsSummary),
+    UnknownCluster(LogDirContentsSummaryText),
     /// There are logs of unknown topics, and no `meta.properties`.
     #[error(
         "{0}, but the metadata has none of these logs, so they may belong to another cluster. \
          Nothing was changed in the directory. To use it, move the logs elsewhere"
     )]
-    UnknownLogs(DirectoryContentsSummary),
+    UnknownLogs(LogDirContentsSummaryText),
     /// The topics of a ZooKeeper broker cannot be adopted while a directory is missing.
     #[error("{0}")]
-    Absent(DirectoryContentsSummary),
+    Absent(LogDirContentsSummaryText),
     #[error("no log directory can be used: {0}")]
-    NoneUsable(DirectoryContentsSummary),
+    NoneUsable(LogDirContentsSummaryText),
 }
 
 /// Names the first entries of a list and the number of others.
@@ -175,46 +176,48 @@ pub fn summarize(names: &[String]) -> String {
 
 /// A description of directories for an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirectoryContentsSummary(pub String);
+pub struct LogDirContentsSummaryText(pub String);
 
-impl fmt::Display for DirectoryContentsSummary {
+impl fmt::Display for LogDirContentsSummaryText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl DirectoryScan {
+impl LogDirsScanResult {
     /// Decides where the metadata log is.
-    pub fn decide(&self) -> Result<MetadataLogLocation, DirectoryLayoutError> {
+    pub fn decide(&self) -> Result<MetadataLogLocation, LogDirLayoutError> {
         self.reject_overlaps()?;
         let cluster_id = self.common_cluster_id()?;
-        let with = |files: &'static MetadataLogStatus| {
+        let with = |files: &'static MetadataLogPresenceOnDisk| {
             let directories = self.directories.iter().enumerate();
             directories.filter(move |(_, one)| one.metadata_log() == files)
         };
         for directory in &self.directories {
-            if let MetadataLogStatus::Damaged(reason) = directory.metadata_log() {
-                return Err(DirectoryLayoutError::DamagedMetadataLog(reason.clone()));
+            if let MetadataLogPresenceOnDisk::Damaged(reason) = directory.metadata_log() {
+                return Err(LogDirLayoutError::DamagedMetadataLog(reason.clone()));
             }
         }
-        let mut used = with(&MetadataLogStatus::Used);
+        let mut used = with(&MetadataLogPresenceOnDisk::Used);
         if let Some((metadata, first)) = used.next() {
             return match used.next() {
                 None if cluster_id.is_none() && self.one_may_be_missing() => {
-                    Err(DirectoryLayoutError::UnknownCluster(self.describe()))
+                    Err(LogDirLayoutError::UnknownCluster(self.describe()))
                 }
                 None => Ok(MetadataLogLocation {
                     metadata,
                     cluster_id,
                     is_new: false,
                 }),
-                Some((_, second)) => Err(DirectoryLayoutError::TwoMetadataLogs {
+                Some((_, second)) => Err(LogDirLayoutError::TwoMetadataLogs {
                     first: first.name(),
                     second: second.name(),
                 }),
             };
         }
-        let begun = with(&MetadataLogStatus::Empty).next().map(|(n, _)| n);
+        let begun = with(&MetadataLogPresenceOnDisk::Empty)
+            .next()
+            .map(|(n, _)| n);
         self.refuse_a_lost_metadata_log(begun.is_some())?;
         Ok(MetadataLogLocation {
             metadata: self.metadata_log_dir.or(begun).unwrap_or(0),
@@ -225,33 +228,33 @@ impl DirectoryScan {
 
     pub(super) fn has_zookeeper_identity(&self) -> bool {
         let mut directories = self.directories.iter();
-        directories.any(ScannedDirectory::is_of_zookeeper)
+        directories.any(ScannedLogDir::is_of_zookeeper)
     }
 
     /// Whether a directory is empty or unreadable, as if its disk were not mounted.
     fn one_may_be_missing(&self) -> bool {
-        self.directories.iter().any(ScannedDirectory::is_empty)
+        self.directories.iter().any(ScannedLogDir::is_empty)
             || self.directories.iter().any(|one| one.contents.is_err())
     }
 
     /// Describes the contents of each directory.
-    pub fn describe(&self) -> DirectoryContentsSummary {
-        let all = self.directories.iter().map(ScannedDirectory::describe);
-        DirectoryContentsSummary(all.collect::<Vec<_>>().join("; "))
+    pub fn describe(&self) -> LogDirContentsSummaryText {
+        let all = self.directories.iter().map(ScannedLogDir::describe);
+        LogDirContentsSummaryText(all.collect::<Vec<_>>().join("; "))
     }
 
-    pub(super) fn reject_overlaps(&self) -> Result<(), DirectoryLayoutError> {
+    pub(super) fn reject_overlaps(&self) -> Result<(), LogDirLayoutError> {
         for (n, one) in self.directories.iter().enumerate() {
             for other in &self.directories[n + 1..] {
                 if one.is_same_as(other) {
-                    return Err(DirectoryLayoutError::SameDirectory {
+                    return Err(LogDirLayoutError::SameDirectory {
                         first: one.name(),
                         second: other.name(),
                     });
                 }
                 for (inner, outer) in [(one, other), (other, one)] {
                     if inner.is_like_a_partition_of(outer) {
-                        return Err(DirectoryLayoutError::Nested {
+                        return Err(LogDirLayoutError::Nested {
                             inner: inner.name(),
                             outer: outer.name(),
                         });
@@ -264,14 +267,14 @@ impl DirectoryScan {
 
     /// Returns the cluster id of the directories, which must all belong to one cluster and to this
     /// node.
-    fn common_cluster_id(&self) -> Result<Option<String>, DirectoryLayoutError> {
-        let mut known: Option<(&ScannedDirectory, &str)> = None;
+    fn common_cluster_id(&self) -> Result<Option<String>, LogDirLayoutError> {
+        let mut known: Option<(&ScannedLogDir, &str)> = None;
         for directory in &self.directories {
             let Some(identity) = directory.checked_identity()? else {
                 continue;
             };
             if let Some(found) = identity.node_id.filter(|found| *found != self.node) {
-                return Err(DirectoryLayoutError::OtherNode {
+                return Err(LogDirLayoutError::OtherNode {
                     path: directory.name(),
                     found,
                     cluster: identity.cluster_id.clone().unwrap_or_default(),
@@ -283,7 +286,7 @@ impl DirectoryScan {
             };
             match known {
                 Some((first, first_cluster)) if first_cluster != cluster => {
-                    return Err(DirectoryLayoutError::OtherCluster {
+                    return Err(LogDirLayoutError::OtherCluster {
                         first: first.name(),
                         first_cluster: first_cluster.to_owned(),
                         second: directory.name(),
@@ -299,8 +302,8 @@ impl DirectoryScan {
     /// Checks that there was no metadata log with records. `is_begun` means that an earlier start
     /// was interrupted while it created the log, which explains directories with an identity but no
     /// logs.
-    fn refuse_a_lost_metadata_log(&self, is_begun: bool) -> Result<(), DirectoryLayoutError> {
-        let shows_a_cluster = |directory: &&ScannedDirectory| {
+    fn refuse_a_lost_metadata_log(&self, is_begun: bool) -> Result<(), LogDirLayoutError> {
+        let shows_a_cluster = |directory: &&ScannedLogDir| {
             directory.found().is_some_and(|found| {
                 let was_in_a_cluster =
                     directory.version() == Some(MetaPropertiesVersion::V1) && found.was_used;
@@ -311,24 +314,24 @@ impl DirectoryScan {
         let log_dirs = &self.directories[..self.log_dirs];
         if of_a_cluster.peek().is_none() {
             return match log_dirs.iter().any(|directory| directory.contents.is_err()) {
-                true => Err(DirectoryLayoutError::Unreadable(self.describe())),
+                true => Err(LogDirLayoutError::Unreadable(self.describe())),
                 false => Ok(()),
             };
         }
-        if !of_a_cluster.all(ScannedDirectory::is_of_zookeeper) {
-            return Err(DirectoryLayoutError::NoMetadataLog(self.describe()));
+        if !of_a_cluster.all(ScannedLogDir::is_of_zookeeper) {
+            return Err(LogDirLayoutError::NoMetadataLog(self.describe()));
         }
         if log_dirs.iter().all(|it| it.version().is_some()) {
             return Ok(());
         }
         let found = self.describe();
-        Err(DirectoryLayoutError::IncompleteZooKeeperBroker(found))
+        Err(LogDirLayoutError::IncompleteZooKeeperBroker(found))
     }
 }
 
-impl ScannedDirectory {
+impl ScannedLogDir {
     /// The contents, if the directory exists and can be read.
-    pub fn found(&self) -> Option<&DirectoryContents> {
+    pub fn found(&self) -> Option<&LogDirectoryContentsSummary> {
         self.contents.as_ref().ok()?.as_ref()
     }
 
@@ -338,10 +341,10 @@ impl ScannedDirectory {
     }
 
     /// Like [`Self::identity`], but an invalid file is an error.
-    pub(super) fn checked_identity(&self) -> Result<Option<&MetaProperties>, DirectoryLayoutError> {
+    pub(super) fn checked_identity(&self) -> Result<Option<&MetaProperties>, LogDirLayoutError> {
         let read = self.found().and_then(|found| found.identity.as_ref());
         let read = read.map(Result::as_ref).transpose();
-        read.map_err(|reason| DirectoryLayoutError::DamagedIdentity(reason.clone()))
+        read.map_err(|reason| LogDirLayoutError::DamagedIdentity(reason.clone()))
     }
 
     /// Whether `meta.properties` has the version that brokers with ZooKeeper write.
@@ -352,11 +355,15 @@ impl ScannedDirectory {
     /// Whether the directory can be read and contains nothing of a node.
     pub fn is_empty(&self) -> bool {
         let contents = self.contents.as_ref();
-        contents.is_ok_and(|found| found.as_ref().is_none_or(DirectoryContents::is_empty))
+        contents.is_ok_and(|found| {
+            found
+                .as_ref()
+                .is_none_or(LogDirectoryContentsSummary::is_empty)
+        })
     }
 
     /// Whether both paths refer to one directory.
-    pub fn is_same_as(&self, other: &ScannedDirectory) -> bool {
+    pub fn is_same_as(&self, other: &ScannedLogDir) -> bool {
         self.real_path() == other.real_path()
     }
 
@@ -364,9 +371,9 @@ impl ScannedDirectory {
         Some(self.identity()?.version)
     }
 
-    fn metadata_log(&self) -> &MetadataLogStatus {
+    fn metadata_log(&self) -> &MetadataLogPresenceOnDisk {
         let found = self.found().map(|found| &found.metadata_log);
-        found.unwrap_or(&MetadataLogStatus::None)
+        found.unwrap_or(&MetadataLogPresenceOnDisk::None)
     }
 
     /// The absolute path.
@@ -381,7 +388,7 @@ impl ScannedDirectory {
             .map_or_else(absolute, |found| found.real_path.clone())
     }
 
-    fn is_like_a_partition_of(&self, outer: &ScannedDirectory) -> bool {
+    fn is_like_a_partition_of(&self, outer: &ScannedLogDir) -> bool {
         let path = self.real_path();
         let below = path.strip_prefix(outer.real_path()).ok();
         let first = below.and_then(|below| below.components().next());
@@ -399,7 +406,7 @@ impl ScannedDirectory {
             Ok(Some(found)) => found,
         };
         let mut holds = Vec::new();
-        if found.metadata_log == MetadataLogStatus::Used {
+        if found.metadata_log == MetadataLogPresenceOnDisk::Used {
             holds.push("the metadata log".to_owned());
         }
         if !found.partitions.is_empty() {

@@ -12,7 +12,7 @@ use engine::TopicPartition;
 use protocol::ids::{BrokerId, Uuid};
 
 /// The directories in use, and what the operator configured.
-pub struct PresentDirectories<'a> {
+pub struct MissingLogDirCheckInput<'a> {
     /// The ids of usable directories.
     pub ids: &'a [Uuid],
     /// The partitions that have a log, or a copy of one, in them.
@@ -35,7 +35,7 @@ pub struct ReplicasInMissingDirs {
 pub fn absent(
     image: &MetadataImage,
     node: BrokerId,
-    present: &PresentDirectories<'_>,
+    present: &MissingLogDirCheckInput<'_>,
 ) -> ReplicasInMissingDirs {
     let registered = image.broker(node).map(|broker| broker.log_dirs.as_slice());
     let registered = registered.unwrap_or_default();
@@ -82,7 +82,7 @@ impl ReplicasInMissingDirs {
 mod tests {
     use super::*;
     use controller::record::{MetadataRecord, PartitionRecord, TopicRecord};
-    use controller::standalone_bootstrap::{NodeRegistration, register};
+    use controller::standalone_bootstrap::{StandaloneBrokerRegistration, register};
     use protocol::ids::{BrokerEpoch, PartitionIndex};
 
     const NODE: BrokerId = BrokerId(1);
@@ -93,7 +93,7 @@ mod tests {
     /// Node 1 registered with directories, and has a partition of `t` in each of `replicas`.
     fn image(registered: &[Uuid], replicas: &[Uuid]) -> MetadataImage {
         let mut image = MetadataImage::new("c");
-        let registration = NodeRegistration {
+        let registration = StandaloneBrokerRegistration {
             id: NODE,
             epoch: BrokerEpoch(1),
             incarnation: Uuid([1; 16]),
@@ -220,7 +220,7 @@ mod tests {
         for (n, row) in table.into_iter().enumerate() {
             let logs = row.present.1.iter();
             let logs = logs.map(|index| TopicPartition::new("t", PartitionIndex(*index)));
-            let present = PresentDirectories {
+            let present = MissingLogDirCheckInput {
                 ids: row.present.0,
                 logs: &logs.collect(),
                 one_is_unknown: row.one_is_unknown,

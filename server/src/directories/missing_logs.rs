@@ -22,7 +22,7 @@ const REOPEN_WAIT: Duration = Duration::from_secs(1);
 const REOPEN_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// A log that could not be opened.
-pub(super) struct UnopenedLog {
+pub(super) struct FailedLogOpenRetryState {
     /// The index of its directory.
     directory: usize,
     /// The time of the next attempt.
@@ -33,14 +33,14 @@ pub(super) struct UnopenedLog {
 
 /// The logs that are missing on this node.
 #[derive(Default)]
-pub(super) struct LogsToRetry {
+pub(super) struct FailedLogOpensToRetry {
     /// Logs that could not be opened.
-    unopened: Mutex<HashMap<TopicPartition, UnopenedLog>>,
+    unopened: Mutex<HashMap<TopicPartition, FailedLogOpenRetryState>>,
     /// Logs that could not be created, so no directory has them.
     uncreated: Mutex<HashSet<(TopicPartition, Uuid)>>,
 }
 
-impl LogsToRetry {
+impl FailedLogOpensToRetry {
     /// Returns the directory of a log that could not be opened, and whether the log is to be retried now.
     fn begin_retry_if_due(&self, partition: &TopicPartition) -> Option<(usize, bool)> {
         let mut unopened = self.unopened();
@@ -54,7 +54,7 @@ impl LogsToRetry {
     }
     /// Records that a log in the directory with this index could not be opened.
     pub(super) fn add_unopened(&self, partition: TopicPartition, directory: usize) {
-        let log = UnopenedLog {
+        let log = FailedLogOpenRetryState {
             directory,
             next: Instant::now() + REOPEN_WAIT,
             wait: REOPEN_WAIT * 2,
@@ -98,7 +98,7 @@ impl LogsToRetry {
         here.map(|(partition, _)| partition.clone()).collect()
     }
 
-    fn unopened(&self) -> MutexGuard<'_, HashMap<TopicPartition, UnopenedLog>> {
+    fn unopened(&self) -> MutexGuard<'_, HashMap<TopicPartition, FailedLogOpenRetryState>> {
         self.unopened.lock().expect("lock poisoned")
     }
 

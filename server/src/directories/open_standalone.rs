@@ -17,38 +17,38 @@ use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::log::Log;
 use engine::{
-    DirectoryContents, LogOpenError, MetaProperties, MetaPropertiesVersion, TopicPartition,
-    identity_file,
+    LogDirectoryContentsSummary, LogOpenError, MetaProperties, MetaPropertiesVersion,
+    TopicPartition, identity_file,
 };
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::locate_metadata_log::{
-    DirectoryContentsSummary, DirectoryLayoutError, DirectoryScan, MetadataLogLocation,
-    ScannedDirectory, summarize,
+    LogDirContentsSummaryText, LogDirLayoutError, LogDirsScanResult, MetadataLogLocation,
+    ScannedLogDir, summarize,
 };
-use super::missing_directories::{PresentDirectories, ReplicasInMissingDirs, absent};
-use super::missing_logs::LogsToRetry;
+use super::missing_directories::{MissingLogDirCheckInput, ReplicasInMissingDirs, absent};
+use super::missing_logs::FailedLogOpensToRetry;
 use super::{LogDirectories, LogDirectoriesError, at};
 use crate::clock;
 use crate::config::ServerConfig;
-use crate::config::zk_mode_hints::ZkModeHints;
+use crate::config::zk_mode_hints::SettingsSuggestingZkMode;
 use crate::entropy::random_uuid;
 
 /// Opens the directories of a starting standalone node, before its metadata is known.
-pub struct StandaloneDirectoryOpener {
-    survey: DirectoryScan,
+pub struct StandaloneLogDirOpener {
+    survey: LogDirsScanResult,
     decision: MetadataLogLocation,
     cluster_id: String,
     /// In the order of the scan; `None` if the directory is empty or unusable.
     opened: Vec<Option<LogDirectory>>,
 }
 
-impl StandaloneDirectoryOpener {
+impl StandaloneLogDirOpener {
     /// Reads the contents of all directories, and opens and locks those that are not empty.
-    pub fn begin(config: &ServerConfig) -> Result<StandaloneDirectoryOpener, LogDirectoriesError> {
+    pub fn begin(config: &ServerConfig) -> Result<StandaloneLogDirOpener, LogDirectoriesError> {
         let mut survey = survey(config);
         let decision = survey.decide()?;
-        survey.reject_zk_broker(&decision, &ZkModeHints::of(&config.values))?;
+        survey.reject_zk_broker(&decision, &SettingsSuggestingZkMode::of(&config.values))?;
         let metadata = survey.directories[decision.metadata].name();
         let known = decision.cluster_id.clone();
         let cluster_id = known.unwrap_or_else(|| random_uuid().to_string());
@@ -72,7 +72,7 @@ impl StandaloneDirectoryOpener {
         if decision.metadata < survey.log_dirs {
             survey.directories.truncate(survey.log_dirs);
         }
-        let mut opening = StandaloneDirectoryOpener {
+        let mut opening = StandaloneLogDirOpener {
             opened: survey.directories.iter().map(|_| None).collect(),
             survey,
             decision,
@@ -115,7 +115,7 @@ impl StandaloneDirectoryOpener {
             if self.survey.has_zookeeper_identity() {
                 // Only topics that are found are adopted: those in the missing directory would be
                 // deleted.
-                return Err(DirectoryLayoutError::Absent(what).into());
+                return Err(LogDirLayoutError::Absent(what).into());
             }
             tracing::error!("{what}");
         }
@@ -128,7 +128,7 @@ impl StandaloneDirectoryOpener {
         }
         let for_partitions = &self.opened[..self.survey.log_dirs];
         if for_partitions.iter().all(Option::is_none) {
-            return Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into());
+            return Err(LogDirLayoutError::NoneUsable(self.survey.describe()).into());
         }
         let metadata = self.decision.metadata;
         let others = (0..self.opened.len()).filter(|n| *n != metadata);
@@ -161,7 +161,7 @@ impl StandaloneDirectoryOpener {
             for_partitions,
             incomplete: for_partitions < log_dirs || !absent.is_empty(),
             absent: absent.ids,
-            missing: LogsToRetry::default(),
+            missing: FailedLogOpensToRetry::default(),
             replicas: Default::default(),
             requested: Mutex::default(),
             all: self.opened.into_iter().flatten().collect(),
@@ -219,8 +219,8 @@ impl StandaloneDirectoryOpener {
             if directory.identity().is_none() && !self.decision.is_new {
                 let file = identity_file(directory.path()).display().to_string();
                 if n != self.decision.metadata && of_cluster.is_empty() {
-                    let found = DirectoryContentsSummary(self.survey.directories[n].describe());
-                    return Err(DirectoryLayoutError::UnknownLogs(found).into());
+                    let found = LogDirContentsSummaryText(self.survey.directories[n].describe());
+                    return Err(LogDirLayoutError::UnknownLogs(found).into());
                 }
                 tracing::warn!(
                     %file,
@@ -250,7 +250,7 @@ impl StandaloneDirectoryOpener {
             logs.extend(directory.partitions().unwrap_or_default());
         }
         let ids: Vec<Uuid> = ids.values().copied().collect();
-        let present = PresentDirectories {
+        let present = MissingLogDirCheckInput {
             ids: &ids,
             logs: &logs,
             one_is_unknown: self.opened.iter().any(Option::is_none),
@@ -259,7 +259,7 @@ impl StandaloneDirectoryOpener {
         absent(image, self.survey.node, &present)
     }
 
-    fn describe_absent(&self, absent: &ReplicasInMissingDirs) -> DirectoryContentsSummary {
+    fn describe_absent(&self, absent: &ReplicasInMissingDirs) -> LogDirContentsSummaryText {
         let unused = self.survey.directories.iter().zip(&self.opened);
         let unused = unused.filter(|(_, opened)| opened.is_none());
         let unused: Vec<String> = unused.map(|(one, _)| one.describe()).collect();
@@ -278,7 +278,7 @@ impl StandaloneDirectoryOpener {
                 ids.join(",")
             ),
         };
-        DirectoryContentsSummary(format!(
+        LogDirContentsSummaryText(format!(
             "a log directory is missing, and the partitions in it are offline: {} ({unused}). \
              Mount its disk or name it in log.dirs, and start again. {lost}",
             summarize(&absent.partitions)
@@ -311,10 +311,10 @@ pub(super) fn claim(
 }
 
 /// Reads the contents of every configured directory.
-pub(super) fn survey(config: &ServerConfig) -> DirectoryScan {
-    let look = |path: &Path| ScannedDirectory {
+pub(super) fn survey(config: &ServerConfig) -> LogDirsScanResult {
+    let look = |path: &Path| ScannedLogDir {
         path: path.to_owned(),
-        contents: DirectoryContents::read(path).map_err(|error| error.to_string()),
+        contents: LogDirectoryContentsSummary::read(path).map_err(|error| error.to_string()),
     };
     let mut directories: Vec<_> = config.log_dirs.iter().map(|path| look(path)).collect();
     let metadata_log_dir = config.metadata_log_dir.as_ref().map(|path| {
@@ -325,7 +325,7 @@ pub(super) fn survey(config: &ServerConfig) -> DirectoryScan {
             directories.len() - 1
         })
     });
-    DirectoryScan {
+    LogDirsScanResult {
         node: config.node_id,
         directories,
         log_dirs: config.log_dirs.len(),

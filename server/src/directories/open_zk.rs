@@ -5,29 +5,29 @@
 
 use std::sync::Mutex;
 
-use controller::zk_broker::LastSeenZkState;
+use controller::zk_broker::LastSeenZkClusterAndCounter;
 use engine::directory::{LogDirectory, LogDirectoryError};
-use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogStatus};
+use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogPresenceOnDisk};
 use protocol::ids::BrokerId;
 
 use super::last_seen_zk_state;
-use super::locate_metadata_log::{DirectoryLayoutError, DirectoryScan, ScannedDirectory};
-use super::missing_logs::LogsToRetry;
+use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, ScannedLogDir};
+use super::missing_logs::FailedLogOpensToRetry;
 use super::open_standalone::{claim, survey};
 use super::{LeftoverStandaloneMetadataLog, LogDirectories, LogDirectoriesError};
 use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 
 /// Opens the directories of a starting broker in ZooKeeper mode, before it has an id.
-pub struct ZkDirectoryOpener {
-    survey: DirectoryScan,
+pub struct ZkModeLogDirOpener {
+    survey: LogDirsScanResult,
     /// The id in `meta.properties`.
     found: Option<BrokerId>,
     /// The directories once they are locked.
     locked: Vec<Result<LogDirectory, LogDirectoryError>>,
 }
 
-impl ZkDirectoryOpener {
+impl ZkModeLogDirOpener {
     /// Reads the contents of all directories, and checks that they belong to ZooKeeper's cluster. If it has none,
     /// they must not belong to any.
     pub fn begin(
@@ -37,7 +37,7 @@ impl ZkDirectoryOpener {
         let survey = survey(config);
         let configured = config.zookeeper.as_ref().and_then(|it| it.broker_id);
         let found = survey.identity_in(cluster_id, configured)?;
-        Ok(ZkDirectoryOpener {
+        Ok(ZkModeLogDirOpener {
             survey,
             found,
             locked: Vec::new(),
@@ -70,7 +70,7 @@ impl ZkDirectoryOpener {
     }
 
     /// What the broker last saw in the ZooKeeper of this cluster.
-    pub fn last_seen(&self, cluster_id: &str) -> Option<LastSeenZkState> {
+    pub fn last_seen(&self, cluster_id: &str) -> Option<LastSeenZkClusterAndCounter> {
         let directories = self.survey.directories[..self.survey.log_dirs].iter();
         let existing = directories.filter(|directory| directory.found().is_some());
         last_seen_zk_state::read(existing.map(|directory| &*directory.path), cluster_id)
@@ -87,7 +87,7 @@ impl ZkDirectoryOpener {
         }
         match self.locked.iter().any(Result::is_ok) {
             true => Ok(()),
-            false => Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into()),
+            false => Err(LogDirLayoutError::NoneUsable(self.survey.describe()).into()),
         }
     }
 
@@ -125,7 +125,7 @@ impl ZkDirectoryOpener {
             }
         }
         if all.is_empty() {
-            return Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into());
+            return Err(LogDirLayoutError::NoneUsable(self.survey.describe()).into());
         }
         Ok(LogDirectories {
             ids,
@@ -134,7 +134,7 @@ impl ZkDirectoryOpener {
             for_partitions: all.len(),
             incomplete: all.len() < self.survey.log_dirs,
             absent: Vec::new(),
-            missing: LogsToRetry::default(),
+            missing: FailedLogOpensToRetry::default(),
             replicas: Default::default(),
             requested: Mutex::default(),
             all,
@@ -142,14 +142,14 @@ impl ZkDirectoryOpener {
     }
 }
 
-impl DirectoryScan {
+impl LogDirsScanResult {
     /// Returns the broker id in the directories, which must belong to the cluster, and to the broker
     /// with the configured id if there is one.
     fn identity_in(
         &self,
         cluster_id: Option<&str>,
         configured: Option<BrokerId>,
-    ) -> Result<Option<BrokerId>, DirectoryLayoutError> {
+    ) -> Result<Option<BrokerId>, LogDirLayoutError> {
         self.reject_overlaps()?;
         let mut known = configured;
         // Such a node has kept the id of its cluster, and may return to it.
@@ -160,9 +160,9 @@ impl DirectoryScan {
             };
             let identity = directory.checked_identity()?;
             let is_standalone = identity.is_some_and(|it| it.version == MetaPropertiesVersion::V1)
-                || !matches!(found.metadata_log, MetadataLogStatus::None);
+                || !matches!(found.metadata_log, MetadataLogPresenceOnDisk::None);
             if is_standalone && !was_member {
-                return Err(DirectoryLayoutError::StandaloneNode(directory.name()));
+                return Err(LogDirLayoutError::StandaloneNode(directory.name()));
             }
             let Some(identity) = identity else {
                 continue;
@@ -170,7 +170,7 @@ impl DirectoryScan {
             check_cluster(directory, identity, cluster_id)?;
             match (identity.node_id, known) {
                 (Some(found), Some(node)) if found != node => {
-                    return Err(DirectoryLayoutError::OtherNode {
+                    return Err(LogDirLayoutError::OtherNode {
                         path: directory.name(),
                         found,
                         cluster: cluster_id.unwrap_or("(new)").to_owned(),
@@ -185,22 +185,22 @@ impl DirectoryScan {
 }
 
 fn check_cluster(
-    directory: &ScannedDirectory,
+    directory: &ScannedLogDir,
     identity: &MetaProperties,
     cluster_id: Option<&str>,
-) -> Result<(), DirectoryLayoutError> {
+) -> Result<(), LogDirLayoutError> {
     let Some(found) = identity.cluster_id.clone() else {
         return Ok(());
     };
     let path = directory.name();
     match cluster_id.map(str::to_owned) {
         Some(cluster) if cluster == found => Ok(()),
-        Some(cluster) => Err(DirectoryLayoutError::OtherZooKeeperCluster {
+        Some(cluster) => Err(LogDirLayoutError::OtherZooKeeperCluster {
             path,
             found,
             cluster,
         }),
-        None => Err(DirectoryLayoutError::EmptyZooKeeper { path, found }),
+        None => Err(LogDirLayoutError::EmptyZooKeeper { path, found }),
     }
 }
 
@@ -239,7 +239,7 @@ mod tests {
         assert!(other.to_string().contains(expected), "{other}");
         let empty = survey(&["zk"]).identity_in(None, None).unwrap_err();
         assert!(
-            matches!(empty, DirectoryLayoutError::EmptyZooKeeper { .. }),
+            matches!(empty, LogDirLayoutError::EmptyZooKeeper { .. }),
             "{empty}"
         );
         assert_eq!(survey(&["t-0"]).identity_in(None, None), Ok(None));

@@ -6,20 +6,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{PartitionDirectoryKind, TopicPartition, ZooKeeperCheckpoint};
+use engine::{PartitionDirectoryKind, TopicPartition, ZkBrokerChangeCountCheckpoint};
 
 use super::locate_metadata_log::{
-    DirectoryLayoutError, DirectoryScan, MetadataLogLocation, ScannedDirectory,
+    LogDirLayoutError, LogDirsScanResult, MetadataLogLocation, ScannedLogDir,
 };
-use crate::config::zk_mode_hints::ZkModeHints;
+use crate::config::zk_mode_hints::SettingsSuggestingZkMode;
 
-impl DirectoryScan {
+impl LogDirsScanResult {
     /// Returns an error if the settings or the directories are those of a broker in ZooKeeper mode.
     pub(super) fn reject_zk_broker(
         &self,
         decision: &MetadataLogLocation,
-        signs: &ZkModeHints,
-    ) -> Result<(), DirectoryLayoutError> {
+        signs: &SettingsSuggestingZkMode,
+    ) -> Result<(), LogDirLayoutError> {
         let of_zookeeper = self.directories.iter().find(|it| it.is_of_zookeeper());
         let sign = match (&signs.misspelt_key, of_zookeeper) {
             _ if signs.are_overruled => None,
@@ -38,13 +38,12 @@ impl DirectoryScan {
             }
             (None, _) => None,
         };
-        sign.map_or(Ok(()), |sign| {
-            Err(DirectoryLayoutError::MeantAsMember(sign))
-        })
+        sign.map_or(Ok(()), |sign| Err(LogDirLayoutError::MeantAsMember(sign)))
     }
 
-    fn hint_of_other_brokers(&self, signs: &ZkModeHints) -> Option<String> {
-        let (mut directories, file) = (self.directories.iter(), ZooKeeperCheckpoint::FILE);
+    fn hint_of_other_brokers(&self, signs: &SettingsSuggestingZkMode) -> Option<String> {
+        let (mut directories, file) =
+            (self.directories.iter(), ZkBrokerChangeCountCheckpoint::FILE);
         if directories.any(|one| one.path.join(file).exists()) {
             return Some(format!("chiplog has used it as a member ({file})"));
         }
@@ -57,7 +56,7 @@ impl DirectoryScan {
 
     /// A partition without a log here, although a later one of its topic has one.
     fn partition_elsewhere(&self) -> Option<String> {
-        let found = self.directories.iter().filter_map(ScannedDirectory::found);
+        let found = self.directories.iter().filter_map(ScannedLogDir::found);
         let names = found.flat_map(|found| &found.partitions);
         let mut topics: BTreeMap<_, BTreeSet<i32>> = BTreeMap::new();
         for (log, kind) in names.filter_map(|name| TopicPartition::from_directory_name(name)) {
@@ -79,20 +78,20 @@ mod tests {
 
     #[test]
     fn only_signs_of_a_mistake_or_of_other_brokers_are_refused() {
-        let none = ZkModeHints::default();
-        let misspelt = ZkModeHints {
+        let none = SettingsSuggestingZkMode::default();
+        let misspelt = SettingsSuggestingZkMode {
             misspelt_key: Some("zookeeper.conect".into()),
             ..none.clone()
         };
-        let replicas = ZkModeHints {
+        let replicas = SettingsSuggestingZkMode {
             replicas: Some("min.insync.replicas=2".into()),
             ..none.clone()
         };
-        let empty = ZkModeHints {
+        let empty = SettingsSuggestingZkMode {
             is_key_empty: true,
             ..replicas.clone()
         };
-        let overruled = ZkModeHints {
+        let overruled = SettingsSuggestingZkMode {
             are_overruled: true,
             ..misspelt.clone()
         };

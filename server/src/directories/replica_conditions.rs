@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use controller::image::PartitionImage;
-use controller::zk_broker::{LogAtStartup, LogIntegrityAtStartup};
+use controller::zk_broker::{LogIntegrityAtStartup, ReplicaLogStateAtStartup};
 use engine::log::Log;
 use engine::{ReplicaCompletenessCheckpoint, TopicPartition};
 use protocol::ids::{BrokerId, TimestampMs};
@@ -22,10 +22,10 @@ use crate::logging::repeated;
 
 /// Which logs of this broker are incomplete, stale, or being added by a reassignment.
 #[derive(Default)]
-pub(super) struct ReplicaConditions(Mutex<ReplicaConditionLists>);
+pub(super) struct IncompleteOrStaleReplicaTracker(Mutex<IncompleteOrStaleReplicaSets>);
 
 #[derive(Default)]
-struct ReplicaConditionLists {
+struct IncompleteOrStaleReplicaSets {
     /// What the next start has to know.
     kept: ReplicaCompletenessCheckpoint,
     /// Whether a directory may have another checkpoint than `kept`.
@@ -38,7 +38,7 @@ struct ReplicaConditionLists {
 }
 
 /// A replica of this broker, or a log without one, at the start.
-pub struct StartingReplica<'a> {
+pub struct LocalReplicaStateAtStartup<'a> {
     pub partition: TopicPartition,
     /// Its log, if one was loaded.
     pub log: Option<&'a Log>,
@@ -48,13 +48,13 @@ pub struct StartingReplica<'a> {
     pub is_adding: bool,
 }
 
-impl ReplicaConditions {
+impl IncompleteOrStaleReplicaTracker {
     /// Whether the checkpoint of a log's high watermark can be used.
     pub(super) fn trusts_high_watermark(&self, partition: &TopicPartition) -> bool {
         !self.lists().shortened.contains(partition)
     }
 
-    fn lists(&self) -> MutexGuard<'_, ReplicaConditionLists> {
+    fn lists(&self) -> MutexGuard<'_, IncompleteOrStaleReplicaSets> {
         self.0.lock().expect("lock poisoned")
     }
 }
@@ -64,13 +64,13 @@ impl LogDirectories {
     /// `older_copies` has an entry for each directory. Blocking.
     pub fn assess_replicas(
         &self,
-        replicas: Vec<StartingReplica<'_>>,
+        replicas: Vec<LocalReplicaStateAtStartup<'_>>,
         older_copies: &[bool],
     ) -> Vec<(TopicPartition, LogIntegrityAtStartup)> {
         let (before, is_changed) = self.read_replica_checkpoints(older_copies);
-        let mut lists = ReplicaConditionLists {
+        let mut lists = IncompleteOrStaleReplicaSets {
             is_changed,
-            ..ReplicaConditionLists::default()
+            ..IncompleteOrStaleReplicaSets::default()
         };
         // Kafka and earlier versions do not list the replicas that are being added.
         let is_upgrade = self.have_no_count();
@@ -252,7 +252,7 @@ impl LogDirectories {
         log: &Log,
         older_copies: &[bool],
         before: &ReplicaCompletenessCheckpoint,
-    ) -> LogAtStartup {
+    ) -> ReplicaLogStateAtStartup {
         let partition = log.topic_partition();
         let n = self.index_holding(log);
         let n = n.expect("logs are loaded from the directories");
@@ -265,7 +265,7 @@ impl LogDirectories {
         let checkpoint = checkpoints.find(|it| it.recovery_point.or(it.high_watermark).is_some());
         // Kafka may have used the directories since, so its checkpoints come first.
         let closed_at = before.closed.get(partition).copied();
-        LogAtStartup {
+        ReplicaLogStateAtStartup {
             end: log.log_end_offset(),
             high_watermark: checkpoint.and_then(|it| it.high_watermark),
             recovery_point: checkpoint.and_then(|it| it.recovery_point).or(closed_at),
@@ -276,7 +276,7 @@ impl LogDirectories {
     }
 }
 
-impl ReplicaConditionLists {
+impl IncompleteOrStaleReplicaSets {
     fn set_adding(&mut self, log: &TopicPartition, me: BrokerId, state: &PartitionImage) {
         self.is_changed |= match state.adding.contains(&me) {
             true => self.kept.adding.insert(log.clone()),

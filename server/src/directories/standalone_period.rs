@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use controller::topic_name;
 use engine::directory::LogDirectory;
-use engine::{MetadataLogStatus, TopicPartition};
+use engine::{MetadataLogPresenceOnDisk, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex};
 
-use super::locate_metadata_log::{DirectoryLayoutError, ScannedDirectory};
+use super::locate_metadata_log::{LogDirLayoutError, ScannedLogDir};
 use super::{LogDirectories, LogDirectoriesError, at};
 
 /// The metadata log that a standalone period left in the directories of a broker in ZooKeeper mode.
@@ -23,7 +23,7 @@ pub struct LeftoverStandaloneMetadataLog {
 }
 
 /// The period in which a broker of a ZooKeeper cluster ran standalone, and where it began in each log.
-pub struct StandalonePeriod {
+pub struct ZkBrokerStandaloneRunOffsets {
     metadata: LeftoverStandaloneMetadataLog,
     /// `None` if no client was served.
     written_before: Option<HashMap<TopicPartition, Offset>>,
@@ -31,16 +31,16 @@ pub struct StandalonePeriod {
 
 impl LeftoverStandaloneMetadataLog {
     /// The metadata log of a directory, if it has one.
-    pub(super) fn of(directory: &ScannedDirectory) -> Option<LeftoverStandaloneMetadataLog> {
+    pub(super) fn of(directory: &ScannedLogDir) -> Option<LeftoverStandaloneMetadataLog> {
         let files = &directory.found()?.metadata_log;
-        (*files != MetadataLogStatus::None).then(|| LeftoverStandaloneMetadataLog {
+        (*files != MetadataLogPresenceOnDisk::None).then(|| LeftoverStandaloneMetadataLog {
             directory: directory.path.clone(),
-            was_used: *files != MetadataLogStatus::Empty,
+            was_used: *files != MetadataLogPresenceOnDisk::Empty,
         })
     }
 }
 
-impl StandalonePeriod {
+impl ZkBrokerStandaloneRunOffsets {
     /// An offset below which a log has only records of the cluster. It may be lower than the first record
     /// that was written standalone, and higher than the log's end.
     pub fn shared_below(&self, partition: &TopicPartition) -> Offset {
@@ -56,7 +56,7 @@ impl LogDirectories {
     pub fn standalone_period(
         &self,
         metadata: LeftoverStandaloneMetadataLog,
-    ) -> Result<StandalonePeriod, LogDirectoriesError> {
+    ) -> Result<ZkBrokerStandaloneRunOffsets, LogDirectoriesError> {
         let began = self.in_directory(&metadata.directory, LogDirectory::metadata_log_began)?;
         let mut written_before = HashMap::new();
         if let Some(began) = began {
@@ -67,7 +67,7 @@ impl LogDirectories {
                 }
             }
         }
-        Ok(StandalonePeriod {
+        Ok(ZkBrokerStandaloneRunOffsets {
             written_before: metadata.was_used.then_some(written_before),
             metadata,
         })
@@ -77,12 +77,15 @@ impl LogDirectories {
     pub fn require_all_logs(&self) -> Result<(), LogDirectoriesError> {
         match self.are_complete() {
             true => Ok(()),
-            false => Err(DirectoryLayoutError::IncompleteReturn.into()),
+            false => Err(LogDirLayoutError::IncompleteReturn.into()),
         }
     }
 
     /// Renames the metadata log to `-stray`, once the logs fit the cluster.
-    pub fn end_standalone_period(&self, time: StandalonePeriod) -> Result<(), LogDirectoriesError> {
+    pub fn end_standalone_period(
+        &self,
+        time: ZkBrokerStandaloneRunOffsets,
+    ) -> Result<(), LogDirectoriesError> {
         let log = TopicPartition::new(topic_name::CLUSTER_METADATA, PartitionIndex(0));
         self.in_directory(&time.metadata.directory, |it| it.rename_stray(&log))
     }

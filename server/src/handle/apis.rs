@@ -28,13 +28,13 @@ use protocol::messages::list_offsets::in_frame::ListOffsetsRequest;
 use protocol::messages::metadata::in_frame::MetadataRequest;
 use protocol::messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochRequest;
 use protocol::messages::produce::in_frame::ProduceRequest;
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::{
     cluster, cluster_denials, configs, groups, records, security, topics, transactions,
 };
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -44,18 +44,18 @@ pub type RequestHandler =
     fn(Rc<Shard>, ApiRequest) -> Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
 /// The properties of an API that clients may call.
-pub struct ApiDescriptor {
+pub struct ApiDispatchTableEntry {
     pub handler: RequestHandler,
     /// The earlier requests of the connection that it waits for.
     pub order: RequestOrdering,
     /// How its memory is estimated.
-    pub weight: RequestMemoryEstimate,
+    pub weight: RequestMemoryEstimationMethod,
 }
 
 /// The basis for estimating the memory of a request.
-pub enum RequestMemoryEstimate {
+pub enum RequestMemoryEstimationMethod {
     /// The number of its elements: its arrays stay in the frame and are read from there.
-    Elements(fn(&mut Decoder<'_>, i16) -> bool),
+    Elements(fn(&mut WireDecoder<'_>, i16) -> bool),
     /// The size of its frame, since it is decoded completely.
     Bytes,
 }
@@ -85,7 +85,7 @@ pub enum RequestOrdering {
 
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
 /// a standalone node those of KRaft.
-pub fn is_enabled(key: ApiKey, node: &Node) -> bool {
+pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
     let is_of_members = matches!(
         key,
         ApiKey::LeaderAndIsr
@@ -125,10 +125,10 @@ macro_rules! authorized {
 }
 
 /// Returns the row of an API, or `None` if no node serves it.
-pub fn api(key: ApiKey) -> Option<ApiDescriptor> {
+pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
     macro_rules! api {
         ($handler:path, $order:ident, $access:ident $(($($right:tt)*))? $(, $in_frame:path)?) => {
-            ApiDescriptor {
+            ApiDispatchTableEntry {
                 handler: authorized!($handler, $access $(($($right)*))?),
                 order: RequestOrdering::$order,
                 weight: weight!($($in_frame)?),
@@ -137,10 +137,10 @@ pub fn api(key: ApiKey) -> Option<ApiDescriptor> {
     }
     macro_rules! weight {
         () => {
-            RequestMemoryEstimate::Bytes
+            RequestMemoryEstimationMethod::Bytes
         };
         ($request:path) => {
-            RequestMemoryEstimate::Elements(|decoder, version| {
+            RequestMemoryEstimationMethod::Elements(|decoder, version| {
                 <$request>::decode(decoder, version).is_ok()
             })
         };

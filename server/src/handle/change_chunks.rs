@@ -7,38 +7,38 @@
 
 use std::hash::Hash;
 
-use protocol::wire::{ElementIter, Elements};
+use protocol::wire::{LazilyDecodedWireArray, WireArrayElementIter};
 
-use super::duplicates::{DuplicateElementFinder, ElementOccurrence};
+use super::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use super::partition_walker::yield_between_steps;
 use crate::shard::STEPS_MAX;
 
 /// The chunks of a request; `T` is a change.
-pub struct MetadataChangeChunks<'a, T> {
-    each: ElementIter<'a, T>,
+pub struct AdminRequestChunkIterator<'a, T> {
+    each: WireArrayElementIter<'a, T>,
     cost: fn(&T) -> usize,
     /// `None` if there is only one chunk.
-    repeats: Option<RepeatedElementBitmap>,
+    repeats: Option<DuplicateRequestElementBitmap>,
 }
 
-impl<'a, T: Clone> MetadataChangeChunks<'a, T> {
+impl<'a, T: Clone> AdminRequestChunkIterator<'a, T> {
     /// Splits `changes` into chunks: `key` returns what a change applies to, and `cost` its number
     /// of steps.
     pub async fn new<K: Hash + Eq>(
-        changes: &Elements<'a, T>,
+        changes: &LazilyDecodedWireArray<'a, T>,
         key: impl Fn(T) -> K,
         cost: fn(&T) -> usize,
-    ) -> MetadataChangeChunks<'a, T> {
+    ) -> AdminRequestChunkIterator<'a, T> {
         let mut steps = 0;
         for (n, change) in changes.iter().enumerate() {
             steps += cost(&change);
             yield_between_steps(n).await;
         }
-        MetadataChangeChunks {
+        AdminRequestChunkIterator {
             each: changes.iter(),
             cost,
             repeats: match steps > STEPS_MAX {
-                true => Some(RepeatedElementBitmap::among(changes, key).await),
+                true => Some(DuplicateRequestElementBitmap::among(changes, key).await),
                 false => None,
             },
         }
@@ -53,13 +53,15 @@ impl<'a, T: Clone> MetadataChangeChunks<'a, T> {
                 break;
             };
             let repeats = self.repeats.as_ref();
-            match repeats.map_or(ElementRepetition::Unique, |repeats| repeats.of(place)) {
-                ElementRepetition::Repeated => {}
-                ElementRepetition::Unique => {
+            match repeats.map_or(RequestElementDuplicateStatus::Unique, |repeats| {
+                repeats.of(place)
+            }) {
+                RequestElementDuplicateStatus::Repeated => {}
+                RequestElementDuplicateStatus::Unique => {
                     steps += (self.cost)(&change);
                     chunk.push(change);
                 }
-                ElementRepetition::FirstOfSeveral => {
+                RequestElementDuplicateStatus::FirstOfSeveral => {
                     steps += 2;
                     chunk.extend([change.clone(), change]);
                 }
@@ -74,7 +76,7 @@ impl<'a, T: Clone> MetadataChangeChunks<'a, T> {
 }
 
 /// How often an element occurs.
-enum ElementRepetition {
+enum RequestElementDuplicateStatus {
     Unique,
     /// Several times, of which this is the first.
     FirstOfSeveral,
@@ -83,27 +85,27 @@ enum ElementRepetition {
 }
 
 /// The elements that occur several times: two bits for each position in the frame.
-struct RepeatedElementBitmap {
+struct DuplicateRequestElementBitmap {
     twice: Vec<u64>,
     again: Vec<u64>,
 }
 
-impl RepeatedElementBitmap {
+impl DuplicateRequestElementBitmap {
     async fn among<T, K: Hash + Eq>(
-        elements: &Elements<'_, T>,
+        elements: &LazilyDecodedWireArray<'_, T>,
         key: impl Fn(T) -> K,
-    ) -> RepeatedElementBitmap {
+    ) -> DuplicateRequestElementBitmap {
         let mut each = elements.iter();
         let words = each.bytes_left() as usize / 64 + 1;
-        let mut repeats = RepeatedElementBitmap {
+        let mut repeats = DuplicateRequestElementBitmap {
             twice: vec![0; words],
             again: vec![0; words],
         };
-        let mut names = DuplicateElementFinder::new(elements.len());
+        let mut names = DuplicateRequestElementFinder::new(elements.len());
         for n in 0..elements.len() {
             let place = each.bytes_left();
             let name = key(each.next().expect("there are more elements"));
-            if let ElementOccurrence::Repeated(first) =
+            if let DuplicateElementLookupResult::Repeated(first) =
                 names.add(place, &name, |at| key(elements.at(at)))
             {
                 repeats.twice[first as usize / 64] |= 1 << (first % 64);
@@ -114,14 +116,14 @@ impl RepeatedElementBitmap {
         repeats
     }
 
-    fn of(&self, place: u32) -> ElementRepetition {
+    fn of(&self, place: u32) -> RequestElementDuplicateStatus {
         let has = |bits: &[u64]| bits[place as usize / 64] >> (place % 64) & 1 != 0;
         if has(&self.again) {
-            ElementRepetition::Repeated
+            RequestElementDuplicateStatus::Repeated
         } else if has(&self.twice) {
-            ElementRepetition::FirstOfSeveral
+            RequestElementDuplicateStatus::FirstOfSeveral
         } else {
-            ElementRepetition::Unique
+            RequestElementDuplicateStatus::Unique
         }
     }
 }

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 
 /// Whether an element has occurred before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ElementOccurrence {
+pub enum DuplicateElementLookupResult {
     /// It is the first of its name.
     First,
     /// It has the same name as the element at this position.
@@ -20,17 +20,17 @@ pub enum ElementOccurrence {
 pub const REPEATS_BYTES_MAX: usize = 1024 * 1024;
 
 /// A hash table of the frame positions of the elements seen so far.
-pub struct DuplicateElementFinder {
+pub struct DuplicateRequestElementFinder {
     /// The position of an element plus one; 0 is free.
     slots: Vec<u32>,
     hasher: RandomState,
 }
 
-impl DuplicateElementFinder {
+impl DuplicateRequestElementFinder {
     /// A table for up to `count` elements.
-    pub fn new(count: usize) -> DuplicateElementFinder {
+    pub fn new(count: usize) -> DuplicateRequestElementFinder {
         let slots = (count + count / 3 + 1).next_power_of_two();
-        DuplicateElementFinder {
+        DuplicateRequestElementFinder {
             slots: vec![0; slots],
             hasher: RandomState::new(),
         }
@@ -45,16 +45,18 @@ impl DuplicateElementFinder {
         place: u32,
         name: &K,
         at: impl Fn(u32) -> K,
-    ) -> ElementOccurrence {
+    ) -> DuplicateElementLookupResult {
         let mask = self.slots.len() - 1;
         let mut slot = self.hasher.hash_one(name) as usize & mask;
         for _ in 0..self.slots.len() {
             match self.slots[slot].checked_sub(1) {
                 None => {
                     self.slots[slot] = place + 1;
-                    return ElementOccurrence::First;
+                    return DuplicateElementLookupResult::First;
                 }
-                Some(other) if at(other) == *name => return ElementOccurrence::Repeated(other),
+                Some(other) if at(other) == *name => {
+                    return DuplicateElementLookupResult::Repeated(other);
+                }
                 Some(_) => slot = (slot + 1) & mask,
             }
         }
@@ -69,12 +71,12 @@ mod tests {
     #[test]
     fn duplicates_are_found_in_a_full_table() {
         let words: Vec<String> = (0..1000).map(|n| format!("{}", n % 700)).collect();
-        let mut names = DuplicateElementFinder::new(words.len());
+        let mut names = DuplicateRequestElementFinder::new(words.len());
         for (place, word) in words.iter().enumerate() {
             let seen = names.add(place as u32, &word.as_str(), |at| &*words[at as usize]);
             let expected = match place {
-                ..700 => ElementOccurrence::First,
-                _ => ElementOccurrence::Repeated(place as u32 - 700),
+                ..700 => DuplicateElementLookupResult::First,
+                _ => DuplicateElementLookupResult::Repeated(place as u32 - 700),
             };
             assert_eq!(seen, expected, "{place}");
         }

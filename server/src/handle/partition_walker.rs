@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use controller::image::TopicImage;
 use protocol::error::ErrorCode;
-use protocol::wire::{ElementIter, Elements};
+use protocol::wire::{LazilyDecodedWireArray, WireArrayElementIter};
 
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::messaging::ShardRequest;
 use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -17,7 +17,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 pub type TopicLookup<'i> = Result<Option<&'i Arc<TopicImage>>, ErrorCode>;
 
 /// One step of the iteration over a request's topics and partitions.
-pub enum TopicPartitionStep<T, P> {
+pub enum RequestTopicOrPartitionItem<T, P> {
     Topic(T),
     Partition(P),
     /// The end of the topic's partitions.
@@ -32,15 +32,18 @@ pub async fn yield_between_steps(step: usize) {
 }
 
 /// Iterates over a request's topics and partitions.
-pub struct TopicPartitionWalker<'a, T, P> {
-    topics: ElementIter<'a, T>,
-    partitions_of: fn(&T) -> Elements<'a, P>,
-    partitions: Option<ElementIter<'a, P>>,
+pub struct RequestTopicPartitionIterator<'a, T, P> {
+    topics: WireArrayElementIter<'a, T>,
+    partitions_of: fn(&T) -> LazilyDecodedWireArray<'a, P>,
+    partitions: Option<WireArrayElementIter<'a, P>>,
 }
 
-impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
-    pub fn new(topics: &Elements<'a, T>, partitions_of: fn(&T) -> Elements<'a, P>) -> Self {
-        TopicPartitionWalker {
+impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
+    pub fn new(
+        topics: &LazilyDecodedWireArray<'a, T>,
+        partitions_of: fn(&T) -> LazilyDecodedWireArray<'a, P>,
+    ) -> Self {
+        RequestTopicPartitionIterator {
             topics: topics.iter(),
             partitions_of,
             partitions: None,
@@ -53,20 +56,20 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
         self,
         shard: &Rc<Shard>,
         topic_of: impl Fn(&T) -> TopicLookup<'i>,
-        mut plan: impl FnMut(TopicLookup<'i>, P) -> Result<(PartitionKey, S), ErrorCode>,
+        mut plan: impl FnMut(TopicLookup<'i>, P) -> Result<(TopicIdAndPartitionIndex, S), ErrorCode>,
         mut shard_request: impl FnMut(Vec<S>) -> Q,
-        write: impl FnMut(TopicPartitionStep<T, (P, Result<A, ErrorCode>)>),
+        write: impl FnMut(RequestTopicOrPartitionItem<T, (P, Result<A, ErrorCode>)>),
     ) where
         Q: ShardRequest<Response = Vec<Result<A, ErrorCode>>>,
     {
         let mut known = Ok(None);
         let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
-            TopicPartitionStep::Topic(topic) => known = topic_of(&topic),
-            TopicPartitionStep::Partition(part) => match plan(known, part) {
+            RequestTopicOrPartitionItem::Topic(topic) => known = topic_of(&topic),
+            RequestTopicOrPartitionItem::Partition(part) => match plan(known, part) {
                 Ok((key, part)) => scatter.add(shard.owner(&key), part),
                 Err(error) => scatter.add_result(Err(error)),
             },
-            TopicPartitionStep::End => {}
+            RequestTopicOrPartitionItem::End => {}
         };
         let gather = async |scatter: PartitionsByShard<_, _>| {
             scatter.gather(shard, &mut shard_request).await
@@ -79,9 +82,9 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
     pub async fn send_request_with<S, A>(
         mut self,
         shard: &Rc<Shard>,
-        mut plan: impl FnMut(TopicPartitionStep<T, P>, &mut PartitionsByShard<S, A>),
+        mut plan: impl FnMut(RequestTopicOrPartitionItem<T, P>, &mut PartitionsByShard<S, A>),
         mut gather: impl AsyncFnMut(PartitionsByShard<S, A>) -> Vec<A>,
-        mut write: impl FnMut(TopicPartitionStep<T, (P, A)>),
+        mut write: impl FnMut(RequestTopicOrPartitionItem<T, (P, A)>),
     ) {
         let mut written = self.clone();
         loop {
@@ -94,12 +97,16 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
             let mut responses = gather(scatter).await.into_iter();
             for step in written.by_ref().take(steps) {
                 write(match step {
-                    TopicPartitionStep::Topic(topic) => TopicPartitionStep::Topic(topic),
-                    TopicPartitionStep::Partition(part) => TopicPartitionStep::Partition((
-                        part,
-                        responses.next().expect("one response for each partition"),
-                    )),
-                    TopicPartitionStep::End => TopicPartitionStep::End,
+                    RequestTopicOrPartitionItem::Topic(topic) => {
+                        RequestTopicOrPartitionItem::Topic(topic)
+                    }
+                    RequestTopicOrPartitionItem::Partition(part) => {
+                        RequestTopicOrPartitionItem::Partition((
+                            part,
+                            responses.next().expect("one response for each partition"),
+                        ))
+                    }
+                    RequestTopicOrPartitionItem::End => RequestTopicOrPartitionItem::End,
                 });
             }
             if steps < STEPS_MAX {
@@ -110,9 +117,9 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
     }
 }
 
-impl<T, P> Clone for TopicPartitionWalker<'_, T, P> {
+impl<T, P> Clone for RequestTopicPartitionIterator<'_, T, P> {
     fn clone(&self) -> Self {
-        TopicPartitionWalker {
+        RequestTopicPartitionIterator {
             topics: self.topics.clone(),
             partitions_of: self.partitions_of,
             partitions: self.partitions.clone(),
@@ -120,19 +127,22 @@ impl<T, P> Clone for TopicPartitionWalker<'_, T, P> {
     }
 }
 
-impl<T, P> Iterator for TopicPartitionWalker<'_, T, P> {
-    type Item = TopicPartitionStep<T, P>;
+impl<T, P> Iterator for RequestTopicPartitionIterator<'_, T, P> {
+    type Item = RequestTopicOrPartitionItem<T, P>;
 
-    fn next(&mut self) -> Option<TopicPartitionStep<T, P>> {
+    fn next(&mut self) -> Option<RequestTopicOrPartitionItem<T, P>> {
         if let Some(partitions) = &mut self.partitions {
             let part = partitions.next();
             if part.is_none() {
                 self.partitions = None;
             }
-            return Some(part.map_or(TopicPartitionStep::End, TopicPartitionStep::Partition));
+            return Some(part.map_or(
+                RequestTopicOrPartitionItem::End,
+                RequestTopicOrPartitionItem::Partition,
+            ));
         }
         let topic = self.topics.next()?;
         self.partitions = Some((self.partitions_of)(&topic).iter());
-        Some(TopicPartitionStep::Topic(topic))
+        Some(RequestTopicOrPartitionItem::Topic(topic))
     }
 }

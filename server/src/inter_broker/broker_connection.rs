@@ -21,18 +21,20 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
-use ring::event::{FirstFinished, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot};
-use ring::net::{OutgoingChunk, TcpStream};
+use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
+use ring::event::{
+    FirstFinishedFutureOutput, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot,
+};
+use ring::net::{BytesOrFileSliceToSend, TcpStream};
 
 use crate::config::listeners::SecurityProtocol;
-use crate::inter_broker::broker_connection::login::ExpiringLogin;
+use crate::inter_broker::broker_connection::login::InterBrokerReauthenticationState;
 use crate::logging::repeated;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::FrameReader;
-use crate::transport::{Transport, TransportError};
+use crate::transport::{PlaintextOrTlsSocket, TransportError};
 
 /// How long a broker may take to accept a connection, and as long for the handshake and the login.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -67,18 +69,18 @@ pub struct BrokerConnection {
 }
 
 struct BrokerConnectionState {
-    transport: Transport,
+    transport: PlaintextOrTlsSocket,
     endpoint: AdvertisedEndpoint,
     client_id: String,
     next_correlation_id: Cell<i32>,
     /// One piece for each of the last requests of `in_flight`.
-    unsent: RefCell<Vec<OutgoingChunk>>,
+    unsent: RefCell<Vec<BytesOrFileSliceToSend>>,
     /// Notified when there is something to send.
     queued: LocalNotify,
-    in_flight: RefCell<VecDeque<InFlightRequest>>,
+    in_flight: RefCell<VecDeque<InFlightInterBrokerRequest>>,
     /// Notified when a response has arrived.
     responded: LocalNotify,
-    login: RefCell<Option<ExpiringLogin>>,
+    login: RefCell<Option<InterBrokerReauthenticationState>>,
     /// Gets the next response, during a login.
     login_response: Cell<Option<OneshotSender<Bytes>>>,
     /// Why TLS or SASL failed.
@@ -88,14 +90,14 @@ struct BrokerConnectionState {
     is_receiving: Cell<bool>,
 }
 
-struct InFlightRequest {
+struct InFlightInterBrokerRequest {
     correlation_id: i32,
     frame: OneshotSender<Bytes>,
 }
 
 /// Why a connection ends. The requests in flight get [`BrokerConnectionState::closed`].
 #[derive(Debug, thiserror::Error)]
-enum DisconnectReason {
+enum InterBrokerDisconnectReason {
     #[error("the broker closed it")]
     ByPeer,
     #[error(transparent)]
@@ -107,7 +109,7 @@ enum DisconnectReason {
 }
 
 /// A response that is not decoded yet.
-pub struct ResponseFrame {
+pub struct UndecodedInterBrokerResponse {
     /// The frame without its size.
     pub frame: Bytes,
     api: ApiKey,
@@ -116,21 +118,24 @@ pub struct ResponseFrame {
 
 /// The response to a request that was sent.
 #[must_use]
-pub struct PendingResponse {
+pub struct PendingInterBrokerResponse {
     frame: OneshotReceiver<Bytes>,
     connection: Rc<BrokerConnectionState>,
     api: ApiKey,
     version: i16,
 }
 
-impl PendingResponse {
+impl PendingInterBrokerResponse {
     /// Waits for the response. Closes the connection if it takes longer than `timeout`.
-    pub async fn response(self, timeout: Duration) -> Result<ResponseFrame, BrokerConnectionError> {
+    pub async fn response(
+        self,
+        timeout: Duration,
+    ) -> Result<UndecodedInterBrokerResponse, BrokerConnectionError> {
         let Ok(frame) = ring::timer::timeout(timeout, self.frame).await else {
             self.connection.transport.shutdown();
             return Err(BrokerConnectionError::ResponseTimeout(timeout));
         };
-        Ok(ResponseFrame {
+        Ok(UndecodedInterBrokerResponse {
             frame: frame.ok_or_else(|| self.connection.closed())?,
             api: self.api,
             version: self.version,
@@ -138,12 +143,12 @@ impl PendingResponse {
     }
 }
 
-impl ResponseFrame {
+impl UndecodedInterBrokerResponse {
     pub fn decode<'a, T>(
         &'a self,
-        decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
+        decode: impl FnOnce(&mut WireDecoder<'a>, i16) -> Result<T, DecodeError>,
     ) -> Result<T, BrokerConnectionError> {
-        let mut decoder = Decoder::from_peer(&self.frame);
+        let mut decoder = WireDecoder::from_peer(&self.frame);
         let header_version = self.api.spec().response_header_version(self.version);
         ResponseHeader::decode(&mut decoder, header_version)?;
         Ok(decode(&mut decoder, self.version)?)
@@ -167,7 +172,7 @@ impl BrokerConnection {
             .map_err(|_| BrokerConnectionError::ConnectTimeout(timeout))?
             .map_err(BrokerConnectionError::Connect)?;
         let shared = Rc::new(BrokerConnectionState {
-            transport: Transport::new(stream),
+            transport: PlaintextOrTlsSocket::new(stream),
             endpoint: endpoint.clone(),
             client_id,
             next_correlation_id: Cell::new(0),
@@ -192,14 +197,14 @@ impl BrokerConnection {
         &self,
         api: ApiKey,
         version: i16,
-        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<PendingResponse, BrokerConnectionError> {
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
         let shared = &self.shared;
         if shared.is_closed.get() {
             return Err(shared.closed());
         }
         let correlation_id = shared.next_correlation_id.get();
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         encoder.i32(0); // The size, set at the end.
         let header = RequestHeader {
             request_api_key: api.code(),
@@ -213,15 +218,15 @@ impl BrokerConnection {
         encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
         shared.next_correlation_id.update(|id| id.wrapping_add(1));
         let (frame, response) = oneshot();
-        let in_flight = InFlightRequest {
+        let in_flight = InFlightInterBrokerRequest {
             correlation_id,
             frame,
         };
         shared.in_flight.borrow_mut().push_back(in_flight);
-        let request = OutgoingChunk::Bytes(encoder.finish().bytes.into());
+        let request = BytesOrFileSliceToSend::Bytes(encoder.finish().bytes.into());
         shared.unsent.borrow_mut().push(request);
         shared.queued.notify();
-        Ok(PendingResponse {
+        Ok(PendingInterBrokerResponse {
             frame: response,
             connection: shared.clone(),
             api,
@@ -246,15 +251,15 @@ impl Drop for BrokerConnection {
 }
 
 /// A connection with the API versions that the other broker supports.
-pub struct VersionedConnection {
+pub struct BrokerConnectionWithApiVersions {
     pub connection: BrokerConnection,
     versions: ApiVersionsResponse<'static>,
 }
 
-impl VersionedConnection {
+impl BrokerConnectionWithApiVersions {
     /// Connects to a broker, and requests its API versions. The client id is the node's id.
     pub async fn open(
-        node: &Node,
+        node: &SharedNodeState,
         endpoint: &AdvertisedEndpoint,
     ) -> Result<Self, BrokerConnectionError> {
         let (listeners, client_id) = (&node.listener_security, node.broker_id.to_string());
@@ -358,11 +363,11 @@ impl BrokerConnectionState {
     }
 
     async fn run(self: Rc<Self>) {
-        let (FirstFinished::A(ended) | FirstFinished::B(ended)) =
+        let (FirstFinishedFutureOutput::A(ended) | FirstFinishedFutureOutput::B(ended)) =
             first_of(self.receive(), self.send_queued()).await;
         if let Err(reason) = ended {
             tracing::debug!(client_id = %self.client_id, %reason, "a connection to a broker ended");
-            if let DisconnectReason::Transport(error @ TransportError::Tls(_)) = reason {
+            if let InterBrokerDisconnectReason::Transport(error @ TransportError::Tls(_)) = reason {
                 self.fail(error.to_string());
             }
         }
@@ -372,12 +377,12 @@ impl BrokerConnectionState {
         self.login_response.set(None);
     }
 
-    async fn receive(&self) -> Result<(), DisconnectReason> {
+    async fn receive(&self) -> Result<(), InterBrokerDisconnectReason> {
         let mut reader = FrameReader::of_responses();
         let mut frames = Vec::new();
         loop {
             if self.transport.receive(&mut reader, &mut frames).await? == 0 {
-                return Err(DisconnectReason::ByPeer);
+                return Err(InterBrokerDisconnectReason::ByPeer);
             }
             self.is_receiving
                 .set(self.transport.has_partial_frame(&reader));
@@ -387,7 +392,7 @@ impl BrokerConnectionState {
         }
     }
 
-    fn on_response(&self, frame: Bytes) -> Result<(), DisconnectReason> {
+    fn on_response(&self, frame: Bytes) -> Result<(), InterBrokerDisconnectReason> {
         if let Some(login) = self.login_response.take() {
             login.send(frame);
             return Ok(());
@@ -396,11 +401,14 @@ impl BrokerConnectionState {
         let found = frame.first_chunk().copied().map(i32::from_be_bytes);
         let first = self.in_flight.borrow_mut().pop_front();
         let first = first.filter(|first| Some(first.correlation_id) == found);
-        first.ok_or(DisconnectReason::Unexpected)?.frame.send(frame);
+        first
+            .ok_or(InterBrokerDisconnectReason::Unexpected)?
+            .frame
+            .send(frame);
         Ok(())
     }
 
-    async fn send_queued(&self) -> Result<(), DisconnectReason> {
+    async fn send_queued(&self) -> Result<(), InterBrokerDisconnectReason> {
         loop {
             while self.unsent.borrow().is_empty() {
                 self.queued.wait().await;
@@ -452,7 +460,7 @@ mod tests {
     fn send_request(
         connection: &BrokerConnection,
         broker_id: i32,
-    ) -> Result<PendingResponse, BrokerConnectionError> {
+    ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
         let request = ControlledShutdownRequest {
             broker_id,
             ..Default::default()
@@ -463,8 +471,8 @@ mod tests {
     }
 
     /// The response to a request, with an error code.
-    fn response(correlation_id: i32, error_code: i16) -> Vec<OutgoingChunk> {
-        let mut encoder = Encoder::new();
+    fn response(correlation_id: i32, error_code: i16) -> Vec<BytesOrFileSliceToSend> {
+        let mut encoder = WireEncoder::new();
         encoder.i32(0);
         encoder.i32(correlation_id);
         let response = ControlledShutdownResponse {
@@ -473,10 +481,10 @@ mod tests {
         };
         response.encode(&mut encoder, VERSION).unwrap();
         encoder.patch_i32(0, encoder.len() as i32 - 4);
-        vec![OutgoingChunk::Bytes(encoder.finish().bytes.into())]
+        vec![BytesOrFileSliceToSend::Bytes(encoder.finish().bytes.into())]
     }
 
-    async fn error_code(pending: PendingResponse) -> Result<i16, BrokerConnectionError> {
+    async fn error_code(pending: PendingInterBrokerResponse) -> Result<i16, BrokerConnectionError> {
         let response = pending.response(LATE).await?;
         Ok(response
             .decode(ControlledShutdownResponse::decode)?

@@ -10,11 +10,11 @@ use controller::image::AdvertisedEndpoint;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
-use protocol::wire::{EncodeError, Encoder};
-use ring::event::{FirstFinished, first_of};
+use protocol::wire::{EncodeError, WireEncoder};
+use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use crate::inter_broker::broker_connection::{
-    BrokerConnectionError, ResponseFrame, VersionedConnection,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
 };
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::shard::Shard;
@@ -41,14 +41,14 @@ pub enum ControllerRequestError {
 
 pub struct ControllerClient {
     id: BrokerId,
-    peer: VersionedConnection,
+    peer: BrokerConnectionWithApiVersions,
 }
 
 impl ControllerClient {
     /// Connects to the controller that this node knows, and requests its API versions.
     pub async fn connect(shard: &Shard) -> Result<ControllerClient, ControllerRequestError> {
         let (id, endpoint) = find_controller(shard)?;
-        let peer = VersionedConnection::open(&shard.node, &endpoint).await?;
+        let peer = BrokerConnectionWithApiVersions::open(&shard.node, &endpoint).await?;
         Ok(ControllerClient { id, peer })
     }
 
@@ -59,15 +59,15 @@ impl ControllerClient {
         shard: &Shard,
         api: ApiKey,
         version_max: i16,
-        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<ResponseFrame, ControllerRequestError> {
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<UndecodedInterBrokerResponse, ControllerRequestError> {
         let version = self.version(api, version_max);
         let version = version.ok_or(ControllerRequestError::Unsupported(api))?;
         let pending = self.peer.connection.send_request(api, version, encode)?;
         let timeout = shard.config.replication.controller_socket_timeout;
         match first_of(pending.response(timeout), self.replaced(shard)).await {
-            FirstFinished::A(received) => Ok(received?),
-            FirstFinished::B(()) => Err(ControllerRequestError::Replaced),
+            FirstFinishedFutureOutput::A(received) => Ok(received?),
+            FirstFinishedFutureOutput::B(()) => Err(ControllerRequestError::Replaced),
         }
     }
 

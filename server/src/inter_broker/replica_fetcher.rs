@@ -29,22 +29,22 @@ use std::rc::Rc;
 use protocol::ids::BrokerId;
 
 use crate::inter_broker::replica_fetcher::fetch_loop::ReplicaFetcher;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::integer_hash_map::TrustedKeyMap;
-use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 
 /// The fetchers of a shard.
 #[derive(Default)]
 pub struct ReplicaFetcherManager {
     by_leader: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
-    leaders: RefCell<TrustedKeyMap<PartitionKey, BrokerId>>,
+    leaders: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, BrokerId>>,
 }
 
 /// Fetches partitions for as long as the shard follows their leaders.
-pub struct FetcherRoleHook;
+pub struct ReplicaFetcherLeadershipListener;
 
-impl RoleChangeHook for FetcherRoleHook {
+impl ReplicaRoleChangeListener for ReplicaFetcherLeadershipListener {
     fn following_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         if shard.node.zk_broker().is_none() {
             // The metadata of a former cluster may name other brokers.
@@ -75,7 +75,7 @@ impl ReplicaFetcherManager {
         fetcher.add(partition.clone());
     }
 
-    fn stop(&self, key: &PartitionKey) {
+    fn stop(&self, key: &TopicIdAndPartitionIndex) {
         if let Some(leader) = self.leaders.borrow_mut().remove(key)
             && let Some(fetcher) = self.by_leader.borrow().get(&leader)
         {

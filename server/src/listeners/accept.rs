@@ -12,9 +12,9 @@ use ring::net::{TcpListener, TcpStream};
 use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::ClientConnection;
 use crate::connection::registry::ConnectionRegistry;
-use crate::listeners::address_throttle::AddressThrottle;
+use crate::listeners::address_throttle::IpThrottledConnectionCloser;
 use crate::node::connection_limits::{ConnectionPermit, ConnectionRejection};
-use crate::shard::task_lock::TaskLock;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
 use crate::shard::{Shard, ShardId};
 
 /// The pause after an error such as too many open files.
@@ -35,7 +35,7 @@ const ADDRESS_TRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Why a listener cannot be opened.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {name}://{host}:{port}: {source}{}", advice(.source))]
-pub struct BindError {
+pub struct ListenerBindError {
     name: String,
     host: String,
     port: u16,
@@ -71,7 +71,7 @@ impl BoundListener {
 }
 
 /// Binds all configured listeners, in their order.
-pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, BindError> {
+pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, ListenerBindError> {
     let listeners = config.listeners.iter();
     listeners.map(|it| bind_one(it, config)).collect()
 }
@@ -80,10 +80,10 @@ pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, BindError> {
 pub fn bind_one(
     listener: &ListenerEndpoint,
     config: &ServerConfig,
-) -> Result<BoundListener, BindError> {
+) -> Result<BoundListener, ListenerBindError> {
     let bound = addresses(listener, &config.listeners)
         .and_then(|addresses| bind_to_one_of(&addresses, config.socket_listen_backlog_size));
-    let socket = bound.map_err(|source| BindError {
+    let socket = bound.map_err(|source| ListenerBindError {
         name: listener.name.clone(),
         host: listener.host.clone(),
         port: listener.port,
@@ -146,8 +146,8 @@ struct SocketAcceptor {
     /// The shard that got the last connection.
     turn: Cell<usize>,
     /// Held by the connection that waits for a permit.
-    admission: TaskLock,
-    address_throttle: AddressThrottle,
+    admission: ShardLocalAsyncMutex,
+    address_throttle: IpThrottledConnectionCloser,
     is_closed: Cell<bool>,
 }
 
@@ -165,8 +165,8 @@ pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) 
         listener,
         socket,
         turn: Cell::new(0),
-        admission: TaskLock::default(),
-        address_throttle: AddressThrottle::default(),
+        admission: ShardLocalAsyncMutex::default(),
+        address_throttle: IpThrottledConnectionCloser::default(),
         is_closed: Cell::new(false),
     });
     for _ in 0..ACCEPTS_IN_FLIGHT {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use ring::net::TcpStream;
 
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 
 /// The number of a listener's connections that wait to be closed. Further ones are closed at once.
@@ -14,18 +14,18 @@ const WAITING_MAX: usize = 1024;
 
 /// The refused connections of one listener.
 #[derive(Default)]
-pub(super) struct AddressThrottle {
+pub(super) struct IpThrottledConnectionCloser {
     waiting: Rc<Cell<usize>>,
 }
 
-impl AddressThrottle {
+impl IpThrottledConnectionCloser {
     /// Returns the connection if the rate of its address allows it.
     pub fn admit(&self, shard: &Shard, peer: SocketAddr, stream: TcpStream) -> Option<TcpStream> {
         let rates = &shard.node.address_rates;
         let Err(delay) = rates.admit(peer.ip(), ring::timer::now()) else {
             return Some(stream);
         };
-        static LINES: LogLineLimiter = LogLineLimiter::few();
+        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
         if let Some(more) = LINES.due(peer.ip()) {
             tracing::info!(
                 address = %peer.ip(),

@@ -99,7 +99,9 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
             advertising = live.clone();
             let found =
                 ring::offload_concurrent(move || advertised::endpoints(&live, &ports)).await;
-            changed = Some(update_endpoints::ChangedEndpoints::new(found));
+            changed = Some(update_endpoints::ReconfiguredAdvertisedEndpoints::new(
+                found,
+            ));
         }
         if let Some(changed) = &mut changed {
             changed.register(&shard).await;

@@ -15,8 +15,8 @@ use controller::{ApiError, replica_directories};
 use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
-    FutureLogChunk, FutureLogCopyError, FutureLogRead, FutureLogSwapError, LogReadError,
-    LogReadPlan, LogReadRange, TopicPartition,
+    FutureLogChunk, FutureLogCopyError, FutureLogSwapError, LogReadError, LogReadRange,
+    PlannedReadForFutureLogCopy, ReadyOrPendingLogRead, TopicPartition,
 };
 use protocol::ids::{Offset, Uuid};
 use ring::DiskCallKind;
@@ -26,7 +26,7 @@ use super::{LogDirMove, permit};
 use crate::clock;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::partition::PartitionFilesGuard;
+use crate::partition::PartitionFilesLockGuard;
 use crate::shard::{METADATA_SHARD, Shard};
 use error::LogDirMoveError;
 
@@ -49,7 +49,7 @@ enum FutureLogCatchUpState {
 }
 
 /// What a step did to the copy.
-enum CopyStepOutcome {
+enum FutureLogCopyStepOutcome {
     /// Appended this number of bytes.
     Copied(usize),
     /// Removed records. The copy continues at another offset.
@@ -58,7 +58,7 @@ enum CopyStepOutcome {
 
 /// The threads on which a step runs.
 #[derive(Clone, Copy)]
-enum LogCopyPriority {
+enum FutureLogCopyPriority {
     /// In the background, at the configured rate.
     Background,
     /// Without delay, since writers wait.
@@ -154,7 +154,7 @@ async fn advance(
 async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), LogDirMoveError> {
     loop {
         wait_for_pace(shard, log_move).await;
-        match copy_step(shard, log_move, LogCopyPriority::Background).await? {
+        match copy_step(shard, log_move, FutureLogCopyPriority::Background).await? {
             FutureLogCatchUpState::Behind => {}
             FutureLogCatchUpState::Close | FutureLogCatchUpState::Over => return Ok(()),
         }
@@ -180,7 +180,7 @@ fn move_rate(shard: &Shard) -> MutexGuard<'_, RateLimiter> {
 async fn copy_step(
     shard: &Rc<Shard>,
     log_move: &LogDirMove,
-    priority: LogCopyPriority,
+    priority: FutureLogCopyPriority,
 ) -> Result<FutureLogCatchUpState, LogDirMoveError> {
     let Some(mut copy) = log_move.take() else {
         return Ok(FutureLogCatchUpState::Over);
@@ -189,13 +189,13 @@ async fn copy_step(
     let goal = partition.log().ok().map(|log| log.log_end_offset());
     let truncated_to = partition.take_truncated_to();
     let planned = match truncated_to.filter(|end| *end < copy.log_end_offset()) {
-        Some(end) => Ok(NextLogCopyStep::Truncate(end)),
+        Some(end) => Ok(NextFutureLogCopyStep::Truncate(end)),
         None => plan(shard, log_move, &mut copy),
     };
     let next = match planned {
-        Ok(NextLogCopyStep::Read(read)) => {
+        Ok(NextFutureLogCopyStep::Read(read)) => {
             let piece = read.run().await.map_err(LogDirMoveError::from);
-            piece.map(NextLogCopyStep::Piece)
+            piece.map(NextFutureLogCopyStep::Piece)
         }
         other => other,
     };
@@ -212,13 +212,15 @@ async fn copy_step(
         (copy, done)
     };
     let (copy, done) = match priority {
-        LogCopyPriority::Background => LogDirMoves::of(shard).helpers(&shard.node).run(work).await,
-        LogCopyPriority::WritersWait => disk.offload(DiskCallKind::Change, work).await,
+        FutureLogCopyPriority::Background => {
+            LogDirMoves::of(shard).helpers(&shard.node).run(work).await
+        }
+        FutureLogCopyPriority::WritersWait => disk.offload(DiskCallKind::Change, work).await,
     };
     log_move.put_back(shard, copy);
     match done? {
-        CopyStepOutcome::Restarted => Ok(FutureLogCatchUpState::Behind),
-        CopyStepOutcome::Copied(bytes) => {
+        FutureLogCopyStepOutcome::Restarted => Ok(FutureLogCatchUpState::Behind),
+        FutureLogCopyStepOutcome::Copied(bytes) => {
             move_rate(shard).record(bytes as f64);
             // A step may also copy little because steps or segments are small.
             let is_complete = Some(log_move.seen.borrow().end) >= goal;
@@ -231,11 +233,11 @@ async fn copy_step(
 }
 
 /// The next step of a copy.
-enum NextLogCopyStep {
+enum NextFutureLogCopyStep {
     /// Nothing: the copy is complete.
     Nothing,
     /// Read batches from the log's files.
-    Read(FutureLogRead),
+    Read(PlannedReadForFutureLogCopy),
     /// Append these batches, or a gap at the end of the log.
     Piece(FutureLogChunk),
     /// Restart at this offset: the log now begins after the end of the copy.
@@ -246,14 +248,14 @@ enum NextLogCopyStep {
 
 /// Changes the copy. Blocking.
 fn apply(
-    step: NextLogCopyStep,
+    step: NextFutureLogCopyStep,
     copy: &mut Log,
     log_start: Offset,
     partition: &TopicPartition,
-) -> Result<CopyStepOutcome, LogDirMoveError> {
+) -> Result<FutureLogCopyStepOutcome, LogDirMoveError> {
     let now = clock::now_ms();
     match step {
-        NextLogCopyStep::Piece(piece) => match copy.copy_blocking(&piece, log_start, now) {
+        NextFutureLogCopyStep::Piece(piece) => match copy.copy_blocking(&piece, log_start, now) {
             Err(FutureLogCopyError::DoesNotFit(at)) => {
                 tracing::warn!(
                     %partition,
@@ -262,36 +264,36 @@ fn apply(
                 );
                 copy.restart_copy_at(log_start, now)?;
             }
-            copied => return Ok(CopyStepOutcome::Copied(copied?)),
+            copied => return Ok(FutureLogCopyStepOutcome::Copied(copied?)),
         },
-        NextLogCopyStep::BeginAt(start) => copy.restart_copy_at(start, now)?,
-        NextLogCopyStep::Truncate(end) => copy.truncate_copy_to(end, now)?,
-        NextLogCopyStep::Nothing | NextLogCopyStep::Read(_) => {
-            return Ok(CopyStepOutcome::Copied(0));
+        NextFutureLogCopyStep::BeginAt(start) => copy.restart_copy_at(start, now)?,
+        NextFutureLogCopyStep::Truncate(end) => copy.truncate_copy_to(end, now)?,
+        NextFutureLogCopyStep::Nothing | NextFutureLogCopyStep::Read(_) => {
+            return Ok(FutureLogCopyStepOutcome::Copied(0));
         }
     }
-    Ok(CopyStepOutcome::Restarted)
+    Ok(FutureLogCopyStepOutcome::Restarted)
 }
 
 fn plan(
     shard: &Shard,
     log_move: &LogDirMove,
     copy: &mut Log,
-) -> Result<NextLogCopyStep, LogDirMoveError> {
+) -> Result<NextFutureLogCopyStep, LogDirMoveError> {
     let log = log_move.partition.log().map_err(LogDirMoveError::Source)?;
     let end = copy.log_end_offset();
     if !Arc::ptr_eq(copy.config(), log.config()) {
         copy.set_config(log.config().clone());
     }
     if end == log.log_end_offset() {
-        return Ok(NextLogCopyStep::Nothing);
+        return Ok(NextFutureLogCopyStep::Nothing);
     }
     let config = log.config();
     let bytes_max = shard.live().replication.fetch_bytes_max as u32;
     match log.read_for_copy(end, bytes_max.clamp(1, config.segment_bytes_max)) {
-        Ok(read) => Ok(NextLogCopyStep::Read(read)),
+        Ok(read) => Ok(NextFutureLogCopyStep::Read(read)),
         Err(LogReadError::OffsetOutOfRange { log_start, .. }) => {
-            Ok(NextLogCopyStep::BeginAt(log_start))
+            Ok(NextFutureLogCopyStep::BeginAt(log_start))
         }
     }
 }
@@ -350,7 +352,7 @@ async fn is_of_log(log_move: &LogDirMove, copy: &Log) -> Result<bool, LogDirMove
     Ok(in_copy.len() == HEADER_BYTES as usize && in_copy[..] == in_log[..])
 }
 
-fn header_of(log: &Log, offset: Offset) -> Option<LogReadPlan> {
+fn header_of(log: &Log, offset: Offset) -> Option<ReadyOrPendingLogRead> {
     let from = LogReadRange {
         offset,
         upper_bound: log.log_end_offset(),
@@ -373,7 +375,7 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
         if is_complete && !log_move.partition.is_truncated() {
             break;
         }
-        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await?
+        if copy_step(shard, log_move, FutureLogCopyPriority::WritersWait).await?
             == FutureLogCatchUpState::Over
         {
             return Ok(());
@@ -422,7 +424,10 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
 }
 
 /// Flushes the copy at least as far as the log is flushed.
-async fn make_durable(held: &PartitionFilesGuard, mut copy: Log) -> (Result<(), AppendError>, Log) {
+async fn make_durable(
+    held: &PartitionFilesLockGuard,
+    mut copy: Log,
+) -> (Result<(), AppendError>, Log) {
     if copy.recovery_point() >= held.log().recovery_point() {
         return (Ok(()), copy);
     }

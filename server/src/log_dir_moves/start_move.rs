@@ -10,23 +10,23 @@ use protocol::ids::Uuid;
 use ring::DiskCallKind;
 
 use crate::log_dir_moves::LogDirMoves;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// A partition and its requested directory.
-pub struct RequestedLogDir {
-    pub key: PartitionKey,
+pub struct RequestedLogDirMove {
+    pub key: TopicIdAndPartitionIndex,
     /// The id of a usable directory.
     pub to: Uuid,
 }
 
 /// Starts moves on one shard. The response has an error code for each, in order.
-pub struct StartLogDirMoves {
-    pub moves: Vec<RequestedLogDir>,
+pub struct LogDirMovesShardRequest {
+    pub moves: Vec<RequestedLogDirMove>,
 }
 
-impl ShardRequest for StartLogDirMoves {
+impl ShardRequest for LogDirMovesShardRequest {
     type Response = Vec<ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
@@ -46,7 +46,7 @@ impl ShardRequest for StartLogDirMoves {
     }
 }
 
-async fn start_move(shard: &Rc<Shard>, requested: &RequestedLogDir) -> Result<(), ErrorCode> {
+async fn start_move(shard: &Rc<Shard>, requested: &RequestedLogDirMove) -> Result<(), ErrorCode> {
     let Some(partition) = shard.partition(&requested.key) else {
         return Err(match shard.node.offline.contains(&requested.key) {
             true => ErrorCode::KafkaStorageError,

@@ -10,12 +10,12 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(10);
 /// The number of different lines to track.
 const LINES_MAX: usize = 256;
 
-static LINES: LazyLock<Mutex<RecentLogLines>> = LazyLock::new(Mutex::default);
+static LINES: LazyLock<Mutex<RepeatedLogLineSuppressor>> = LazyLock::new(Mutex::default);
 
 #[derive(Default)]
-struct RecentLogLines(HashMap<String, RecentLogLine>);
+struct RepeatedLogLineSuppressor(HashMap<String, RepeatedLogLineSuppressionState>);
 
-struct RecentLogLine {
+struct RepeatedLogLineSuppressionState {
     written: Instant,
     suppressed: u64,
 }
@@ -27,7 +27,7 @@ pub fn due(key: String) -> Option<String> {
     lines.due(key, Instant::now())
 }
 
-impl RecentLogLines {
+impl RepeatedLogLineSuppressor {
     fn due(&mut self, key: String, now: Instant) -> Option<String> {
         if self.0.len() >= LINES_MAX && !self.0.contains_key(&key) {
             self.0.retain(|_, line| line.suppressed > 0);
@@ -45,7 +45,7 @@ impl RecentLogLines {
                 more = format!(" ({} more like this since the last line)", line.suppressed);
             }
         }
-        let line = RecentLogLine {
+        let line = RepeatedLogLineSuppressionState {
             written: now,
             suppressed: 0,
         };
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn repeated_lines_are_suppressed_and_counted() {
         let begin = Instant::now();
-        let mut lines = RecentLogLines::default();
+        let mut lines = RepeatedLogLineSuppressor::default();
         let mut due = |key: &str, after_ms| {
             lines.due(key.to_owned(), begin + Duration::from_millis(after_ms))
         };

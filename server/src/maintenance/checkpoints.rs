@@ -8,7 +8,7 @@ use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use ring::event::{LocalNotify, first_of};
-use ring::{Disk, DiskCallKind};
+use ring::{DiskCallKind, FileSystemHandle};
 
 use crate::directories::PartitionCheckpointOffsets;
 use crate::directories::disk_stalls::STALL;
@@ -19,7 +19,7 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
 /// writes them anyway.
-pub struct WriteCheckpoints {
+pub struct WriteCheckpointsShardRequest {
     pub directory: Uuid,
 }
 
@@ -31,22 +31,22 @@ const WAITING_MAX: usize = 1024;
 
 /// The writer of each log directory, with the requests that wait for its next write.
 #[derive(Default)]
-pub struct CheckpointWriters(RefCell<Vec<Rc<CheckpointWriter>>>);
+pub struct CheckpointWritersByLogDir(RefCell<Vec<Rc<LogDirCheckpointWriter>>>);
 
 /// Writes the checkpoints of one log directory, so that a disk which stalls delays no other.
-struct CheckpointWriter {
+struct LogDirCheckpointWriter {
     directory: Uuid,
-    disk: Disk,
+    disk: FileSystemHandle,
     /// The requests that share the next write.
     waiting: RefCell<Vec<ShardResponseSender<CheckpointWriteResult>>>,
     added: LocalNotify,
 }
 
-impl ShardRequest for WriteCheckpoints {
+impl ShardRequest for WriteCheckpointsShardRequest {
     type Response = CheckpointWriteResult;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<CheckpointWriteResult>) {
-        let Some(requests) = shard.service::<Option<CheckpointWriters>>() else {
+        let Some(requests) = shard.service::<Option<CheckpointWritersByLogDir>>() else {
             return done.put(Err(ErrorCode::UnknownServerError));
         };
         let writers = requests.0.borrow();
@@ -65,11 +65,11 @@ impl ShardRequest for WriteCheckpoints {
 }
 
 /// Requests from a shard the checkpoints of its logs in one directory.
-struct CollectCheckpoints {
+struct CollectCheckpointsShardRequest {
     directory: Uuid,
 }
 
-impl ShardRequest for CollectCheckpoints {
+impl ShardRequest for CollectCheckpointsShardRequest {
     type Response = Vec<PartitionCheckpointOffsets>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<PartitionCheckpointOffsets>>) {
@@ -103,12 +103,12 @@ fn of_metadata_log(shard: &Shard) -> Option<PartitionCheckpointOffsets> {
 /// Writes all checkpoints every `replica.high.watermark.checkpoint.interval.ms` until the node
 /// stops, and when that is requested.
 pub fn start(shard: &Rc<Shard>) {
-    let Some(requests) = shard.service::<Option<CheckpointWriters>>() else {
+    let Some(requests) = shard.service::<Option<CheckpointWritersByLogDir>>() else {
         return;
     };
     let mut writers = requests.0.borrow_mut();
     for (directory, disk) in shard.node.directories.disks() {
-        let writer = Rc::new(CheckpointWriter {
+        let writer = Rc::new(LogDirCheckpointWriter {
             directory,
             disk,
             waiting: RefCell::default(),
@@ -119,7 +119,7 @@ pub fn start(shard: &Rc<Shard>) {
     }
 }
 
-impl CheckpointWriter {
+impl LogDirCheckpointWriter {
     async fn write_forever(self: Rc<Self>, shard: Rc<Shard>) {
         let interval = shard.config.replica_high_watermark_checkpoint_interval;
         let mut written = None;
@@ -145,7 +145,9 @@ impl CheckpointWriter {
         written: &mut Option<Vec<PartitionCheckpointOffsets>>,
     ) -> CheckpointWriteResult {
         let directory = self.directory;
-        let of_shards = shard.broadcast(|| CollectCheckpoints { directory }).await;
+        let of_shards = shard
+            .broadcast(|| CollectCheckpointsShardRequest { directory })
+            .await;
         let checkpoints: Vec<_> = of_shards.into_iter().flatten().collect();
         if shard.is_stopping() || written.as_ref() == Some(&checkpoints) {
             return Ok(());

@@ -12,15 +12,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::compact::{
-    CleanableRange, CompactionFailureSeverity, CompactionResources, CompactionStopSignal,
-    CompactionThrottler, DirtyRangeCheck,
+    CleanableRange, CompactionFailureRetryability, CompactionResources, CompactionStopSignal,
+    CompactionThrottler, PlannedCompactionDirtyRangeCheck,
 };
 use ring::LowPriorityThreadPool;
 
 use crate::clock;
 use crate::config::ServerConfig;
 use crate::directories::disk_stalls::STALL;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -36,7 +36,7 @@ struct LogCleaner {
     helpers: Arc<LowPriorityThreadPool>,
     throttle: Arc<CompactionThrottler>,
     /// The partitions being compacted, also by earlier cleaners, and those that wait for a retry.
-    busy: Rc<RefCell<HashSet<PartitionKey>>>,
+    busy: Rc<RefCell<HashSet<TopicIdAndPartitionIndex>>>,
     /// Whether another cleaner has taken over.
     is_replaced: Cell<bool>,
 }
@@ -64,10 +64,10 @@ impl LogCleanerSettings {
 }
 
 /// Requests from a shard the partitions that may need compaction. Their files have not been read yet.
-struct ListDirtyPartitions;
+struct ListDirtyPartitionsShardRequest;
 
-impl ShardRequest for ListDirtyPartitions {
-    type Response = Vec<(PartitionKey, DirtyRangeCheck)>;
+impl ShardRequest for ListDirtyPartitionsShardRequest {
+    type Response = Vec<(TopicIdAndPartitionIndex, PlannedCompactionDirtyRangeCheck)>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partitions = shard.partitions_of_known_topics();
@@ -82,15 +82,15 @@ impl ShardRequest for ListDirtyPartitions {
 }
 
 /// A request to a shard to compact a partition. The response is sent when the compaction has ended.
-struct CompactPartition {
-    key: PartitionKey,
+struct CompactPartitionShardRequest {
+    key: TopicIdAndPartitionIndex,
     cleanable: CleanableRange,
     limits: CompactionResources,
     helpers: Arc<LowPriorityThreadPool>,
 }
 
-impl ShardRequest for CompactPartition {
-    type Response = Result<(), CompactionFailureSeverity>;
+impl ShardRequest for CompactPartitionShardRequest {
+    type Response = Result<(), CompactionFailureRetryability>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partition = shard.partition(&self.key).filter(|_| !shard.is_stopping());
@@ -144,7 +144,7 @@ impl LogCleaner {
         shard: &Rc<Shard>,
         settings: LogCleanerSettings,
         throttle: &Arc<CompactionThrottler>,
-        busy: &Rc<RefCell<HashSet<PartitionKey>>>,
+        busy: &Rc<RefCell<HashSet<TopicIdAndPartitionIndex>>>,
     ) -> Rc<LogCleaner> {
         let cleaner = Rc::new(LogCleaner {
             settings,
@@ -163,8 +163,11 @@ impl LogCleaner {
     }
 
     /// Returns the log with the highest ratio of dirty bytes among those that are due.
-    async fn dirtiest(&self, shard: &Rc<Shard>) -> Option<(PartitionKey, CleanableRange)> {
-        let of_shards = shard.broadcast(|| ListDirtyPartitions).await;
+    async fn dirtiest(
+        &self,
+        shard: &Rc<Shard>,
+    ) -> Option<(TopicIdAndPartitionIndex, CleanableRange)> {
+        let of_shards = shard.broadcast(|| ListDirtyPartitionsShardRequest).await;
         let candidates: Vec<_> = of_shards.into_iter().flatten().collect();
         if candidates.is_empty() {
             return None;
@@ -174,7 +177,7 @@ impl LogCleaner {
             let checks = candidates.into_iter();
             Vec::from_iter(checks.map(|(key, check)| (key, check.run_blocking(now))))
         });
-        let mut dirtiest: Option<(PartitionKey, CleanableRange)> = None;
+        let mut dirtiest: Option<(TopicIdAndPartitionIndex, CleanableRange)> = None;
         for (key, looked) in looked.await {
             let cleanable = match looked {
                 Ok(Some(cleanable)) if cleanable.is_due => cleanable,
@@ -192,18 +195,23 @@ impl LogCleaner {
         dirtiest
     }
 
-    async fn compact(&self, shard: &Rc<Shard>, key: PartitionKey, cleanable: CleanableRange) {
+    async fn compact(
+        &self,
+        shard: &Rc<Shard>,
+        key: TopicIdAndPartitionIndex,
+        cleanable: CleanableRange,
+    ) {
         if !self.busy.borrow_mut().insert(key) {
             return;
         }
-        let shard_request = CompactPartition {
+        let shard_request = CompactPartitionShardRequest {
             key,
             cleanable,
             limits: self.limits(),
             helpers: self.helpers.clone(),
         };
         let compacted = shard.send_request(shard.owner(&key), shard_request).await;
-        if compacted == Err(CompactionFailureSeverity::Shortage) {
+        if compacted == Err(CompactionFailureRetryability::Shortage) {
             // Other logs may need less. This one is compacted again after a pause.
             let (busy, pause) = (self.busy.clone(), self.settings.backoff);
             ring::spawn(async move {

@@ -9,14 +9,14 @@ use controller::replica_directories::{self, AssignedDirectory, directory_of};
 use engine::log::Log;
 
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::node::Node;
-use crate::partition::PartitionKey;
+use crate::node::SharedNodeState;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Returns the directory of a replica if the metadata names another one or none.
 pub fn unreported_directory(
-    node: &Node,
-    key: PartitionKey,
+    node: &SharedNodeState,
+    key: TopicIdAndPartitionIndex,
     recorded: &image::PartitionImage,
     log: &Log,
 ) -> Option<AssignedDirectory> {

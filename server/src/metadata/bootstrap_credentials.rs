@@ -17,14 +17,14 @@ const KEYS: [&str; 5] = ["name", "password", "iterations", "salt", "saltedpasswo
 
 /// The credentials that a cluster begins with.
 #[derive(Clone, Default)]
-pub struct BootstrapCredentials(Vec<(ScramMechanism, StoredScramCredential)>);
+pub struct BootstrapScramCredentials(Vec<(ScramMechanism, StoredScramCredential)>);
 
-impl BootstrapCredentials {
+impl BootstrapScramCredentials {
     /// Parses the values of the option, and hashes their passwords. The error shows no value.
-    pub fn parse(options: &[String]) -> Result<BootstrapCredentials, String> {
+    pub fn parse(options: &[String]) -> Result<BootstrapScramCredentials, String> {
         let credentials: Result<_, String> = options.iter().map(|it| credential(it)).collect();
         let credentials = credentials.map_err(|cause| format!("--add-scram: {cause}"))?;
-        Ok(BootstrapCredentials(credentials))
+        Ok(BootstrapScramCredentials(credentials))
     }
 
     /// The records to store in a cluster with this metadata.

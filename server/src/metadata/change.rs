@@ -6,11 +6,11 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::quotas::mutations::TopicMutationResult;
+use controller::quotas::mutations::ThrottleableTopicAdminResult;
 use controller::topics::CommitOrValidate;
 use controller::topics::create::{CreateTopicsResults, NewTopic, create};
 use controller::zookeeper::ConfigEntity;
-use controller::{ApiError, MetadataDecision, MetadataImage};
+use controller::{ApiError, MetadataImage, MetadataRecordsAndResponse};
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
@@ -18,17 +18,17 @@ use protocol::ids::{LeaderEpoch, Offset};
 use crate::entropy::random_u64;
 use crate::metadata::publish::publish;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::quota::request_quotas::QuotasOfRequest;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::task_lock::TaskLock;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
 use crate::shard::task_queue::SerialTaskQueue;
 
 /// Decides on an image. It is called again if the image was out of date, and must not keep anything
 /// of the earlier call.
 type MetadataChangeFn<T> =
-    Box<dyn Fn(&MetadataImage) -> Result<MetadataDecision<T>, ApiError> + Send>;
+    Box<dyn Fn(&MetadataImage) -> Result<MetadataRecordsAndResponse<T>, ApiError> + Send>;
 
 /// A request to the metadata shard to change the metadata. The response is the decision's outcome, sent once
 /// every shard uses an image with the change.
@@ -41,7 +41,9 @@ pub struct MetadataChangeShardRequest<T> {
 impl<T> MetadataChangeShardRequest<T> {
     /// A change with the records that `decide` returns for the newest image.
     pub fn new(
-        decide: impl Fn(&MetadataImage) -> Result<MetadataDecision<T>, ApiError> + Send + 'static,
+        decide: impl Fn(&MetadataImage) -> Result<MetadataRecordsAndResponse<T>, ApiError>
+        + Send
+        + 'static,
     ) -> MetadataChangeShardRequest<T> {
         MetadataChangeShardRequest {
             decide: Box::new(decide),
@@ -65,7 +67,7 @@ impl<T> MetadataChangeShardRequest<T> {
     }
 }
 
-impl<R: TopicMutationResult + 'static> MetadataChangeShardRequest<Vec<R>> {
+impl<R: ThrottleableTopicAdminResult + 'static> MetadataChangeShardRequest<Vec<R>> {
     /// The same change of topics, within the `controller_mutation_rate` of the request that makes it.
     pub fn limited_by(self, quotas: &QuotasOfRequest) -> Self {
         let Some(counter) = quotas.mutations() else {
@@ -87,7 +89,11 @@ impl<R: TopicMutationResult + 'static> MetadataChangeShardRequest<Vec<R>> {
 
 impl MetadataChangeShardRequest<CreateTopicsResults> {
     /// Creates topics. The outcome is one result for each topic.
-    pub fn new_topics(node: &Arc<Node>, topics: Vec<NewTopic>, mode: CommitOrValidate) -> Self {
+    pub fn new_topics(
+        node: &Arc<SharedNodeState>,
+        topics: Vec<NewTopic>,
+        mode: CommitOrValidate,
+    ) -> Self {
         let node = node.clone();
         MetadataChangeShardRequest::new(move |image| {
             node.with_topic_defaults(image, |defaults| {
@@ -117,7 +123,7 @@ pub struct MetadataChangeQueue {
     store: Box<dyn MetadataStore>,
     queue: Rc<SerialTaskQueue>,
     /// Held while an image is published.
-    pub publishing: TaskLock,
+    pub publishing: ShardLocalAsyncMutex,
 }
 
 impl MetadataChangeQueue {
@@ -130,7 +136,7 @@ impl MetadataChangeQueue {
         Rc::new(MetadataChangeQueue {
             store,
             queue: Rc::default(),
-            publishing: TaskLock::default(),
+            publishing: ShardLocalAsyncMutex::default(),
         })
     }
 
@@ -177,7 +183,8 @@ impl MetadataChangeQueue {
     ) -> Result<T, ApiError> {
         self.store.refresh(&change.entities).await?;
         for rejected in 0..DECISIONS_MAX {
-            let MetadataDecision { records, outcome } = (change.decide)(&self.store.image())?;
+            let MetadataRecordsAndResponse { records, outcome } =
+                (change.decide)(&self.store.image())?;
             if !records.is_empty()
                 && self.store.write(&records).await? == MetadataWriteOutcome::Outdated
             {

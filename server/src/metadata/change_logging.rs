@@ -7,11 +7,11 @@ use controller::image::{ConfigOverrides, ConfigResourceType, MetadataDelta, Meta
 use controller::topic_config::topic_key;
 
 use crate::config::dynamic;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 
 /// One request may change thousands of topics.
-static LINES: LogLineLimiter = LogLineLimiter::new(1000, 100);
+static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 100);
 
 /// Logs the topics that a standalone node has created, grown or deleted. In a cluster the controller does.
 pub fn log_topics(differences: &MetadataDelta<'_>) {
@@ -45,22 +45,22 @@ pub fn log_settings(differences: &MetadataDelta<'_>, image: &MetadataImage) {
             let [before, after] =
                 [config.before, config.after].map(|it| it.map_or(&none, |it| &**it));
             let changes = changes(*kind, before, after);
-            tracing::info!(resource = ?kind, name = %QuotedText(name), "settings were changed: {changes}{more}");
+            tracing::info!(resource = ?kind, name = %QuotedTextForLogging(name), "settings were changed: {changes}{more}");
         }
     }
 }
 
 /// Logs the ACLs that were created or deleted, and warns about hosts that Kafka and chiplog accept but never match.
 pub fn log_acls(before: &AclIndex, after: &AclIndex) {
-    static ACL_LINES: LogLineLimiter = LogLineLimiter::new(200, 200);
-    static HOST_LINES: LogLineLimiter = LogLineLimiter::few();
+    static ACL_LINES: LoggingRateLimiter = LoggingRateLimiter::new(200, 200);
+    static HOST_LINES: LoggingRateLimiter = LoggingRateLimiter::few();
     for changed in after.differences(before) {
         for (what, acl) in [("deleted", changed.before), ("created", changed.after)] {
             if let Some(acl) = acl
                 && let Some(more) = ACL_LINES.due(())
             {
                 let (pattern, entry) = (acl.pattern.to_string(), acl.entry.to_string());
-                tracing::info!(pattern = %QuotedText(&pattern), entry = %QuotedText(&entry), "an ACL was {what}{more}");
+                tracing::info!(pattern = %QuotedTextForLogging(&pattern), entry = %QuotedTextForLogging(&entry), "an ACL was {what}{more}");
             }
         }
         if let Some(entry) = changed.after.map(|acl| &acl.entry)
@@ -69,7 +69,7 @@ pub fn log_acls(before: &AclIndex, after: &AclIndex) {
             && let Some(more) = HOST_LINES.due(&entry.host)
         {
             tracing::warn!(
-                host = %QuotedText(&entry.host),
+                host = %QuotedTextForLogging(&entry.host),
                 "the host of an ACL matches no client: use * or one IP address, and write IPv6 in full, such as \
                  0:0:0:0:0:0:0:1{more}"
             );
@@ -89,9 +89,9 @@ fn changes(kind: ConfigResourceType, before: &ConfigOverrides, after: &ConfigOve
             _ => dynamic::find(key).is_some_and(|it| !it.is_sensitive()),
         };
         match after.get(key) {
-            Some(value) if is_public => format!("{key}={}", QuotedText(value)),
-            Some(_) => format!("{} is set", QuotedText(key)),
-            None => format!("{} is removed", QuotedText(key)),
+            Some(value) if is_public => format!("{key}={}", QuotedTextForLogging(value)),
+            Some(_) => format!("{} is set", QuotedTextForLogging(key)),
+            None => format!("{} is removed", QuotedTextForLogging(key)),
         }
     });
     texts.collect::<Vec<_>>().join(", ")

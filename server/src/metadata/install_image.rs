@@ -1,5 +1,5 @@
-//! Every shard takes over a new image in two steps: `PrepareImage` creates new partitions and applies
-//! changed topic settings, `InstallImage` makes the image current and removes deleted partitions. A new
+//! Every shard takes over a new image in two steps: `PrepareMetadataImageShardRequest` creates new partitions and applies
+//! changed topic settings, `InstallMetadataImageShardRequest` makes the image current and removes deleted partitions. A new
 //! partition is a directory with an empty log (`engine/directory`), in the requested log directory or
 //! in the one with the fewest partitions. If it cannot be created, the partition is offline.
 //!
@@ -21,20 +21,20 @@ use protocol::ids::{Offset, PartitionIndex, Uuid};
 
 use crate::config::ServerConfig;
 use crate::metadata::assign_directories::unreported_directory;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason;
 
 /// Prepares the shard for an image. The response has the directories of replicas that the image does not
 /// name.
-pub struct PrepareImage {
+pub struct PrepareMetadataImageShardRequest {
     pub image: Arc<MetadataImage>,
     /// The partitions that are new or changed, or whose settings may have changed.
     pub partitions: Arc<BTreeMap<Uuid, Vec<PartitionIndex>>>,
 }
 
-impl ShardRequest for PrepareImage {
+impl ShardRequest for PrepareMetadataImageShardRequest {
     type Response = Vec<AssignedDirectory>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AssignedDirectory>>) {
@@ -56,7 +56,7 @@ impl ShardRequest for PrepareImage {
 }
 
 /// Makes an image current for which all shards are prepared.
-pub struct InstallImage {
+pub struct InstallMetadataImageShardRequest {
     pub image: Arc<MetadataImage>,
     pub deleted: Arc<[Arc<TopicImage>]>,
     /// The effective configuration of the node.
@@ -65,7 +65,7 @@ pub struct InstallImage {
     pub offset: Offset,
 }
 
-impl ShardRequest for InstallImage {
+impl ShardRequest for InstallMetadataImageShardRequest {
     type Response = ();
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
@@ -98,7 +98,9 @@ fn configure_partitions(
         let Some(topic) = image.topic_by_id(*topic_id) else {
             continue;
         };
-        let keys = indexes.iter().map(|it| PartitionKey::new(*topic_id, *it));
+        let keys = indexes
+            .iter()
+            .map(|it| TopicIdAndPartitionIndex::new(*topic_id, *it));
         let open: Vec<_> = keys.filter_map(|key| shard.partition(&key)).collect();
         if open.is_empty() {
             continue;
@@ -125,7 +127,7 @@ async fn create_partitions(
         let Some(state) = topic.partition(*index) else {
             continue;
         };
-        let key = PartitionKey::new(topic_id, *index);
+        let key = TopicIdAndPartitionIndex::new(topic_id, *index);
         if shard.owner(&key) != shard.id || !state.replicas.contains(&shard.node.broker_id) {
             continue;
         }
@@ -159,7 +161,7 @@ async fn create_partitions(
 async fn remove_partitions(shard: &Rc<Shard>, topic: &TopicImage) {
     shard.node.offline.remove_topic(topic.id);
     for index in topic.partitions.keys() {
-        let key = PartitionKey::new(topic.id, *index);
+        let key = TopicIdAndPartitionIndex::new(topic.id, *index);
         // A failure is logged, and the next start renames the log.
         let _ = shard.delete_partition(&key).await;
     }

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use protocol::ids::Offset;
 
 use crate::metadata::change::MetadataChangeQueue;
-use crate::metadata::install_image::{InstallImage, PrepareImage};
+use crate::metadata::install_image::{
+    InstallMetadataImageShardRequest, PrepareMetadataImageShardRequest,
+};
 use crate::metadata::{assign_directories, change_logging};
 use crate::node::connection_limits;
 use crate::shard::Shard;
@@ -46,14 +48,14 @@ pub async fn publish(shard: &Rc<Shard>) {
     let deleted: Arc<[_]> = differences.deleted_topics().cloned().collect();
     let end = changes.quorum_end();
     let offset = end.map_or(Offset::ZERO, |(_, end)| Offset(end.0 - 1));
-    let prepare = || PrepareImage {
+    let prepare = || PrepareMetadataImageShardRequest {
         image: image.clone(),
         partitions: partitions.clone(),
     };
     let assigned = shard.broadcast(prepare).await.into_iter().flatten();
     // Before a client can request to move one of the new logs.
     assign_directories::report_directories(shard, assigned.collect());
-    let install = || InstallImage {
+    let install = || InstallMetadataImageShardRequest {
         image: image.clone(),
         deleted: deleted.clone(),
         live: live.clone(),

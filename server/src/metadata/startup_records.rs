@@ -5,15 +5,15 @@
 //! These functions block, since no shard runs yet. As for later changes, a decision is repeated if
 //! the metadata changed in the meantime.
 
-use controller::adopt_logs::{LocalLogPartition, adopt};
+use controller::adopt_logs::{PartitionFoundInLogDir, adopt};
 use controller::replica_directories::{self, AssignedDirectory};
-use controller::standalone_bootstrap::{self, NodeRegistration};
+use controller::standalone_bootstrap::{self, StandaloneBrokerRegistration};
 use controller::topics::internal::InternalTopicSettings;
-use controller::{MetadataDecision, MetadataImage};
+use controller::{MetadataImage, MetadataRecordsAndResponse};
 use protocol::ids::BrokerId;
 
 use crate::entropy;
-use crate::metadata::bootstrap_credentials::BootstrapCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{
     DECISIONS_MAX, MetadataStoreStartupError, MetadataWriteOutcome, StandaloneMetadataStore,
 };
@@ -21,11 +21,11 @@ use crate::metadata::store::{
 /// Registers the node, and elects it for the partitions that have no leader and that it may lead.
 pub fn register(
     store: &mut dyn StandaloneMetadataStore,
-    registration: NodeRegistration,
+    registration: StandaloneBrokerRegistration,
 ) -> Result<(), MetadataStoreStartupError> {
     let node = registration.id;
     store.register(registration)?;
-    commit(store, |image| MetadataDecision {
+    commit(store, |image| MetadataRecordsAndResponse {
         records: standalone_bootstrap::elect(image, node),
         outcome: (),
     })
@@ -34,9 +34,9 @@ pub fn register(
 /// Stores the credentials of `--add-scram`, unless the cluster has others.
 pub fn add_bootstrap_credentials(
     store: &mut dyn StandaloneMetadataStore,
-    credentials: &BootstrapCredentials,
+    credentials: &BootstrapScramCredentials,
 ) -> Result<(), MetadataStoreStartupError> {
-    commit(store, |image| MetadataDecision {
+    commit(store, |image| MetadataRecordsAndResponse {
         records: credentials.records(image),
         outcome: (),
     })?;
@@ -48,7 +48,7 @@ pub fn add_bootstrap_credentials(
 pub fn adopt_topics(
     store: &mut dyn StandaloneMetadataStore,
     node: BrokerId,
-    found: &[LocalLogPartition],
+    found: &[PartitionFoundInLogDir],
     internal: &InternalTopicSettings,
 ) -> Result<(), MetadataStoreStartupError> {
     tracing::info!(
@@ -57,7 +57,7 @@ pub fn adopt_topics(
     );
     let notes = commit(store, |image| {
         let adoption = adopt(image, node, found, internal, &mut entropy::random_u64);
-        MetadataDecision {
+        MetadataRecordsAndResponse {
             records: adoption.records,
             outcome: adoption.notes,
         }
@@ -81,10 +81,10 @@ pub fn assign_directories(
 
 fn commit<T>(
     store: &mut dyn StandaloneMetadataStore,
-    decide: impl Fn(&MetadataImage) -> MetadataDecision<T>,
+    decide: impl Fn(&MetadataImage) -> MetadataRecordsAndResponse<T>,
 ) -> Result<T, MetadataStoreStartupError> {
     for _ in 0..DECISIONS_MAX {
-        let MetadataDecision { records, outcome } = decide(&store.image());
+        let MetadataRecordsAndResponse { records, outcome } = decide(&store.image());
         if records.is_empty() || store.write_blocking(&records)? == MetadataWriteOutcome::Stored {
             return Ok(outcome);
         }
@@ -171,7 +171,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let images = stores(directory.path()).map(|mut store| -> Arc<MetadataImage> {
             register(&mut *store, registration(0)).unwrap();
-            let found = ["a", "b"].map(|topic| LocalLogPartition {
+            let found = ["a", "b"].map(|topic| PartitionFoundInLogDir {
                 topic: topic.to_owned(),
                 topic_id: Some(Uuid([topic.as_bytes()[0]; 16])),
                 partition: PARTITION,

@@ -6,8 +6,8 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use controller::image::ImageReplayError;
-use controller::standalone_bootstrap::NodeRegistration;
+use controller::image::MetadataRecordReplayError;
+use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use controller::zookeeper::ConfigEntity;
 use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::LogOpenError;
@@ -16,9 +16,9 @@ use engine::log::Log;
 use protocol::ids::{LeaderEpoch, Offset};
 
 use crate::config::ServerConfig;
-use crate::directories::StandaloneDirectoryOpener;
+use crate::directories::StandaloneLogDirOpener;
 use crate::metadata::kraft::log::KraftMetadataLog;
-use crate::metadata::kraft::quorum::QuorumLeadershipError;
+use crate::metadata::kraft::quorum::StandaloneQuorumTakeoverError;
 use crate::metadata::kraft::replay::MetadataReplayError;
 
 /// Why the metadata cannot be read or written at startup. The node does not start.
@@ -29,12 +29,12 @@ pub enum MetadataStoreStartupError {
     #[error("the metadata log cannot be replayed: {0}")]
     Replay(#[from] MetadataReplayError),
     #[error("this node cannot lead the metadata quorum: {0}")]
-    Quorum(#[from] QuorumLeadershipError),
+    Quorum(#[from] StandaloneQuorumTakeoverError),
     #[error("the metadata log cannot be written: {0}")]
     Append(#[from] AppendError),
     /// A record does not apply to the image it was decided on, which is a defect of chiplog.
     #[error("a metadata record written at startup does not apply: {0}")]
-    Apply(#[from] ImageReplayError),
+    Apply(#[from] MetadataRecordReplayError),
     /// Concurrent changes by others came first each time.
     #[error(
         "could not change the cluster's metadata because of concurrent changes: start the node again"
@@ -94,8 +94,10 @@ pub trait MetadataStore: Send {
 pub trait StandaloneMetadataStore: MetadataStore {
     /// Registers the node with an epoch greater than all earlier ones, and unfences it. Blocking;
     /// called once, before any write.
-    fn register(&mut self, registration: NodeRegistration)
-    -> Result<(), MetadataStoreStartupError>;
+    fn register(
+        &mut self,
+        registration: StandaloneBrokerRegistration,
+    ) -> Result<(), MetadataStoreStartupError>;
 
     /// Stores records. Blocking.
     fn write_blocking(
@@ -107,7 +109,7 @@ pub trait StandaloneMetadataStore: MetadataStore {
 /// Opens and reads the store of a standalone node. Blocking.
 pub fn open(
     config: &ServerConfig,
-    opening: &StandaloneDirectoryOpener,
+    opening: &StandaloneLogDirOpener,
 ) -> Result<Box<dyn StandaloneMetadataStore>, MetadataStoreStartupError> {
     let settings = config.metadata_log.clone();
     let log = opening.open_metadata_log(Arc::new(settings.log_config()))?;

@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::image::MetadataLoader;
-use controller::standalone_bootstrap::NodeRegistration;
+use controller::image::TransactionalMetadataImageReplayer;
+use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use controller::{ApiError, MetadataImage, MetadataRecord, producer_ids, topic_name};
 use engine::TopicPartition;
 use engine::directory::LogDirectory;
@@ -44,8 +44,8 @@ pub fn kraft_log(directory: &Path) -> KraftMetadataLog {
 }
 
 /// A broker with one log directory.
-pub fn registration(id: i32) -> NodeRegistration {
-    NodeRegistration {
+pub fn registration(id: i32) -> StandaloneBrokerRegistration {
+    StandaloneBrokerRegistration {
         id: BrokerId(id),
         epoch: BrokerEpoch(1000),
         incarnation: Uuid([1; 16]),
@@ -58,7 +58,7 @@ pub fn registration(id: i32) -> NodeRegistration {
 /// A store in which every third write is outdated, because another broker has allocated producer
 /// ids.
 pub struct InMemoryMetadataStore {
-    loader: RefCell<MetadataLoader>,
+    loader: RefCell<TransactionalMetadataImageReplayer>,
     writes: Cell<usize>,
 }
 
@@ -66,7 +66,9 @@ impl InMemoryMetadataStore {
     /// A store without records.
     pub fn new() -> InMemoryMetadataStore {
         InMemoryMetadataStore {
-            loader: RefCell::new(MetadataLoader::new(MetadataImage::new("cluster"))),
+            loader: RefCell::new(TransactionalMetadataImageReplayer::new(MetadataImage::new(
+                "cluster",
+            ))),
             writes: Cell::new(0),
         }
     }
@@ -118,7 +120,7 @@ impl MetadataStore for InMemoryMetadataStore {
 impl StandaloneMetadataStore for InMemoryMetadataStore {
     fn register(
         &mut self,
-        registration: NodeRegistration,
+        registration: StandaloneBrokerRegistration,
     ) -> Result<(), MetadataStoreStartupError> {
         // The offset after the record with which an epoch begins.
         for record in start_records(&self.image(), Offset(1), registration, Vec::new()) {

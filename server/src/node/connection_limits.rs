@@ -16,15 +16,15 @@ use std::time::{Duration, Instant};
 
 use ring::rate_limiter::RateLimiter;
 
-use crate::config::connections::ConnectionQuota;
-use crate::config::{ConnectionLimitSettings, QuotaWindows};
+use crate::config::connections::ConnectionCountAndRateLimits;
+use crate::config::{ConnectionLimitSettings, QuotaWindowDurations};
 
 /// The limits and the current connections.
-pub struct ConnectionLimits {
-    counts: Arc<Mutex<ConnectionLimitsState>>,
+pub struct ConnectionLimiter {
+    counts: Arc<Mutex<ConnectionLimiterState>>,
 }
 
-struct ConnectionLimitsState {
+struct ConnectionLimiterState {
     settings: ConnectionLimitSettings,
     broker: ConnectionQuotaUsage,
     listeners: HashMap<Arc<str>, ConnectionQuotaUsage>,
@@ -49,7 +49,7 @@ pub struct ConnectionPermit {
     address: IpAddr,
     listener: Arc<str>,
     is_free: Cell<bool>,
-    counts: Arc<Mutex<ConnectionLimitsState>>,
+    counts: Arc<Mutex<ConnectionLimiterState>>,
 }
 
 /// Why a connection is not permitted.
@@ -61,7 +61,7 @@ pub enum ConnectionRejection {
 }
 
 /// Changes the limits. Those of host names apply once their addresses are known.
-pub fn change(limits: &Arc<ConnectionLimits>, settings: &ConnectionLimitSettings) {
+pub fn change(limits: &Arc<ConnectionLimiter>, settings: &ConnectionLimitSettings) {
     let hosts_before = limits.counts().settings.per_ip_overrides.clone();
     limits.set(settings);
     if settings.per_ip_overrides != hosts_before {
@@ -71,11 +71,11 @@ pub fn change(limits: &Arc<ConnectionLimits>, settings: &ConnectionLimitSettings
     }
 }
 
-impl ConnectionLimits {
+impl ConnectionLimiter {
     /// The configured limits. Blocks on the resolver.
-    pub fn new(settings: &ConnectionLimitSettings) -> ConnectionLimits {
-        let limits = ConnectionLimits {
-            counts: Arc::new(Mutex::new(ConnectionLimitsState {
+    pub fn new(settings: &ConnectionLimitSettings) -> ConnectionLimiter {
+        let limits = ConnectionLimiter {
+            counts: Arc::new(Mutex::new(ConnectionLimiterState {
                 settings: settings.clone(),
                 broker: ConnectionQuotaUsage::default(),
                 listeners: HashMap::new(),
@@ -164,7 +164,7 @@ impl ConnectionLimits {
         self.counts().are_exceeded()
     }
 
-    fn counts(&self) -> MutexGuard<'_, ConnectionLimitsState> {
+    fn counts(&self) -> MutexGuard<'_, ConnectionLimiterState> {
         self.counts.lock().expect("lock poisoned")
     }
 }
@@ -175,13 +175,13 @@ impl ConnectionLimitSettings {
     }
 }
 
-impl ConnectionLimitsState {
+impl ConnectionLimiterState {
     fn are_exceeded(&self) -> bool {
         self.broker.connections > self.settings.broker.connections
     }
 
     /// The limits of a listener. One that is being closed is no longer in the settings.
-    fn limits(&self, listener: &str) -> ConnectionQuota {
+    fn limits(&self, listener: &str) -> ConnectionCountAndRateLimits {
         let limits = self.settings.listeners.get(listener);
         *limits.unwrap_or(&self.settings.broker)
     }
@@ -205,7 +205,7 @@ impl ConnectionLimitsState {
 }
 
 impl ConnectionRateUsage {
-    fn delay(&mut self, rate: u32, windows: QuotaWindows, now: Instant) -> Duration {
+    fn delay(&mut self, rate: u32, windows: QuotaWindowDurations, now: Instant) -> Duration {
         let used = self.0.acquire(1.0 / f64::from(rate), 1.0, now);
         self.0
             .limit_debt((windows.burst + windows.size).as_secs_f64());
@@ -277,7 +277,7 @@ mod tests {
                 "127.0.0.2:2,localhost:3",
             ),
         ];
-        let limits = ConnectionLimits::new(&settings(&given));
+        let limits = ConnectionLimiter::new(&settings(&given));
         let client = listener("PLAINTEXT");
         for (address, max) in [(A, 3), (B, 2), (C, 1)] {
             let mut permits = Vec::new();
@@ -298,7 +298,7 @@ mod tests {
             ("max.connections", "2"),
             ("listener.name.plaintext.max.connections", "1"),
         ];
-        let limits = ConnectionLimits::new(&settings(&given));
+        let limits = ConnectionLimiter::new(&settings(&given));
         let (client, other) = (listener("PLAINTEXT"), listener("OTHER"));
         let first = limits.admit(&client, A).ok();
         assert_eq!(
@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn clients_are_closed_for_brokers_and_for_a_lower_limit() {
-        let limits = ConnectionLimits::new(&settings(&[("max.connections", "2")]));
+        let limits = ConnectionLimiter::new(&settings(&[("max.connections", "2")]));
         let (client, broker) = (listener("PLAINTEXT"), listener("INTERNAL"));
         let clients = [A, B].map(|address| limits.admit(&client, address).ok().unwrap());
         assert!(!limits.are_exceeded() && !clients[0].release_if_exceeded());
@@ -337,7 +337,7 @@ mod tests {
             ("max.connection.creation.rate", "10"),
             ("listener.name.internal.max.connection.creation.rate", "1"),
         ];
-        let limits = ConnectionLimits::new(&settings(&given));
+        let limits = ConnectionLimiter::new(&settings(&given));
         let (client, broker) = (listener("PLAINTEXT"), listener("INTERNAL"));
         let begin = Instant::now();
         let ms = Duration::from_millis;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, RwLock};
 
-use security::sasl::{SaslClient, SaslServer};
-use security::tls::{ClientTls, ServerTls};
+use security::sasl::{SaslMechanismAndCredentials, SharedSaslListenerMechanisms};
+use security::tls::{TlsClientContext, TlsServerContext};
 
 use crate::config::listener_security::ListenerSecuritySettings;
 use crate::config::listeners::SecurityProtocol;
@@ -19,11 +19,11 @@ use crate::config::{ConfigError, ServerConfig};
 pub struct ListenerSecurity {
     pub name: String,
     pub settings: ListenerSecuritySettings,
-    pub tls: Option<ServerTls>,
-    pub sasl: Option<SaslServer>,
+    pub tls: Option<TlsServerContext>,
+    pub sasl: Option<SharedSaslListenerMechanisms>,
     /// For connections to this listener of other brokers.
-    pub tls_client: Option<ClientTls>,
-    pub sasl_client: Option<SaslClient>,
+    pub tls_client: Option<TlsClientContext>,
+    pub sasl_client: Option<SaslMechanismAndCredentials>,
 }
 
 impl ListenerSecurity {
@@ -36,9 +36,16 @@ impl ListenerSecurity {
             let checked = tls.check_inter_broker(tls);
             checked.map_err(|error| rejected(name, error))?;
         }
-        let sasl = settings.sasl.as_ref().map(SaslServer::load).transpose();
+        let sasl = settings
+            .sasl
+            .as_ref()
+            .map(SharedSaslListenerMechanisms::load)
+            .transpose();
         loaded.sasl = sasl.map_err(|error| rejected(name, error))?;
-        let client = settings.sasl_client.as_ref().map(SaslClient::load);
+        let client = settings
+            .sasl_client
+            .as_ref()
+            .map(SaslMechanismAndCredentials::load);
         loaded.sasl_client = client.transpose().map_err(|error| rejected(name, error))?;
         Ok(loaded)
     }
@@ -78,7 +85,7 @@ impl ListenerSecurity {
 
     /// Warnings about the stores.
     pub fn store_warnings(&self) -> &[String] {
-        self.tls.as_ref().map_or(&[], ServerTls::warnings)
+        self.tls.as_ref().map_or(&[], TlsServerContext::warnings)
     }
 
     fn without_stores(name: &str, settings: &ListenerSecuritySettings) -> ListenerSecurity {
@@ -96,7 +103,7 @@ impl ListenerSecurity {
         let Some(settings) = &self.settings.tls else {
             return Ok(());
         };
-        let tls = ServerTls::load(settings).map_err(|error| rejected(&self.name, error))?;
+        let tls = TlsServerContext::load(settings).map_err(|error| rejected(&self.name, error))?;
         if self.settings.is_between_brokers {
             self.tls_client = Some(tls.client().map_err(|error| rejected(&self.name, error))?);
         }

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
 
 use controller::image::{LeaderRecoveryState, PartitionEpoch, PartitionImage};
-use controller::zookeeper::LogConditions;
+use controller::zookeeper::BrokerLogDataLossStatuses;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
 /// Where the metadata is kept, and so who assigns the roles of this node's partitions.
@@ -37,7 +37,7 @@ pub struct ZkBrokerStatus {
     is_elected: AtomicBool,
     is_leaving: AtomicBool,
     /// The conditions of the logs, until a controller knows them.
-    unreported: Mutex<LogConditions>,
+    unreported: Mutex<BrokerLogDataLossStatuses>,
 }
 
 const NO_CONTROLLER: i32 = -1;
@@ -71,13 +71,13 @@ impl ZkBrokerStatus {
     }
 
     /// The logs were found in these conditions.
-    pub fn on_logs_assessed(&self, logs: LogConditions) {
+    pub fn on_logs_assessed(&self, logs: BrokerLogDataLossStatuses) {
         *self.unreported.lock().expect("lock poisoned") = logs;
     }
 
     /// A controller has assigned roles to this process, and so knows how it has started.
     pub fn on_roles(&self) {
-        self.on_logs_assessed(LogConditions::default());
+        self.on_logs_assessed(BrokerLogDataLossStatuses::default());
     }
 
     /// Whether the next registration, also that of the next process, has to report an unclean start.
@@ -86,7 +86,7 @@ impl ZkBrokerStatus {
     }
 
     /// What the next registration of this process says about its logs.
-    pub fn unreported_logs(&self) -> LogConditions {
+    pub fn unreported_logs(&self) -> BrokerLogDataLossStatuses {
         self.unreported.lock().expect("lock poisoned").clone()
     }
 

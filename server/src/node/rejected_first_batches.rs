@@ -23,15 +23,15 @@ const REJECTIONS_MAX: usize = 50_000;
 
 /// The first batches that were rejected, and have not been accepted since.
 #[derive(Default)]
-pub struct RejectedFirstBatches {
+pub struct RejectedFirstProducerBatchTracker {
     /// Without rejections an append takes no lock.
     has_rejections: AtomicBool,
-    rejections: Mutex<RejectedFirstBatchesState>,
+    rejections: Mutex<RejectedFirstProducerBatchErrors>,
     hasher: RandomState,
 }
 
 #[derive(Default)]
-struct RejectedFirstBatchesState {
+struct RejectedFirstProducerBatchErrors {
     /// By a hash of partition, producer and epoch: the names of unknown topics may have any length.
     errors: HashMap<u64, (ErrorCode, Instant)>,
     last: Option<Instant>,
@@ -39,15 +39,20 @@ struct RejectedFirstBatchesState {
 
 /// A batch of a produce request.
 #[derive(Clone, Copy)]
-pub struct PartitionBatchBytes<'a> {
+pub struct ProduceRequestPartitionBatch<'a> {
     pub topic: &'a str,
     pub partition: PartitionIndex,
     pub bytes: &'a [u8],
 }
 
-impl RejectedFirstBatches {
+impl RejectedFirstProducerBatchTracker {
     /// A batch was rejected with an error after which producers send it again.
-    pub fn on_rejected(&self, batch: PartitionBatchBytes<'_>, error: ErrorCode, now: Instant) {
+    pub fn on_rejected(
+        &self,
+        batch: ProduceRequestPartitionBatch<'_>,
+        error: ErrorCode,
+        now: Instant,
+    ) {
         let first = self.identify(batch);
         let Some((key, _)) = first.filter(|(_, header)| header.base_sequence == 0) else {
             return;
@@ -65,7 +70,7 @@ impl RejectedFirstBatches {
     /// the log has a batch of the producer, as it does if another leader has stored the first one.
     pub fn admit(
         &self,
-        batch: PartitionBatchBytes<'_>,
+        batch: ProduceRequestPartitionBatch<'_>,
         now: Instant,
         is_known: impl FnOnce(ProducerId) -> bool,
     ) -> Result<(), ErrorCode> {
@@ -86,14 +91,14 @@ impl RejectedFirstBatches {
         }
         rejections.errors.remove(&key);
         if rejections.errors.is_empty() || !rejections.last.is_some_and(is_recent) {
-            *rejections = RejectedFirstBatchesState::default();
+            *rejections = RejectedFirstProducerBatchErrors::default();
             self.has_rejections.store(false, Ordering::Release);
         }
         Ok(())
     }
 
     /// `None` unless the batch is of an idempotent producer.
-    fn identify(&self, batch: PartitionBatchBytes<'_>) -> Option<(u64, BatchHeader)> {
+    fn identify(&self, batch: ProduceRequestPartitionBatch<'_>) -> Option<(u64, BatchHeader)> {
         let header = BatchHeader::parse(batch.bytes).ok()?;
         let (producer, epoch) = (header.producer_id.0, header.producer_epoch.0);
         let key = (batch.topic, batch.partition.0, producer, epoch);
@@ -121,8 +126,8 @@ mod tests {
         batch.finish()
     }
 
-    fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> PartitionBatchBytes<'a> {
-        PartitionBatchBytes {
+    fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> ProduceRequestPartitionBatch<'a> {
+        ProduceRequestPartitionBatch {
             topic,
             partition: PartitionIndex(0),
             bytes,
@@ -131,7 +136,7 @@ mod tests {
 
     #[test]
     fn only_batches_behind_a_refused_first_one_are_refused() {
-        let (first_batches, now) = (RejectedFirstBatches::default(), Instant::now());
+        let (first_batches, now) = (RejectedFirstProducerBatchTracker::default(), Instant::now());
         first_batches.on_rejected(to("t", &bytes(7, 0)), ERROR, now);
         first_batches.on_rejected(to("t", &bytes(8, 40)), ERROR, now);
         for (topic, producer, sequence, expected) in [
@@ -152,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_with_time_or_when_the_log_knows_the_producer() {
-        let (first_batches, now) = (RejectedFirstBatches::default(), Instant::now());
+        let (first_batches, now) = (RejectedFirstProducerBatchTracker::default(), Instant::now());
         for (at, is_known) in [(now + REMEMBERED_FOR, false), (now, true)] {
             first_batches.on_rejected(to("t", &bytes(7, 0)), ERROR, now);
             assert_eq!(

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use engine::append::AppendError;
 use protocol::error::ErrorCode;
-use replication::LeaderState;
+use replication::LocalLeaderReplicaState;
 
 use super::{AppendOutcome, Partition, PartitionMutableState, kafka_error};
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 
 /// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
 pub(super) const REMEMBERED_FOR: Duration = Duration::from_secs(30);
@@ -42,9 +42,9 @@ impl Partition {
         self.state.borrow_mut().rejection = Some(LastAppendRejection { error, at });
     }
 
-    fn log_too_few(&self, leader: &LeaderState) {
-        static OF_TOPICS: LogLineLimiter = LogLineLimiter::few();
-        static OF_COORDINATORS: LogLineLimiter = LogLineLimiter::few();
+    fn log_too_few(&self, leader: &LocalLeaderReplicaState) {
+        static OF_TOPICS: LoggingRateLimiter = LoggingRateLimiter::few();
+        static OF_COORDINATORS: LoggingRateLimiter = LoggingRateLimiter::few();
         let (lines, rejected) = match &*self.topic {
             CONSUMER_OFFSETS => (&OF_COORDINATORS, "groups cannot form or commit offsets"),
             TRANSACTION_STATE => (&OF_COORDINATORS, "transactions cannot begin or end"),

@@ -8,18 +8,18 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use replication::{LeaderState, ReplicaRole};
+use replication::{LocalLeaderReplicaState, ReplicaRole};
 
 use super::delete_records::DelayedDeleteRecords;
 use super::{AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 
 /// An unknown number of committed bytes: more than any fetch waits for.
 pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
 
 /// The results of delayed requests. They are delivered when the partition's state is no longer borrowed.
 #[derive(Default)]
-pub(super) struct CompletedOperations {
+pub(super) struct CompletedDelayedOperations {
     pub(super) appends: Vec<(DelayedProduce, AppendOutcome)>,
     pub(super) deletions: Vec<(DelayedDeleteRecords, Result<Offset, ErrorCode>)>,
 }
@@ -29,9 +29,9 @@ impl Partition {
     /// the partition again.
     pub(super) fn update<T>(
         &self,
-        change: impl FnOnce(&mut PartitionMutableState, &mut CompletedOperations) -> T,
+        change: impl FnOnce(&mut PartitionMutableState, &mut CompletedDelayedOperations) -> T,
     ) -> T {
-        let mut completed = CompletedOperations::default();
+        let mut completed = CompletedDelayedOperations::default();
         let result = change(&mut self.state.borrow_mut(), &mut completed);
         for (wait, outcome) in completed.appends {
             wait.gather.put(wait.slot, outcome);
@@ -44,7 +44,7 @@ impl Partition {
 
     /// Reports a follower's fetch, or a change of the in-sync replicas, to the leader's state, if this
     /// node leads.
-    pub fn on_replica_progress(&self, progress: impl FnOnce(&mut LeaderState)) {
+    pub fn on_replica_progress(&self, progress: impl FnOnce(&mut LocalLeaderReplicaState)) {
         self.update(|state, completed| {
             let Some(leader) = state.role.leader_mut() else {
                 return;
@@ -75,8 +75,8 @@ impl Partition {
         });
     }
 
-    fn log_timeout(&self, leader: &LeaderState) {
-        static LINES: LogLineLimiter = LogLineLimiter::few();
+    fn log_timeout(&self, leader: &LocalLeaderReplicaState) {
+        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
         if let Some(more) = LINES.due(&self.topic) {
             let reason = match leader.require_in_sync() {
                 Ok(()) => "followers that count as in sync have not fetched them",
@@ -98,7 +98,7 @@ impl PartitionMutableState {
     pub(super) fn advance(
         &mut self,
         bytes: u64,
-        completed: &mut CompletedOperations,
+        completed: &mut CompletedDelayedOperations,
         progress: impl FnOnce(&mut ReplicaRole),
     ) {
         let (before, held_before) = (self.role.high_watermark(), self.held_at());
@@ -121,7 +121,7 @@ impl PartitionMutableState {
     }
 
     /// The log was truncated or replaced, or has lost old segments.
-    pub(super) fn on_records_removed(&mut self, completed: &mut CompletedOperations) {
+    pub(super) fn on_records_removed(&mut self, completed: &mut CompletedDelayedOperations) {
         let log = self.log.in_use();
         let range = log.log_start_offset()..log.log_end_offset();
         self.advance(UNKNOWN_BYTES, completed, |role| {
@@ -130,7 +130,7 @@ impl PartitionMutableState {
     }
 
     /// Rejects all waiting requests that only a leader can complete.
-    pub(super) fn reject_waiting(&mut self, completed: &mut CompletedOperations) {
+    pub(super) fn reject_waiting(&mut self, completed: &mut CompletedDelayedOperations) {
         self.appends.reject_uncommitted(completed);
         (self.deletions).fail(ErrorCode::NotLeaderOrFollower, |_| true, completed);
         self.fetches.wake_all();

@@ -8,20 +8,20 @@ use engine::{AppendCheckOutcome, QueuedAppend};
 use protocol::batch::BatchError;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
-use protocol::log_entry::LogEntry;
+use protocol::log_entry::BatchOrLegacyMessage;
 use replication::ReplicaRole;
 
 use super::advance_high_watermark::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
 use super::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
-use crate::partition::result_collector::ResultCollector;
+use crate::partition::result_collector::PerPartitionResultCollector;
 
 /// The limit of a wrapper's decompressed records.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// What a leader returned for a partition.
 #[derive(Debug)]
-pub struct FetchedPartitionData {
+pub struct PartitionRecordsFromLeader {
     /// Its batches from the requested offset on. The last one may be incomplete.
     pub records: Bytes,
     pub high_watermark: Offset,
@@ -34,7 +34,7 @@ impl Partition {
     /// again, so that nothing is appended behind batches that could not be written.
     pub fn append_fetched(
         self: &Rc<Self>,
-        fetched: FetchedPartitionData,
+        fetched: PartitionRecordsFromLeader,
         epoch: LeaderEpoch,
         done: impl FnOnce(Result<(), ErrorCode>) + 'static,
     ) {
@@ -63,12 +63,12 @@ impl Partition {
     fn append_chunk(
         self: &Rc<Self>,
         batches: Bytes,
-        fetched: FetchedPartitionData,
+        fetched: PartitionRecordsFromLeader,
         epoch: LeaderEpoch,
         done: impl FnOnce(Result<(), ErrorCode>) + 'static,
     ) {
         let this = self.clone();
-        let gather = ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
+        let gather = PerPartitionResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
             this.on_fetched(&fetched, epoch);
             done(match outcomes[0].error {
                 ErrorCode::None => Ok(()),
@@ -91,7 +91,7 @@ impl Partition {
     /// Whether this log may end within the first batch. An empty log does if the leader's starts there. A
     /// log without epochs does after an unclean election, which its leader cannot notice.
     fn may_end_within_first(&self, records: &[u8]) -> bool {
-        let (Ok(first), Ok(log)) = (LogEntry::first_of(records), self.log()) else {
+        let (Ok(first), Ok(log)) = (BatchOrLegacyMessage::first_of(records), self.log()) else {
             return false;
         };
         // The header of a wrapper has only its last offset.
@@ -107,7 +107,8 @@ impl Partition {
         epoch: LeaderEpoch,
     ) -> Result<(), ErrorCode> {
         let first = ring::compute(move || {
-            LogEntry::first_of(&records).map(|first| first.first_offset(DECOMPRESSED_BYTES_MAX))
+            BatchOrLegacyMessage::first_of(&records)
+                .map(|first| first.first_offset(DECOMPRESSED_BYTES_MAX))
         });
         let first = first.await.map_err(|_| ErrorCode::CorruptMessage)?;
         let position = self.fetch_position()?;
@@ -121,7 +122,7 @@ impl Partition {
     }
 
     /// The records are appended. The high watermark and the log start follow the leader's.
-    fn on_fetched(&self, fetched: &FetchedPartitionData, epoch: LeaderEpoch) {
+    fn on_fetched(&self, fetched: &PartitionRecordsFromLeader, epoch: LeaderEpoch) {
         self.update(|state, completed| {
             let Some(log) = state.log.get().filter(|_| state.role.epoch() == epoch) else {
                 return;
@@ -169,7 +170,7 @@ fn split(
 ) -> Result<Vec<Bytes>, ErrorCode> {
     let mut chunks = Vec::new();
     let (mut start, mut end, mut first_offset) = (0, 0, Offset::ZERO);
-    for entry in LogEntry::all(records) {
+    for entry in BatchOrLegacyMessage::all(records) {
         let header = match entry.map(|entry| entry.header()) {
             Ok(header) if header.leader_epoch > epoch_max => break,
             Ok(header) => header,

@@ -19,14 +19,14 @@ use crate::partition::kafka_error;
 
 /// Appends that arrived while an earlier one is being prepared.
 #[derive(Default)]
-pub(super) struct AppendBacklog {
+pub(super) struct AppendsAwaitingValidation {
     /// A task prepares an append or begins a leader epoch, and then handles those that wait.
     is_preparing: bool,
     /// Their bytes are in frames, which the shard's buffer budget limits.
-    waiting: VecDeque<BackloggedAppend>,
+    waiting: VecDeque<AppendAwaitingValidation>,
 }
 
-struct BackloggedAppend {
+struct AppendAwaitingValidation {
     batches: Bytes,
     origin: AppendOrigin,
     wait: DelayedProduce,
@@ -40,7 +40,7 @@ struct OffloadedAppendValidation {
     wait: DelayedProduce,
 }
 
-impl AppendBacklog {
+impl AppendsAwaitingValidation {
     pub(super) fn is_busy(&self) -> bool {
         self.is_preparing
     }
@@ -50,7 +50,7 @@ impl Partition {
     /// Appends one producer's batches. The outcome is put into `wait`. All batches that are ready for
     /// this partition at the end of the shard's turn are written together.
     pub fn append(self: &Rc<Self>, batches: Bytes, origin: AppendOrigin, wait: DelayedProduce) {
-        let arrival = BackloggedAppend {
+        let arrival = AppendAwaitingValidation {
             batches,
             origin,
             wait,
@@ -104,7 +104,10 @@ impl Partition {
     }
 
     /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
-    fn admit(self: &Rc<Self>, arrival: BackloggedAppend) -> Option<OffloadedAppendValidation> {
+    fn admit(
+        self: &Rc<Self>,
+        arrival: AppendAwaitingValidation,
+    ) -> Option<OffloadedAppendValidation> {
         let state = self.state.borrow();
         let wait = arrival.wait;
         let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {

@@ -10,18 +10,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use engine::compact::{
-    CleanableRange, CompactionFailureSeverity, CompactionResources, CompactionStepResult,
-    DirtyRangeCheck, LogCompactionRun,
+    CleanableRange, CompactionFailureRetryability, CompactionResources, CompactionStepResult,
+    LogCompactionRun, PlannedCompactionDirtyRangeCheck,
 };
 use ring::LowPriorityThreadPool;
 
 use super::Partition;
-use super::task_states::CleanerTaskState;
+use super::task_states::LogCleanupTaskState;
 use crate::clock;
 
 impl Partition {
     /// Plans a check of how dirty the log is, if it may be compacted.
-    pub fn check_dirty(&self) -> Option<DirtyRangeCheck> {
+    pub fn check_dirty(&self) -> Option<PlannedCompactionDirtyRangeCheck> {
         let state = self.state.borrow();
         if !state.cleaner.is_idle() || state.moving {
             return None;
@@ -35,7 +35,7 @@ impl Partition {
         helpers: &Arc<LowPriorityThreadPool>,
         cleanable: CleanableRange,
         limits: CompactionResources,
-    ) -> Result<(), CompactionFailureSeverity> {
+    ) -> Result<(), CompactionFailureRetryability> {
         let compaction = {
             let mut state = self.state.borrow_mut();
             let stop_signal = limits.stop_signal.clone();
@@ -50,7 +50,7 @@ impl Partition {
             let Some(planned) = planned else {
                 return Ok(());
             };
-            state.cleaner = CleanerTaskState::Compacting(stop_signal);
+            state.cleaner = LogCleanupTaskState::Compacting(stop_signal);
             planned
         };
         let (compaction, ended) = self.compact_groups(helpers, compaction).await;
@@ -66,7 +66,7 @@ impl Partition {
             }
             Err(error) => Err(state.log.in_use().fail_compaction(&error)),
         };
-        state.cleaner = CleanerTaskState::Idle;
+        state.cleaner = LogCleanupTaskState::Idle;
         drop(state);
         self.task_ended.notify();
         result
@@ -114,7 +114,7 @@ impl Partition {
 
     /// Stops a running compaction. It ends after its current step.
     pub(super) fn stop_compaction(&self) {
-        if let CleanerTaskState::Compacting(stop_signal) = &self.state.borrow().cleaner {
+        if let LogCleanupTaskState::Compacting(stop_signal) = &self.state.borrow().cleaner {
             stop_signal.stop();
         }
     }

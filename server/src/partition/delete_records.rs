@@ -8,10 +8,10 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use super::advance_high_watermark::CompletedOperations;
+use super::advance_high_watermark::CompletedDelayedOperations;
 use super::{Partition, PartitionMutableState};
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::partition::result_collector::ResultCollector;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::partition::result_collector::PerPartitionResultCollector;
 
 /// The value that means the high watermark in a request.
 const HIGH_WATERMARK: Offset = Offset(-1);
@@ -21,7 +21,7 @@ pub struct DelayedDeleteRecords {
     /// When the wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
     /// The low watermarks of the request.
-    pub gather: Rc<ResultCollector<Result<Offset, ErrorCode>>>,
+    pub gather: Rc<PerPartitionResultCollector<Result<Offset, ErrorCode>>>,
     /// The index of this partition's low watermark.
     pub slot: usize,
 }
@@ -51,7 +51,7 @@ impl Partition {
 
 impl PartitionMutableState {
     /// Completes the deletions that all replicas have done.
-    pub(super) fn finish_deletions(&mut self, completed: &mut CompletedOperations) {
+    pub(super) fn finish_deletions(&mut self, completed: &mut CompletedDelayedOperations) {
         let pending = &mut self.deletions.0;
         if pending.is_empty() {
             return;
@@ -72,7 +72,7 @@ impl DeleteRecordsPurgatory {
         &mut self,
         error: ErrorCode,
         is_over: impl Fn(&DelayedDeleteRecords) -> bool,
-        completed: &mut CompletedOperations,
+        completed: &mut CompletedDelayedOperations,
     ) {
         let over = self.0.extract_if(.., |(_, wait)| is_over(wait));
         let over = over.map(|(_, wait)| (wait, Err(error)));
@@ -99,7 +99,7 @@ fn delete_before(
     if before < Offset::ZERO || before > high_watermark {
         return Err(ErrorCode::OffsetOutOfRange);
     }
-    static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 5);
     if log.advance_log_start(before)
         && let Some(more) = LINES.due(log.topic_partition())
     {

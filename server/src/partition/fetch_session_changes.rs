@@ -10,28 +10,28 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use protocol::ids::BrokerId;
-use replication::LeaderState;
+use replication::LocalLeaderReplicaState;
 
-use super::PartitionKey;
-use crate::partition::fetch_watcher::FetchWatcher;
+use super::TopicIdAndPartitionIndex;
+use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
 
 /// The marked partitions of a session.
-pub struct FetchSessionChangeMarks {
+pub struct FetchSessionChangedPartitions {
     follower: BrokerId,
     /// By the order in which they are read.
-    marked: RefCell<BTreeMap<u64, PartitionKey>>,
+    marked: RefCell<BTreeMap<u64, TopicIdAndPartitionIndex>>,
     /// The number of appends since the last response to the follower.
     appends: Cell<u32>,
     /// When the follower last fetched.
     last_fetch: Cell<Option<Instant>>,
     /// The fetch that waits for more bytes.
-    waiting: RefCell<Option<Rc<FetchWatcher>>>,
+    waiting: RefCell<Option<Rc<DelayedFetchWakeCondition>>>,
 }
 
-impl FetchSessionChangeMarks {
+impl FetchSessionChangedPartitions {
     /// The marks of a new fetch session of `follower`.
-    pub fn new(follower: BrokerId) -> Rc<FetchSessionChangeMarks> {
-        Rc::new(FetchSessionChangeMarks {
+    pub fn new(follower: BrokerId) -> Rc<FetchSessionChangedPartitions> {
+        Rc::new(FetchSessionChangedPartitions {
             follower,
             marked: RefCell::default(),
             appends: Cell::new(0),
@@ -40,8 +40,8 @@ impl FetchSessionChangeMarks {
         })
     }
 
-    /// Removes all marks. The caller has to call [`PartitionChangeMark::on_read`] for each.
-    pub fn take(&self) -> impl Iterator<Item = PartitionKey> + use<> {
+    /// Removes all marks. The caller has to call [`FetchSessionPartitionDirtyFlag::on_read`] for each.
+    pub fn take(&self) -> impl Iterator<Item = TopicIdAndPartitionIndex> + use<> {
         self.marked.take().into_values()
     }
 
@@ -56,7 +56,7 @@ impl FetchSessionChangeMarks {
     }
 
     /// Wakes `watch` after enough appends, and no earlier one.
-    pub fn wait(&self, watch: Option<Rc<FetchWatcher>>) {
+    pub fn wait(&self, watch: Option<Rc<DelayedFetchWakeCondition>>) {
         if let Some(earlier) = self.waiting.replace(watch) {
             earlier.cancel();
         }
@@ -64,24 +64,24 @@ impl FetchSessionChangeMarks {
 }
 
 /// The mark of one partition of a session.
-pub struct PartitionChangeMark {
-    session: Rc<FetchSessionChangeMarks>,
-    key: PartitionKey,
+pub struct FetchSessionPartitionDirtyFlag {
+    session: Rc<FetchSessionChangedPartitions>,
+    key: TopicIdAndPartitionIndex,
     place: Cell<u64>,
     is_set: Cell<bool>,
     /// When the partition was added to the session.
     since: Instant,
 }
 
-impl PartitionChangeMark {
+impl FetchSessionPartitionDirtyFlag {
     /// Adds a partition to a session, and marks it.
     pub fn new(
-        session: &Rc<FetchSessionChangeMarks>,
-        key: PartitionKey,
+        session: &Rc<FetchSessionChangedPartitions>,
+        key: TopicIdAndPartitionIndex,
         place: u64,
         now: Instant,
-    ) -> Rc<PartitionChangeMark> {
-        let mark = Rc::new(PartitionChangeMark {
+    ) -> Rc<FetchSessionPartitionDirtyFlag> {
+        let mark = Rc::new(FetchSessionPartitionDirtyFlag {
             session: session.clone(),
             key,
             place: Cell::new(place),
@@ -118,7 +118,7 @@ impl PartitionChangeMark {
         self.is_set.set(false);
     }
 
-    pub(super) fn set_unless_in_sync(&self, leader: &LeaderState) {
+    pub(super) fn set_unless_in_sync(&self, leader: &LocalLeaderReplicaState) {
         if !leader.isr().contains(&self.session.follower) {
             self.set();
         }
@@ -141,7 +141,7 @@ impl PartitionChangeMark {
     }
 
     /// Reports the session's last fetch to a leader that has not seen it, because nothing had changed.
-    pub(super) fn report_fetch(&self, leader: &mut LeaderState) {
+    pub(super) fn report_fetch(&self, leader: &mut LocalLeaderReplicaState) {
         let last = self.session.last_fetch.get();
         if let Some(at) = last.filter(|at| *at >= self.since) {
             leader.on_unchanged_fetch(self.session.follower, at);

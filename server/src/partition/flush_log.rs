@@ -7,12 +7,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use engine::append::AppendError;
-use engine::{FlushScope, LogFlush};
+use engine::{LogFlushScope, PlannedLogFlush};
 use ring::event::first_of;
 
-use super::task_states::FlushTaskState;
+use super::task_states::LogFlushTaskState;
 use super::{Partition, PartitionMutableState};
-use crate::partition::unflushed_writes::UnacknowledgedWrite;
+use crate::partition::unflushed_writes::LogWriteAwaitingFlush;
 
 /// The longest time that a flush waits for the producers of the last one to append again.
 const FLUSH_LINGER_MAX: Duration = Duration::from_millis(2);
@@ -50,7 +50,7 @@ impl Partition {
         while let Some(finished) = self.next_flushed(&offline) {
             self.complete_write(finished, &offline);
         }
-        self.state.borrow_mut().flusher = FlushTaskState::Idle;
+        self.state.borrow_mut().flusher = LogFlushTaskState::Idle;
         self.task_ended.notify();
     }
 
@@ -63,25 +63,25 @@ impl Partition {
             if waiting >= enough {
                 return;
             }
-            state.flusher = FlushTaskState::Lingering(enough);
+            state.flusher = LogFlushTaskState::Lingering(enough);
         }
         let timeout = ring::timer::sleep(FLUSH_LINGER_MAX);
         first_of(timeout, self.linger_ended.wait()).await;
-        self.state.borrow_mut().flusher = FlushTaskState::Busy;
+        self.state.borrow_mut().flusher = LogFlushTaskState::Busy;
     }
 
-    fn next_flush(&self) -> Option<LogFlush> {
+    fn next_flush(&self) -> Option<PlannedLogFlush> {
         let mut state = self.state.borrow_mut();
         let wanted = std::mem::take(&mut state.flush_wanted) || !state.unflushed.is_empty();
         let log = state.log.in_use();
         let to = match wanted {
-            true => FlushScope::WholeLog,
+            true => LogFlushScope::WholeLog,
             false => log.flush_due()?,
         };
         log.start_flush(to)
     }
 
-    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<UnacknowledgedWrite> {
+    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<LogWriteAwaitingFlush> {
         let mut state = self.state.borrow_mut();
         match flushed {
             Ok(()) => {
@@ -129,9 +129,9 @@ impl PartitionMutableState {
     pub(super) fn try_end_linger(&mut self) -> bool {
         let waiting = self.unflushed.appends();
         let is_done =
-            matches!(self.flusher, FlushTaskState::Lingering(enough) if waiting >= enough);
+            matches!(self.flusher, LogFlushTaskState::Lingering(enough) if waiting >= enough);
         if is_done {
-            self.flusher = FlushTaskState::Busy;
+            self.flusher = LogFlushTaskState::Busy;
         }
         is_done
     }

@@ -9,11 +9,12 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use replication::{
-    EpochEnd, FetchPosition, FetchResultAction, FollowerState, LeaderFetchResult, ReplicaRole,
+    FollowerActionAfterFetch, FollowerFetchPosition, LeaderEpochAndEndOffset, LeaderFetchResult,
+    LocalFollowerReplicaState, ReplicaRole,
 };
 
 use super::Partition;
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 
 impl Partition {
     /// The leader that this node follows.
@@ -25,7 +26,7 @@ impl Partition {
     }
 
     /// Where the next fetch starts.
-    pub fn fetch_position(&self) -> Result<FetchPosition, ErrorCode> {
+    pub fn fetch_position(&self) -> Result<FollowerFetchPosition, ErrorCode> {
         let log = self.log()?;
         let ReplicaRole::Following(follower) = &self.state.borrow().role else {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -33,8 +34,8 @@ impl Partition {
         Ok(position(follower, &log))
     }
 
-    /// The position of a log that must be truncated before it is fetched: see [`FollowerState::must_truncate`].
-    pub fn unconfirmed_position(&self) -> Option<FetchPosition> {
+    /// The position of a log that must be truncated before it is fetched: see [`LocalFollowerReplicaState::must_truncate`].
+    pub fn unconfirmed_position(&self) -> Option<FollowerFetchPosition> {
         let state = self.state.borrow();
         let (ReplicaRole::Following(follower), Some(log)) = (&state.role, state.log.get()) else {
             return None;
@@ -45,10 +46,10 @@ impl Partition {
     /// The next step after the leader's response to a fetch from `requested`.
     pub fn step_after_fetch(
         &self,
-        requested: &FetchPosition,
+        requested: &FollowerFetchPosition,
         response: LeaderFetchResult,
-    ) -> FetchResultAction {
-        static DENIALS: LogLineLimiter = LogLineLimiter::few();
+    ) -> FollowerActionAfterFetch {
+        static DENIALS: LoggingRateLimiter = LoggingRateLimiter::few();
         if matches!(
             response,
             LeaderFetchResult::Rejected(ErrorCode::TopicAuthorizationFailed)
@@ -69,9 +70,9 @@ impl Partition {
     /// The next step after a fetch from `requested` was out of range. `leaders` is the range of the leader's log.
     pub fn step_in_range(
         &self,
-        requested: &FetchPosition,
+        requested: &FollowerFetchPosition,
         leaders: Range<Offset>,
-    ) -> FetchResultAction {
+    ) -> FollowerActionAfterFetch {
         if let ReplicaRole::Following(follower) = &mut self.state.borrow_mut().role {
             follower.on_out_of_range(requested, &leaders);
         }
@@ -90,25 +91,25 @@ impl Partition {
 
     fn next_step(
         &self,
-        decide: impl FnOnce(&FollowerState, &Log) -> FetchResultAction,
-    ) -> FetchResultAction {
+        decide: impl FnOnce(&LocalFollowerReplicaState, &Log) -> FollowerActionAfterFetch,
+    ) -> FollowerActionAfterFetch {
         let state = self.state.borrow();
         match (&state.role, state.log.get()) {
             (ReplicaRole::Following(follower), Some(log)) => decide(follower, log),
-            _ => FetchResultAction::AwaitEpoch,
+            _ => FollowerActionAfterFetch::AwaitEpoch,
         }
     }
 }
 
-fn position(follower: &FollowerState, log: &Log) -> FetchPosition {
+fn position(follower: &LocalFollowerReplicaState, log: &Log) -> FollowerFetchPosition {
     let last_epoch = log.latest_epoch().unwrap_or(LeaderEpoch::NONE);
     follower.position(log.log_start_offset()..log.log_end_offset(), last_epoch)
 }
 
 /// The end of the last epoch up to the given one.
-pub fn end_of(log: &Log, epoch: LeaderEpoch) -> Option<EpochEnd> {
+pub fn end_of(log: &Log, epoch: LeaderEpoch) -> Option<LeaderEpochAndEndOffset> {
     let end = log.offset_for_leader_epoch(epoch)?;
-    Some(EpochEnd {
+    Some(LeaderEpochAndEndOffset {
         epoch: end.leader_epoch,
         end: end.end_offset,
     })

@@ -9,24 +9,24 @@ use std::sync::{Mutex, MutexGuard};
 
 use protocol::ids::Uuid;
 
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 
 /// The partitions of the node whose log is unavailable.
 #[derive(Default)]
 pub struct OfflinePartitions {
     changes: AtomicU64,
-    keys: Mutex<HashSet<PartitionKey>>,
+    keys: Mutex<HashSet<TopicIdAndPartitionIndex>>,
 }
 
 impl OfflinePartitions {
-    pub fn add(&self, key: PartitionKey) {
+    pub fn add(&self, key: TopicIdAndPartitionIndex) {
         let mut keys = self.lock();
         let is_new = keys.insert(key);
         self.changes.fetch_add(is_new.into(), Ordering::Release);
     }
 
     /// Removes a partition whose log is available again.
-    pub fn remove(&self, key: &PartitionKey) {
+    pub fn remove(&self, key: &TopicIdAndPartitionIndex) {
         let was_offline = self.lock().remove(key);
         self.changes
             .fetch_add(was_offline.into(), Ordering::Release);
@@ -37,7 +37,7 @@ impl OfflinePartitions {
         self.changes.load(Ordering::Acquire)
     }
 
-    pub fn keys(&self) -> Vec<PartitionKey> {
+    pub fn keys(&self) -> Vec<TopicIdAndPartitionIndex> {
         if self.changes() == 0 {
             return Vec::new();
         }
@@ -51,11 +51,11 @@ impl OfflinePartitions {
         }
     }
 
-    pub fn contains(&self, key: &PartitionKey) -> bool {
+    pub fn contains(&self, key: &TopicIdAndPartitionIndex) -> bool {
         self.changes() > 0 && self.lock().contains(key)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashSet<PartitionKey>> {
+    fn lock(&self) -> MutexGuard<'_, HashSet<TopicIdAndPartitionIndex>> {
         self.keys.lock().expect("lock poisoned")
     }
 }
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn a_partition_is_offline_until_it_is_deleted() {
-        let key = |partition| PartitionKey {
+        let key = |partition| TopicIdAndPartitionIndex {
             topic_id: Uuid::METADATA_TOPIC,
             partition: PartitionIndex(partition),
         };

@@ -1,5 +1,5 @@
 //! The appends of a partition that have no response yet: first they wait for their write, and with acks=all then
-//! for the high watermark. `LeaderState::outcome` alone decides whether one with acks=all is acknowledged.
+//! for the high watermark. `LocalLeaderReplicaState::outcome` alone decides whether one with acks=all is acknowledged.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -7,10 +7,10 @@ use std::time::Instant;
 use engine::append::LogAppendInfo;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use replication::LeaderState;
+use replication::LocalLeaderReplicaState;
 
-use super::advance_high_watermark::CompletedOperations;
-use super::result_collector::ResultCollector;
+use super::advance_high_watermark::CompletedDelayedOperations;
+use super::result_collector::PerPartitionResultCollector;
 use super::{Acks, AppendOutcome, DelayedProduce};
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ struct UncommittedAppend {
 
 impl UncommittedAppend {
     /// The offsets are returned with an error too, as in Kafka.
-    fn complete(self, result: Result<(), ErrorCode>, completed: &mut CompletedOperations) {
+    fn complete(self, result: Result<(), ErrorCode>, completed: &mut CompletedDelayedOperations) {
         let outcome = AppendOutcome {
             error: result.err().unwrap_or(ErrorCode::None),
             ..self.outcome
@@ -57,8 +57,8 @@ impl UnacknowledgedAppends {
         &mut self,
         token: u64,
         result: Result<LogAppendInfo, AppendOutcome>,
-        leader: Option<&LeaderState>,
-        completed: &mut CompletedOperations,
+        leader: Option<&LocalLeaderReplicaState>,
+        completed: &mut CompletedDelayedOperations,
     ) {
         let (front, wait) = self.unwritten.pop_front().expect("a result has its waiter");
         assert_eq!(front, token, "results come in the order of the appends");
@@ -91,8 +91,8 @@ impl UnacknowledgedAppends {
     /// The high watermark has advanced.
     pub(super) fn on_committed(
         &mut self,
-        leader: &LeaderState,
-        completed: &mut CompletedOperations,
+        leader: &LocalLeaderReplicaState,
+        completed: &mut CompletedDelayedOperations,
     ) {
         while let Some(result) = (self.uncommitted.front()).and_then(|it| leader.outcome(it.end)) {
             let front = self.uncommitted.pop_front().expect("it has an outcome");
@@ -101,7 +101,7 @@ impl UnacknowledgedAppends {
     }
 
     /// Ends the waits for the high watermark whose deadline has passed.
-    pub(super) fn expire(&mut self, now: Instant, completed: &mut CompletedOperations) {
+    pub(super) fn expire(&mut self, now: Instant, completed: &mut CompletedDelayedOperations) {
         if self.uncommitted.iter().all(|it| it.wait.deadline > now) {
             return;
         }
@@ -114,19 +114,19 @@ impl UnacknowledgedAppends {
     }
 
     /// This node does not lead any more.
-    pub(super) fn reject_uncommitted(&mut self, completed: &mut CompletedOperations) {
+    pub(super) fn reject_uncommitted(&mut self, completed: &mut CompletedDelayedOperations) {
         for append in self.uncommitted.drain(..) {
             reject(append.wait, completed);
         }
     }
 
     /// The appends stay in the log's queue, and their results are dropped.
-    pub(super) fn reject_unwritten(&mut self, completed: &mut CompletedOperations) {
+    pub(super) fn reject_unwritten(&mut self, completed: &mut CompletedDelayedOperations) {
         for (_, wait) in &mut self.unwritten {
             let ignored = DelayedProduce {
                 acks: Acks::None,
                 deadline: wait.deadline,
-                gather: ResultCollector::new(1, drop),
+                gather: PerPartitionResultCollector::new(1, drop),
                 slot: 0,
             };
             reject(std::mem::replace(wait, ignored), completed);
@@ -134,7 +134,7 @@ impl UnacknowledgedAppends {
     }
 }
 
-fn reject(wait: DelayedProduce, completed: &mut CompletedOperations) {
+fn reject(wait: DelayedProduce, completed: &mut CompletedDelayedOperations) {
     let rejected = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
     completed.appends.push((wait, rejected));
 }

@@ -8,10 +8,10 @@ use engine::log::Log;
 use engine::{CompletedFutureLogSwap, DelayedFileRemoval};
 
 use super::Partition;
-use super::task_states::{CleanerTaskState, FlushTaskState, WriteTaskState};
+use super::task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 
 /// Keeps a partition's files unchanged until it is dropped.
-pub struct PartitionFilesGuard {
+pub struct PartitionFilesLockGuard {
     partition: Rc<Partition>,
 }
 
@@ -31,12 +31,12 @@ impl Partition {
     }
 
     /// Waits for the tasks that change the files, and prevents new ones. `None` if the partition is closed.
-    pub async fn hold(self: &Rc<Self>) -> Option<PartitionFilesGuard> {
+    pub async fn hold(self: &Rc<Self>) -> Option<PartitionFilesLockGuard> {
         // The cleaner first, because a task that deletes old segments may wait for the writer.
         self.wait_until(|state| state.cleaner.try_begin()).await;
         self.wait_until(|state| state.writer.try_hold()).await;
         self.wait_until(|state| state.flusher.try_begin()).await;
-        let held = PartitionFilesGuard {
+        let held = PartitionFilesLockGuard {
             partition: self.clone(),
         };
         let has_log = self.state.borrow().log.get().is_some();
@@ -44,7 +44,7 @@ impl Partition {
     }
 }
 
-impl PartitionFilesGuard {
+impl PartitionFilesLockGuard {
     pub fn log(&self) -> Ref<'_, Log> {
         Ref::map(self.partition.state.borrow(), |state| {
             state.log.get().expect("a held partition has a log")
@@ -65,16 +65,16 @@ impl PartitionFilesGuard {
     }
 }
 
-impl Drop for PartitionFilesGuard {
+impl Drop for PartitionFilesLockGuard {
     fn drop(&mut self) {
         let partition = &self.partition;
         let mut state = partition.state.borrow_mut();
-        state.cleaner = CleanerTaskState::Idle;
-        state.flusher = FlushTaskState::Idle;
+        state.cleaner = LogCleanupTaskState::Idle;
+        state.flusher = LogFlushTaskState::Idle;
         let has_log = state.log.get().is_some();
         state.writer = match has_log {
-            true => WriteTaskState::Busy,
-            false => WriteTaskState::Idle,
+            true => LogWriteTaskState::Busy,
+            false => LogWriteTaskState::Idle,
         };
         drop(state);
         if has_log {

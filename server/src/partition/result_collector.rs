@@ -9,18 +9,21 @@ use std::rc::Rc;
 type CollectorCallback<T> = Box<dyn FnOnce(Vec<T>)>;
 
 /// The slots, and the function that gets their values.
-pub struct ResultCollector<T> {
+pub struct PerPartitionResultCollector<T> {
     slots: RefCell<Vec<Option<T>>>,
     missing: Cell<usize>,
     complete: Cell<Option<CollectorCallback<T>>>,
 }
 
-impl<T> ResultCollector<T> {
+impl<T> PerPartitionResultCollector<T> {
     /// Creates `n` empty slots. `complete` gets all values in the order of the slots, as soon as the
     /// last one is filled.
-    pub fn new(n: usize, complete: impl FnOnce(Vec<T>) + 'static) -> Rc<ResultCollector<T>> {
+    pub fn new(
+        n: usize,
+        complete: impl FnOnce(Vec<T>) + 'static,
+    ) -> Rc<PerPartitionResultCollector<T>> {
         assert!(n > 0, "a gather of nothing would never complete");
-        Rc::new(ResultCollector {
+        Rc::new(PerPartitionResultCollector {
             slots: RefCell::new((0..n).map(|_| None).collect()),
             missing: Cell::new(n),
             complete: Cell::new(Some(Box::new(complete))),
@@ -51,7 +54,7 @@ mod tests {
     #[test]
     fn values_are_passed_on_in_slot_order_once_all_are_filled() {
         let given = Rc::new(RefCell::new(Vec::new()));
-        let gather = ResultCollector::new(2, {
+        let gather = PerPartitionResultCollector::new(2, {
             let given = given.clone();
             move |values| given.borrow_mut().extend(values)
         });
@@ -64,7 +67,7 @@ mod tests {
     #[test]
     fn a_slot_is_filled_only_once() {
         let twice = std::panic::catch_unwind(|| {
-            let gather = ResultCollector::new(2, |_| {});
+            let gather = PerPartitionResultCollector::new(2, |_| {});
             gather.put(0, 1);
             gather.put(0, 2);
         });

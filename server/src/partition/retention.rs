@@ -6,10 +6,10 @@
 
 use std::rc::Rc;
 
-use ring::{Disk, DiskCallKind};
+use ring::{DiskCallKind, FileSystemHandle};
 
 use super::Partition;
-use super::task_states::CleanerTaskState;
+use super::task_states::LogCleanupTaskState;
 use crate::clock;
 
 impl Partition {
@@ -25,7 +25,7 @@ impl Partition {
             let check =
                 log.and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
             if check.is_some() {
-                state.cleaner = CleanerTaskState::Busy;
+                state.cleaner = LogCleanupTaskState::Busy;
             }
             check
         };
@@ -36,11 +36,15 @@ impl Partition {
             Ok(None) => {}
             Err(error) => self.warn("check", &error),
         }
-        self.state.borrow_mut().cleaner = CleanerTaskState::Idle;
+        self.state.borrow_mut().cleaner = LogCleanupTaskState::Idle;
         self.task_ended.notify();
     }
 
-    async fn drop_segments(self: &Rc<Self>, expired: engine::ExpiredRange, disk: Disk) {
+    async fn drop_segments(
+        self: &Rc<Self>,
+        expired: engine::ExpiredSegmentRange,
+        disk: FileSystemHandle,
+    ) {
         if expired.takes_active() {
             self.roll().await;
         }

@@ -10,13 +10,14 @@ use controller::image::PartitionImage;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
-use replication::role_change_effects::RoleKind;
+use replication::role_change_effects::ReplicaRoleKind;
 use replication::{
-    AssignedReplicasAndIsr, FollowerState, LeaderState, MakeLeaderParams, ReplicaRole,
+    AssignedReplicasAndIsr, LocalFollowerReplicaState, LocalLeaderReplicaState, MakeLeaderParams,
+    ReplicaRole,
 };
 
-use super::advance_high_watermark::{CompletedOperations, UNKNOWN_BYTES};
-use super::task_states::{FlushTaskState, WriteTaskState};
+use super::advance_high_watermark::{CompletedDelayedOperations, UNKNOWN_BYTES};
+use super::task_states::{LogFlushTaskState, LogWriteTaskState};
 use super::{Partition, PartitionMutableState};
 
 /// The role that the metadata gives `me` at the start of a leader epoch. Records below `log_end` can be
@@ -30,9 +31,14 @@ pub(super) fn role_of(
 ) -> ReplicaRole {
     let (epoch, leader) = (metadata.leader_epoch, metadata.leader);
     if leader != Some(me) {
-        return ReplicaRole::Following(FollowerState::new(epoch, leader, high_watermark, log_end));
+        return ReplicaRole::Following(LocalFollowerReplicaState::new(
+            epoch,
+            leader,
+            high_watermark,
+            log_end,
+        ));
     }
-    ReplicaRole::Leading(LeaderState::new(&MakeLeaderParams {
+    ReplicaRole::Leading(LocalLeaderReplicaState::new(&MakeLeaderParams {
         epoch,
         me,
         replicas: replicas_of(metadata),
@@ -43,7 +49,7 @@ pub(super) fn role_of(
     }))
 }
 
-fn update_live_brokers(leader: &mut LeaderState, live: &[(BrokerId, BrokerEpoch)]) {
+fn update_live_brokers(leader: &mut LocalLeaderReplicaState, live: &[(BrokerId, BrokerEpoch)]) {
     leader.on_brokers_change(|broker| {
         let known = live.iter().find(|(id, _)| *id == broker);
         known.map(|(_, epoch)| *epoch)
@@ -60,19 +66,22 @@ fn replicas_of(metadata: &PartitionImage) -> AssignedReplicasAndIsr<'_> {
 
 impl Partition {
     /// The leader's state; NOT_LEADER_OR_FOLLOWER if this node does not lead.
-    pub fn leader(&self) -> Result<Ref<'_, LeaderState>, ErrorCode> {
+    pub fn leader(&self) -> Result<Ref<'_, LocalLeaderReplicaState>, ErrorCode> {
         let leader = Ref::filter_map(self.state.borrow(), |state| state.role.leader());
         leader.map_err(|_| ErrorCode::NotLeaderOrFollower)
     }
 
     /// The work that the role requires of the shard.
-    pub fn role_kind(&self) -> RoleKind {
-        RoleKind::of(&self.state.borrow().role)
+    pub fn role_kind(&self) -> ReplicaRoleKind {
+        ReplicaRoleKind::of(&self.state.borrow().role)
     }
 
     /// The leader's state for a client that knows the leader epoch `known`, or none if that is negative:
     /// a client that knows an older epoch is fenced, one that knows a newer one must wait (KIP-320).
-    pub fn leader_in(&self, known: LeaderEpoch) -> Result<Ref<'_, LeaderState>, ErrorCode> {
+    pub fn leader_in(
+        &self,
+        known: LeaderEpoch,
+    ) -> Result<Ref<'_, LocalLeaderReplicaState>, ErrorCode> {
         self.check_epoch(known)?;
         self.leader()
     }
@@ -118,7 +127,7 @@ impl Partition {
             // partition would never take its role.
             let holds_back = self.hold_back_appends();
             let declines = |state: &PartitionMutableState| state.disk_waits.declines_leadership;
-            self.wait_until(|state| state.writer == WriteTaskState::Idle || declines(state))
+            self.wait_until(|state| state.writer == LogWriteTaskState::Idle || declines(state))
                 .await;
             if !declines(&self.state.borrow()) {
                 self.update(|state, completed| state.begin_epoch(me, metadata, completed));
@@ -150,7 +159,7 @@ impl Partition {
     }
 
     async fn wait_for_writes(&self) {
-        self.wait_until(|state| state.writer == WriteTaskState::Idle)
+        self.wait_until(|state| state.writer == LogWriteTaskState::Idle)
             .await;
     }
 
@@ -185,7 +194,7 @@ impl PartitionMutableState {
         &mut self,
         me: BrokerId,
         metadata: &PartitionImage,
-        completed: &mut CompletedOperations,
+        completed: &mut CompletedDelayedOperations,
     ) {
         if metadata.leader_epoch <= self.role.epoch() {
             return; // A later role was taken while it waited for the writes.
@@ -198,7 +207,10 @@ impl PartitionMutableState {
         }
         // A leader's last writes may still wait for their flush, and are reported later.
         let written = log.log_end_offset();
-        let log_end = self.role.leader().map_or(written, LeaderState::log_end);
+        let log_end = self
+            .role
+            .leader()
+            .map_or(written, LocalLeaderReplicaState::log_end);
         if self.role.leader().is_some() {
             self.log.on_sent(written);
         }
@@ -218,8 +230,8 @@ impl PartitionMutableState {
 
     fn is_busy(&self) -> bool {
         self.arriving.is_busy()
-            || self.writer != WriteTaskState::Idle
-            || self.flusher != FlushTaskState::Idle
+            || self.writer != LogWriteTaskState::Idle
+            || self.flusher != LogFlushTaskState::Idle
             || !self.cleaner.is_idle()
     }
 }

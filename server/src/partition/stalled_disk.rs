@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use ring::Disk;
+use ring::FileSystemHandle;
 
 use super::Partition;
 use crate::directories::disk_stalls::STALL;
@@ -15,10 +15,10 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The write and the flush in progress.
 #[derive(Debug, Default)]
-pub(super) struct PendingDiskOperations {
-    write: Option<PendingDiskOperation>,
+pub(super) struct InFlightLogWriteAndFlush {
+    write: Option<InFlightLogWriteOrFlush>,
     /// Only if appends wait for it.
-    flush: Option<PendingDiskOperation>,
+    flush: Option<InFlightLogWriteOrFlush>,
     /// This wait has been logged.
     is_reported: bool,
     /// See [`Partition::decline_leadership`].
@@ -26,12 +26,12 @@ pub(super) struct PendingDiskOperations {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct PendingDiskOperation {
-    disk: Disk,
+struct InFlightLogWriteOrFlush {
+    disk: FileSystemHandle,
     since: Instant,
 }
 
-impl PendingDiskOperation {
+impl InFlightLogWriteOrFlush {
     fn hanging_for(self, now: Instant) -> Duration {
         let waited = now.saturating_duration_since(self.since);
         match waited < WAIT_MAX {
@@ -43,12 +43,20 @@ impl PendingDiskOperation {
 
 impl Partition {
     /// Runs a write or a truncation.
-    pub(super) async fn watch_write<T>(&self, disk: Disk, write: impl Future<Output = T>) -> T {
+    pub(super) async fn watch_write<T>(
+        &self,
+        disk: FileSystemHandle,
+        write: impl Future<Output = T>,
+    ) -> T {
         self.watch_disk(|waits| &mut waits.write, disk, write).await
     }
 
     /// Runs a flush.
-    pub(super) async fn watch_flush<T>(&self, disk: Disk, flush: impl Future<Output = T>) -> T {
+    pub(super) async fn watch_flush<T>(
+        &self,
+        disk: FileSystemHandle,
+        flush: impl Future<Output = T>,
+    ) -> T {
         if self.state.borrow().unflushed.is_empty() {
             return flush.await;
         }
@@ -57,14 +65,14 @@ impl Partition {
 
     async fn watch_disk<T>(
         &self,
-        place: fn(&mut PendingDiskOperations) -> &mut Option<PendingDiskOperation>,
-        disk: Disk,
+        place: fn(&mut InFlightLogWriteAndFlush) -> &mut Option<InFlightLogWriteOrFlush>,
+        disk: FileSystemHandle,
         work: impl Future<Output = T>,
     ) -> T {
         let since = ring::timer::now();
         let _pending = disk.begin_write(since);
         *place(&mut self.state.borrow_mut().disk_waits) =
-            Some(PendingDiskOperation { disk, since });
+            Some(InFlightLogWriteOrFlush { disk, since });
         let outcome = work.await;
         let waits = &mut self.state.borrow_mut().disk_waits;
         *place(waits) = None;
@@ -136,8 +144,8 @@ mod tests {
     #[test]
     fn a_write_on_a_disk_that_makes_progress_hangs_late() {
         // No test writes to this file system.
-        let (disk, since) = (Disk::holding("/proc".as_ref()), Instant::now());
-        let wait = PendingDiskOperation { disk, since };
+        let (disk, since) = (FileSystemHandle::holding("/proc".as_ref()), Instant::now());
+        let wait = InFlightLogWriteOrFlush { disk, since };
         let after = |seconds| wait.hanging_for(since + Duration::from_secs(seconds));
         assert_eq!([after(29), after(30)], [Duration::ZERO, WAIT_MAX]);
         let _pending = disk.begin_write(since + Duration::from_secs(3));

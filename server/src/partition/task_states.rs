@@ -7,7 +7,7 @@ use engine::compact::CompactionStopSignal;
 
 /// The task that writes to the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum WriteTaskState {
+pub(super) enum LogWriteTaskState {
     /// Nothing is queued or being written.
     #[default]
     Idle,
@@ -19,12 +19,12 @@ pub(super) enum WriteTaskState {
     ReservedForHold,
 }
 
-impl WriteTaskState {
+impl LogWriteTaskState {
     /// Becomes busy if it is idle. Returns whether it was.
     pub(super) fn try_begin(&mut self) -> bool {
-        let is_idle = *self == WriteTaskState::Idle;
+        let is_idle = *self == LogWriteTaskState::Idle;
         if is_idle {
-            *self = WriteTaskState::Busy;
+            *self = LogWriteTaskState::Busy;
         }
         is_idle
     }
@@ -33,12 +33,12 @@ impl WriteTaskState {
     /// busy.
     pub(super) fn try_hold(&mut self) -> bool {
         match self {
-            WriteTaskState::Idle | WriteTaskState::ReservedForHold => {
-                *self = WriteTaskState::Busy;
+            LogWriteTaskState::Idle | LogWriteTaskState::ReservedForHold => {
+                *self = LogWriteTaskState::Busy;
                 true
             }
-            WriteTaskState::Busy | WriteTaskState::BusyHoldRequested => {
-                *self = WriteTaskState::BusyHoldRequested;
+            LogWriteTaskState::Busy | LogWriteTaskState::BusyHoldRequested => {
+                *self = LogWriteTaskState::BusyHoldRequested;
                 false
             }
         }
@@ -46,9 +46,9 @@ impl WriteTaskState {
 
     /// Ends a turn between two writes if `Partition::hold` waits. Returns whether it does.
     pub(super) fn yield_to_hold(&mut self) -> bool {
-        let gives_way = *self == WriteTaskState::BusyHoldRequested;
+        let gives_way = *self == LogWriteTaskState::BusyHoldRequested;
         if gives_way {
-            *self = WriteTaskState::ReservedForHold;
+            *self = LogWriteTaskState::ReservedForHold;
         }
         gives_way
     }
@@ -56,7 +56,7 @@ impl WriteTaskState {
 
 /// The task that flushes the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum FlushTaskState {
+pub(super) enum LogFlushTaskState {
     /// Nothing is due.
     #[default]
     Idle,
@@ -66,12 +66,12 @@ pub(super) enum FlushTaskState {
     Lingering(usize),
 }
 
-impl FlushTaskState {
+impl LogFlushTaskState {
     /// Becomes busy if it is idle. Returns whether it was.
     pub(super) fn try_begin(&mut self) -> bool {
-        let is_idle = *self == FlushTaskState::Idle;
+        let is_idle = *self == LogFlushTaskState::Idle;
         if is_idle {
-            *self = FlushTaskState::Busy;
+            *self = LogFlushTaskState::Busy;
         }
         is_idle
     }
@@ -79,7 +79,7 @@ impl FlushTaskState {
 
 /// The task that deletes or replaces old segments.
 #[derive(Debug, Default)]
-pub(super) enum CleanerTaskState {
+pub(super) enum LogCleanupTaskState {
     /// No task changes old segments.
     #[default]
     Idle,
@@ -89,16 +89,16 @@ pub(super) enum CleanerTaskState {
     Compacting(Arc<CompactionStopSignal>),
 }
 
-impl CleanerTaskState {
+impl LogCleanupTaskState {
     pub(super) fn is_idle(&self) -> bool {
-        matches!(self, CleanerTaskState::Idle)
+        matches!(self, LogCleanupTaskState::Idle)
     }
 
     /// Becomes busy if it is idle. Returns whether it was.
     pub(super) fn try_begin(&mut self) -> bool {
         let is_idle = self.is_idle();
         if is_idle {
-            *self = CleanerTaskState::Busy;
+            *self = LogCleanupTaskState::Busy;
         }
         is_idle
     }
@@ -106,11 +106,11 @@ impl CleanerTaskState {
 
 #[cfg(test)]
 mod tests {
-    use super::WriteTaskState::{self, Busy, BusyHoldRequested, Idle, ReservedForHold};
+    use super::LogWriteTaskState::{self, Busy, BusyHoldRequested, Idle, ReservedForHold};
 
     #[test]
     fn writer_transitions() {
-        let after = |mut writer: WriteTaskState, step: fn(&mut WriteTaskState) -> bool| {
+        let after = |mut writer: LogWriteTaskState, step: fn(&mut LogWriteTaskState) -> bool| {
             (step(&mut writer), writer)
         };
         // From, after `try_begin`, after `try_hold`, after `yield_to_hold`.
@@ -136,10 +136,10 @@ mod tests {
             ),
         ];
         for (from, begun, held, given) in moves {
-            assert_eq!(after(from, WriteTaskState::try_begin), begun, "{from:?}");
-            assert_eq!(after(from, WriteTaskState::try_hold), held, "{from:?}");
+            assert_eq!(after(from, LogWriteTaskState::try_begin), begun, "{from:?}");
+            assert_eq!(after(from, LogWriteTaskState::try_hold), held, "{from:?}");
             assert_eq!(
-                after(from, WriteTaskState::yield_to_hold),
+                after(from, LogWriteTaskState::yield_to_hold),
                 given,
                 "{from:?}"
             );

@@ -22,7 +22,7 @@ use engine::directory::LogDirectory;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
-use replication::ValidatedFetch;
+use replication::ValidatedFollowerFetch;
 use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 
@@ -30,10 +30,10 @@ use crate::clock;
 use crate::config::throttled_replicas::ThrottledReplicas;
 use crate::config::topic_log::{DownConversionSettings, TopicSettings};
 use crate::partition::delete_records::DelayedDeleteRecords;
-use crate::partition::fetch_watcher::FetchWatcher;
-use crate::partition::result_collector::ResultCollector;
+use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
+use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{
-    Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition, PartitionKey,
+    Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition, TopicIdAndPartitionIndex,
 };
 
 const ME: BrokerId = BrokerId(0);
@@ -93,7 +93,7 @@ fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionI
 /// The other broker has the records from `log_start` up to `log_end`.
 fn fetched_by_other(partition: &Partition, log_start: i64, log_end: i64) {
     partition.on_replica_progress(|leader| {
-        let fetch = ValidatedFetch {
+        let fetch = ValidatedFollowerFetch {
             broker: OTHER,
             broker_epoch: BrokerEpoch::NONE,
             log_start: Offset(log_start),
@@ -117,7 +117,7 @@ fn open(
     let log = directory.create_log(&name, topic_id, config, clock::now_ms());
     let opening = OpenPartitionArgs {
         topic: "t".into(),
-        key: PartitionKey {
+        key: TopicIdAndPartitionIndex {
             topic_id,
             partition,
         },
@@ -148,7 +148,7 @@ fn append_batch(partition: &Rc<Partition>, acks: Acks, batch: Bytes) -> Produced
     let wait = DelayedProduce {
         acks,
         deadline: ring::timer::now() + Duration::from_secs(60),
-        gather: ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
+        gather: PerPartitionResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
             *completed.outcome.borrow_mut() = outcomes.into_iter().next();
             completed.completed.notify();
         }),
@@ -180,7 +180,7 @@ fn producers_and_fetchers_wait_for_followers() {
         assert_eq!(partition.high_watermark(), Offset(0));
         let woken = Rc::new(LocalNotify::new());
         let wake = woken.clone();
-        partition.watch(FetchWatcher::new(1, move || wake.notify()));
+        partition.watch(DelayedFetchWakeCondition::new(1, move || wake.notify()));
 
         fetched_by_other(&partition, 0, 1);
         assert_eq!(committed.error().await, ErrorCode::None);
@@ -239,7 +239,9 @@ fn deleted_records_are_reported_once_every_replica_deleted_them() {
             let low_watermarks = low_watermarks.clone();
             let wait = DelayedDeleteRecords {
                 deadline: ring::timer::now() + Duration::from_secs(60),
-                gather: ResultCollector::new(1, move |low| low_watermarks.borrow_mut().extend(low)),
+                gather: PerPartitionResultCollector::new(1, move |low| {
+                    low_watermarks.borrow_mut().extend(low)
+                }),
                 slot: 0,
             };
             partition.delete_records(Offset(before), wait);

@@ -4,7 +4,7 @@
 use protocol::ids::BrokerId;
 use replication::ReplicaRole;
 
-use super::{Partition, PartitionKey};
+use super::{Partition, TopicIdAndPartitionIndex};
 use crate::config::throttled_replicas::ThrottledReplicas;
 
 /// Whether this node's replica is throttled as a leader and as a follower.
@@ -15,7 +15,7 @@ pub(super) struct ReplicaThrottleFlags {
 }
 
 impl ReplicaThrottleFlags {
-    pub(super) fn new(replicas: &ThrottledReplicas, key: &PartitionKey) -> Self {
+    pub(super) fn new(replicas: &ThrottledReplicas, key: &TopicIdAndPartitionIndex) -> Self {
         ReplicaThrottleFlags {
             leading: replicas.leading.contains(key.partition),
             following: replicas.following.contains(key.partition),

@@ -3,30 +3,30 @@
 
 use std::rc::Rc;
 
-use replication::{LeaderState, fetch_linger};
+use replication::{LocalLeaderReplicaState, fetch_linger};
 
 use super::Partition;
-use super::fetch_session_changes::PartitionChangeMark;
-use super::fetch_watcher::FetchWatcher;
+use super::fetch_session_changes::FetchSessionPartitionDirtyFlag;
+use super::fetch_watcher::DelayedFetchWakeCondition;
 
 #[derive(Default)]
-pub(super) struct PendingFetches {
+pub(super) struct FetchesWaitingOnPartition {
     /// They wait for committed records.
-    consumers: Vec<Rc<FetchWatcher>>,
+    consumers: Vec<Rc<DelayedFetchWakeCondition>>,
     /// Without a session. They also read what is not committed.
-    followers: Vec<Rc<FetchWatcher>>,
-    sessions: Vec<Rc<PartitionChangeMark>>,
+    followers: Vec<Rc<DelayedFetchWakeCondition>>,
+    sessions: Vec<Rc<FetchSessionPartitionDirtyFlag>>,
 }
 
 impl Partition {
     /// Registers a fetch that waits for committed bytes. It is registered once, even if it names this
     /// partition several times.
-    pub fn watch(&self, watch: Rc<FetchWatcher>) {
+    pub fn watch(&self, watch: Rc<DelayedFetchWakeCondition>) {
         add_watch(&mut self.state.borrow_mut().fetches.consumers, watch);
     }
 
     /// Registers a follower that waits for more appended bytes, like [`Partition::watch`].
-    pub fn watch_appends(&self, watch: Rc<FetchWatcher>) {
+    pub fn watch_appends(&self, watch: Rc<DelayedFetchWakeCondition>) {
         add_watch(&mut self.state.borrow_mut().fetches.followers, watch);
     }
 
@@ -36,7 +36,7 @@ impl Partition {
     }
 
     /// Sets `mark` on every change that must be reported to the follower.
-    pub fn add_mark(&self, mark: &Rc<PartitionChangeMark>) {
+    pub fn add_mark(&self, mark: &Rc<FetchSessionPartitionDirtyFlag>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
             marks.push(mark.clone());
@@ -44,7 +44,7 @@ impl Partition {
     }
 
     /// The partition left the session of `mark`.
-    pub fn remove_mark(&self, mark: &Rc<PartitionChangeMark>) {
+    pub fn remove_mark(&self, mark: &Rc<FetchSessionPartitionDirtyFlag>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         marks.retain(|known| !Rc::ptr_eq(known, mark));
     }
@@ -58,7 +58,10 @@ impl Partition {
     }
 }
 
-fn add_watch(watches: &mut Vec<Rc<FetchWatcher>>, watch: Rc<FetchWatcher>) {
+fn add_watch(
+    watches: &mut Vec<Rc<DelayedFetchWakeCondition>>,
+    watch: Rc<DelayedFetchWakeCondition>,
+) {
     let last = watches.last();
     if last.is_some_and(|last| Rc::ptr_eq(last, &watch)) {
         return;
@@ -67,7 +70,7 @@ fn add_watch(watches: &mut Vec<Rc<FetchWatcher>>, watch: Rc<FetchWatcher>) {
     watches.push(watch);
 }
 
-impl PendingFetches {
+impl FetchesWaitingOnPartition {
     /// The leader's log has grown by `appends` appends with `bytes` bytes.
     pub(super) fn on_appended(&mut self, appends: usize, bytes: u64) {
         self.followers.retain(|watch| !watch.is_over());
@@ -97,14 +100,14 @@ impl PendingFetches {
         self.sessions.iter().for_each(|mark| mark.set());
     }
 
-    pub(super) fn mark_out_of_sync(&self, leader: &LeaderState) {
+    pub(super) fn mark_out_of_sync(&self, leader: &LocalLeaderReplicaState) {
         for mark in &self.sessions {
             mark.set_unless_in_sync(leader);
         }
     }
 
     /// Reports fetches that did not read this partition, because nothing had changed.
-    pub(super) fn report_unchanged(&self, leader: &mut LeaderState) {
+    pub(super) fn report_unchanged(&self, leader: &mut LocalLeaderReplicaState) {
         for mark in &self.sessions {
             mark.report_fetch(leader);
         }

@@ -6,12 +6,12 @@
 use std::rc::Rc;
 
 use engine::append::AppendError;
-use engine::{CompletedWrite, FlushScope, LogWrite};
+use engine::{LogFlushScope, LogWriteResult, PlannedLogWrite};
 
 use super::Partition;
-use super::task_states::WriteTaskState;
+use super::task_states::LogWriteTaskState;
 use crate::clock;
-use crate::partition::unflushed_writes::UnacknowledgedWrite;
+use crate::partition::unflushed_writes::LogWriteAwaitingFlush;
 
 impl Partition {
     /// Writes the queued appends, in one write for each turn.
@@ -24,39 +24,39 @@ impl Partition {
     }
 
     /// `None` if the writer's turn has ended.
-    fn next_write(&self) -> Option<LogWrite> {
+    fn next_write(&self) -> Option<PlannedLogWrite> {
         let mut state = self.state.borrow_mut();
         if state.writer.yield_to_hold() {
             return None;
         }
         let write = state.log.in_use().start_write(clock::now_ms());
         if write.is_none() {
-            state.writer = WriteTaskState::Idle;
+            state.writer = LogWriteTaskState::Idle;
         }
         write
     }
 
-    pub(super) async fn run_write(self: &Rc<Self>, write: LogWrite) {
+    pub(super) async fn run_write(self: &Rc<Self>, write: PlannedLogWrite) {
         let written = self.watch_write(write.disk(), write.run()).await;
         self.complete_or_await_flush(self.take_back(written));
     }
 
     /// Returns a completed write to the log.
-    fn take_back(&self, written: CompletedWrite) -> UnacknowledgedWrite {
+    fn take_back(&self, written: LogWriteResult) -> LogWriteAwaitingFlush {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
         let mut done = Vec::new();
         let size_before = log.size_bytes();
         log.finish_write(written, &mut done);
-        UnacknowledgedWrite {
+        LogWriteAwaitingFlush {
             done,
             bytes: log.size_bytes() - size_before,
             log_end: log.log_end_offset(),
-            must_flush: log.flush_due() == Some(FlushScope::WholeLog),
+            must_flush: log.flush_due() == Some(LogFlushScope::WholeLog),
         }
     }
 
-    fn complete_or_await_flush(self: &Rc<Self>, finished: UnacknowledgedWrite) {
+    fn complete_or_await_flush(self: &Rc<Self>, finished: LogWriteAwaitingFlush) {
         let mut state = self.state.borrow_mut();
         let completable = state.unflushed.admit(finished);
         if state.try_end_linger() {
@@ -76,7 +76,7 @@ impl Partition {
     /// Completes the appends of a write, or lets them wait for the high watermark.
     pub(super) fn complete_write(
         &self,
-        finished: UnacknowledgedWrite,
+        finished: LogWriteAwaitingFlush,
         flushed: &Result<(), AppendError>,
     ) {
         let now = ring::timer::now();

@@ -9,7 +9,7 @@ use super::{Partition, PartitionMutableState};
 
 /// The times of the first and the last failure since the last successful write.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct WriteFailurePeriod {
+pub(super) struct LogWriteFailurePeriod {
     first: Instant,
     last: Instant,
 }
@@ -26,7 +26,7 @@ impl Partition {
     pub fn fail_writes_for(&self, duration: Duration) {
         let first = ring::timer::now();
         let last = first + duration;
-        self.state.borrow_mut().write_failures = Some(WriteFailurePeriod { first, last });
+        self.state.borrow_mut().write_failures = Some(LogWriteFailurePeriod { first, last });
     }
 }
 
@@ -37,7 +37,7 @@ impl PartitionMutableState {
             Ok(_) => self.write_failures = None,
             Err(AppendError::WriteFailed(_)) => {
                 let first = self.write_failures.map_or(at, |it| it.first);
-                self.write_failures = Some(WriteFailurePeriod { first, last: at });
+                self.write_failures = Some(LogWriteFailurePeriod { first, last: at });
             }
             Err(_) => {}
         }

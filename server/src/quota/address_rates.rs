@@ -12,30 +12,33 @@ use std::time::{Duration, Instant};
 use controller::MetadataImage;
 use controller::quotas::levels::connection_creation_rates;
 
-use super::bucket::QuotaLimit;
+use super::bucket::QuotaRateAndBurst;
 use super::bucket_registry::QuotaBucketRegistry;
-use crate::config::QuotaWindows;
-use crate::logging::text::QuotedText;
+use crate::config::QuotaWindowDurations;
+use crate::logging::text::QuotedTextForLogging;
 
 /// The rates of all addresses, which the shards share.
-pub struct AddressRates {
-    windows: QuotaWindows,
+pub struct PerIpConnectionRateLimiter {
+    windows: QuotaWindowDurations,
     buckets: QuotaBucketRegistry,
-    rates: Mutex<ConfiguredRates>,
+    rates: Mutex<PerIpConnectionRateLimits>,
 }
 
 /// Connections a second.
 #[derive(Default)]
-struct ConfiguredRates {
+struct PerIpConnectionRateLimits {
     /// As the image has them.
     by_name: Vec<(Option<String>, f64)>,
     by_address: HashMap<IpAddr, f64>,
     default: Option<f64>,
 }
 
-impl AddressRates {
-    pub fn new(windows: QuotaWindows, image: &MetadataImage) -> Arc<AddressRates> {
-        let rates = Arc::new(AddressRates {
+impl PerIpConnectionRateLimiter {
+    pub fn new(
+        windows: QuotaWindowDurations,
+        image: &MetadataImage,
+    ) -> Arc<PerIpConnectionRateLimiter> {
+        let rates = Arc::new(PerIpConnectionRateLimiter {
             windows,
             buckets: QuotaBucketRegistry::default(),
             rates: Mutex::default(),
@@ -55,7 +58,7 @@ impl AddressRates {
         if rates.by_name == by_name {
             return;
         }
-        *rates = ConfiguredRates::default();
+        *rates = PerIpConnectionRateLimits::default();
         let mut hosts = Vec::new();
         for (name, rate) in &by_name {
             match name.as_ref().map(|name| (name, name.parse::<IpAddr>())) {
@@ -80,7 +83,7 @@ impl AddressRates {
         let Some(per_second) = self.rate_of(address) else {
             return Ok(());
         };
-        let limit = QuotaLimit {
+        let limit = QuotaRateAndBurst {
             per_second,
             burst: self.windows.burst,
             excess_max: Duration::ZERO,
@@ -101,7 +104,7 @@ impl AddressRates {
             Ok(addresses) => addresses,
             Err(error) => {
                 tracing::error!(
-                    host = %QuotedText(&host),
+                    host = %QuotedTextForLogging(&host),
                     %error,
                     "cannot enforce a connection_creation_rate: unknown host"
                 );
@@ -118,7 +121,7 @@ impl AddressRates {
         }
     }
 
-    fn rates(&self) -> MutexGuard<'_, ConfiguredRates> {
+    fn rates(&self) -> MutexGuard<'_, PerIpConnectionRateLimits> {
         self.rates.lock().expect("lock poisoned")
     }
 }

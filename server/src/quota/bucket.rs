@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 /// The rate of a quota, and how far a client may get ahead of it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct QuotaLimit {
+pub struct QuotaRateAndBurst {
     /// Units a second. At 0 any use exceeds the quota.
     pub per_second: f64,
     /// The debt that causes no delay.
@@ -34,13 +34,13 @@ pub struct QuotaBucket {
 
 /// A bucket with the limit that applies to it.
 #[derive(Clone)]
-pub struct BucketWithLimit {
+pub struct QuotaBucketWithLimit {
     bucket: Arc<QuotaBucket>,
-    limit: QuotaLimit,
+    limit: QuotaRateAndBurst,
 }
 
 impl QuotaBucket {
-    pub fn new(limit: QuotaLimit, now: Instant) -> QuotaBucket {
+    pub fn new(limit: QuotaRateAndBurst, now: Instant) -> QuotaBucket {
         QuotaBucket {
             origin: now,
             repaid_at_ns: AtomicU64::new(0),
@@ -67,11 +67,15 @@ impl QuotaBucket {
     }
 }
 
-impl BucketWithLimit {
+impl QuotaBucketWithLimit {
     /// If the bucket had another rate, its debt is converted to this one, but is at most the burst: a changed quota
     /// neither allows a new burst nor delays a client for what the old quota allowed.
-    pub fn new(bucket: Arc<QuotaBucket>, limit: QuotaLimit, now: Instant) -> BucketWithLimit {
-        let quota = BucketWithLimit { bucket, limit };
+    pub fn new(
+        bucket: Arc<QuotaBucket>,
+        limit: QuotaRateAndBurst,
+        now: Instant,
+    ) -> QuotaBucketWithLimit {
+        let quota = QuotaBucketWithLimit { bucket, limit };
         let bits = limit.per_second.to_bits();
         let before = quota.bucket.per_second.swap(bits, Relaxed);
         if before != bits {
@@ -82,7 +86,7 @@ impl BucketWithLimit {
         quota
     }
 
-    pub fn limit(&self) -> QuotaLimit {
+    pub fn limit(&self) -> QuotaRateAndBurst {
         self.limit
     }
 
@@ -92,7 +96,7 @@ impl BucketWithLimit {
         recorded.expect("no debt is larger")
     }
 
-    /// Like [`BucketWithLimit::record`] if the time to wait so far is at most `excess_max`. Otherwise nothing is counted, and
+    /// Like [`QuotaBucketWithLimit::record`] if the time to wait so far is at most `excess_max`. Otherwise nothing is counted, and
     /// the error is the time until that is the case.
     pub fn record_unless_exceeded(
         &self,
@@ -156,18 +160,21 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn limit(per_second: f64) -> QuotaLimit {
-        QuotaLimit {
+    fn limit(per_second: f64) -> QuotaRateAndBurst {
+        QuotaRateAndBurst {
             per_second,
             burst: 10 * SECOND,
             excess_max: 60 * SECOND,
         }
     }
 
-    fn quota(per_second: f64) -> (BucketWithLimit, Instant) {
+    fn quota(per_second: f64) -> (QuotaBucketWithLimit, Instant) {
         let now = Instant::now();
         let bucket = Arc::new(QuotaBucket::new(limit(per_second), now));
-        (BucketWithLimit::new(bucket, limit(per_second), now), now)
+        (
+            QuotaBucketWithLimit::new(bucket, limit(per_second), now),
+            now,
+        )
     }
 
     #[test]
@@ -206,9 +213,9 @@ mod tests {
     fn a_changed_rate_keeps_the_use_up_to_the_burst() {
         let (slow, now) = quota(10.0);
         slow.record(400.0, now);
-        let fast = BucketWithLimit::new(slow.bucket.clone(), limit(100.0), now);
+        let fast = QuotaBucketWithLimit::new(slow.bucket.clone(), limit(100.0), now);
         assert_eq!(fast.bucket.debt(now), 4 * SECOND);
-        let slow = BucketWithLimit::new(fast.bucket.clone(), limit(1.0), now);
+        let slow = QuotaBucketWithLimit::new(fast.bucket.clone(), limit(1.0), now);
         assert_eq!(slow.bucket.debt(now), 10 * SECOND);
     }
 

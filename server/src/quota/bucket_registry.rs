@@ -9,8 +9,8 @@ use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::bucket::{BucketWithLimit, QuotaBucket, QuotaLimit};
-use crate::logging::rate_limit::LogLineLimiter;
+use super::bucket::{QuotaBucket, QuotaBucketWithLimit, QuotaRateAndBurst};
+use crate::logging::rate_limit::LoggingRateLimiter;
 
 /// The number of buckets, of about 80 bytes each.
 const BUCKETS_MAX: usize = 100_000;
@@ -24,11 +24,11 @@ pub struct QuotaBucketRegistry {
     /// Has a random key, so that no client can choose an id with the hash of another.
     hasher: RandomState,
     buckets_max: usize,
-    state: Mutex<RegisteredBuckets>,
+    state: Mutex<QuotaBucketRegistryState>,
 }
 
 #[derive(Default)]
-struct RegisteredBuckets {
+struct QuotaBucketRegistryState {
     /// By the hash of its owner, since an id may have 32 KiB.
     own: HashMap<u64, Arc<QuotaBucket>>,
     overflow: HashMap<u64, Arc<QuotaBucket>>,
@@ -52,19 +52,24 @@ impl QuotaBucketRegistry {
         &self,
         owner: impl Hash,
         group: impl Hash,
-        limit: QuotaLimit,
+        limit: QuotaRateAndBurst,
         now: Instant,
-    ) -> BucketWithLimit {
+    ) -> QuotaBucketWithLimit {
         let key = self.hasher.hash_one(owner);
         let own = self.own_bucket(key, limit, now);
         let bucket = own.unwrap_or_else(|| {
             let group = self.hasher.hash_one((group, limit.per_second.to_bits()));
             self.overflow_bucket(group % OVERFLOW_BUCKETS, limit, now)
         });
-        BucketWithLimit::new(bucket, limit, now)
+        QuotaBucketWithLimit::new(bucket, limit, now)
     }
 
-    fn own_bucket(&self, key: u64, limit: QuotaLimit, now: Instant) -> Option<Arc<QuotaBucket>> {
+    fn own_bucket(
+        &self,
+        key: u64,
+        limit: QuotaRateAndBurst,
+        now: Instant,
+    ) -> Option<Arc<QuotaBucket>> {
         let mut state = self.state.lock().expect("lock poisoned");
         if let Some(bucket) = state.own.get(&key) {
             return Some(bucket.clone());
@@ -83,8 +88,13 @@ impl QuotaBucketRegistry {
         Some(bucket)
     }
 
-    fn overflow_bucket(&self, number: u64, limit: QuotaLimit, now: Instant) -> Arc<QuotaBucket> {
-        static LINES: LogLineLimiter = LogLineLimiter::few();
+    fn overflow_bucket(
+        &self,
+        number: u64,
+        limit: QuotaRateAndBurst,
+        now: Instant,
+    ) -> Arc<QuotaBucket> {
+        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
         if let Some(more) = LINES.due(()) {
             tracing::warn!(
                 max = self.buckets_max,
@@ -102,7 +112,7 @@ mod tests {
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
-    const LIMIT: QuotaLimit = QuotaLimit {
+    const LIMIT: QuotaRateAndBurst = QuotaRateAndBurst {
         per_second: 1.0,
         burst: Duration::ZERO,
         excess_max: Duration::MAX,

@@ -3,45 +3,45 @@
 use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
-use controller::quotas::levels::{ClientQuotaKind, MatchingQuotas};
+use controller::quotas::levels::{ClientQuotaKind, QuotasMatchingClient};
 
-use super::bucket::{BucketWithLimit, QuotaLimit};
+use super::bucket::{QuotaBucketWithLimit, QuotaRateAndBurst};
 use super::bucket_registry::QuotaBucketRegistry;
 use super::request_time::RequestTimeQuota;
-use crate::config::QuotaWindows;
+use crate::config::QuotaWindowDurations;
 
 /// How long bytes beyond the quota delay other connections of the client. Clients that close a throttled
 /// connection and send the same again would otherwise add to the debt without end.
 const BYTES_EXCESS_MAX: Duration = Duration::from_secs(60);
 
 /// The quotas of a client in one image.
-pub(super) struct ClientQuotas {
+pub(super) struct ResolvedQuotasOfClient {
     /// The name of the principal.
     pub user: Box<str>,
     pub client_id: Box<str>,
-    pub windows: QuotaWindows,
-    pub producer_bytes: Option<BucketWithLimit>,
-    pub consumer_bytes: Option<BucketWithLimit>,
+    pub windows: QuotaWindowDurations,
+    pub producer_bytes: Option<QuotaBucketWithLimit>,
+    pub consumer_bytes: Option<QuotaBucketWithLimit>,
     pub request_time: Option<RequestTimeQuota>,
-    pub mutations: Option<BucketWithLimit>,
+    pub mutations: Option<QuotaBucketWithLimit>,
 }
 
-impl ClientQuotas {
+impl ResolvedQuotasOfClient {
     pub fn new(
         image: &MetadataImage,
         buckets: &QuotaBucketRegistry,
-        windows: QuotaWindows,
+        windows: QuotaWindowDurations,
         (user, client_id): (&str, &str),
         now: Instant,
-    ) -> ClientQuotas {
-        let matching = MatchingQuotas::of(image, user, client_id);
+    ) -> ResolvedQuotasOfClient {
+        let matching = QuotasMatchingClient::of(image, user, client_id);
         let quota = |kind| {
             let effective = matching.effective(kind)?;
             let owner = (kind, effective.user, effective.client_id);
             let limit = limit_of(kind, effective.value, windows);
             Some(buckets.quota(owner, (kind, user), limit, now))
         };
-        ClientQuotas {
+        ResolvedQuotasOfClient {
             user: user.into(),
             client_id: client_id.into(),
             windows,
@@ -53,14 +53,14 @@ impl ClientQuotas {
     }
 
     /// The limit of one kind, if the client has one.
-    pub fn limit(&self, kind: ClientQuotaKind) -> Option<QuotaLimit> {
+    pub fn limit(&self, kind: ClientQuotaKind) -> Option<QuotaRateAndBurst> {
         let quota = match kind {
             ClientQuotaKind::ProducerBytes => self.producer_bytes.as_ref(),
             ClientQuotaKind::ConsumerBytes => self.consumer_bytes.as_ref(),
             ClientQuotaKind::RequestPercentage => self.request_time.as_ref().map(|it| &it.quota),
             ClientQuotaKind::ControllerMutations => self.mutations.as_ref(),
         };
-        quota.map(BucketWithLimit::limit)
+        quota.map(QuotaBucketWithLimit::limit)
     }
 
     /// Whether the client has no quota.
@@ -72,20 +72,20 @@ impl ClientQuotas {
     }
 }
 
-fn limit_of(kind: ClientQuotaKind, value: f64, windows: QuotaWindows) -> QuotaLimit {
+fn limit_of(kind: ClientQuotaKind, value: f64, windows: QuotaWindowDurations) -> QuotaRateAndBurst {
     match kind {
-        ClientQuotaKind::ProducerBytes | ClientQuotaKind::ConsumerBytes => QuotaLimit {
+        ClientQuotaKind::ProducerBytes | ClientQuotaKind::ConsumerBytes => QuotaRateAndBurst {
             per_second: value,
             burst: windows.burst,
             excess_max: BYTES_EXCESS_MAX,
         },
         // As in Kafka, a single slow request no longer counts after all windows.
-        ClientQuotaKind::RequestPercentage => QuotaLimit {
+        ClientQuotaKind::RequestPercentage => QuotaRateAndBurst {
             per_second: value / 100.0,
             burst: windows.burst,
             excess_max: windows.burst + windows.size,
         },
-        ClientQuotaKind::ControllerMutations => QuotaLimit {
+        ClientQuotaKind::ControllerMutations => QuotaRateAndBurst {
             per_second: value,
             burst: windows.mutation_burst,
             excess_max: Duration::MAX,

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use controller::quotas::levels::ClientQuotaKind;
 use protocol::api::ApiKey;
 
-use super::bucket::QuotaLimit;
-use super::client_quotas::ClientQuotas;
+use super::bucket::QuotaRateAndBurst;
+use super::client_quotas::ResolvedQuotasOfClient;
 use super::request_quotas::QuotasOfRequest;
 use super::shard_quotas::ShardQuotas;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 
 /// The longest throttle time. The end of a held connection may be noticed only after it, and Java's clients wait
 /// for all of it even if their quota is raised.
@@ -22,14 +22,14 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The state of a connection. It allocates nothing until the node has quotas.
 #[derive(Default)]
-pub struct ConnectionThrottle(OnceCell<Rc<ThrottleState>>);
+pub struct ConnectionThrottle(OnceCell<Rc<SharedConnectionThrottleState>>);
 
 /// What a connection shares with its requests.
 #[derive(Default)]
-pub(super) struct ThrottleState {
+pub(super) struct SharedConnectionThrottleState {
     /// The quotas of the last request's client, with the number of their image.
-    client: RefCell<Option<(u64, Rc<ClientQuotas>)>>,
-    hold: Cell<Option<ThrottleDeadline>>,
+    client: RefCell<Option<(u64, Rc<ResolvedQuotasOfClient>)>>,
+    hold: Cell<Option<ConnectionThrottleDeadline>>,
     logged_at: Cell<Option<Instant>>,
     /// Whether the next request waits until all earlier ones are counted.
     pub is_serial: Cell<bool>,
@@ -39,14 +39,14 @@ pub(super) struct ThrottleState {
 
 /// The time until which a connection is not read, and the quota that caused it.
 #[derive(Clone, Copy)]
-struct ThrottleDeadline {
+struct ConnectionThrottleDeadline {
     until: Instant,
     kind: ClientQuotaKind,
-    limit: Option<QuotaLimit>,
+    limit: Option<QuotaRateAndBurst>,
 }
 
 /// What quotas need of a request before its handler runs.
-pub struct QuotaRequestInfo<'a> {
+pub struct RequestAttributesForQuotas<'a> {
     /// The name of the principal.
     pub user: &'a str,
     pub client_id: &'a str,
@@ -59,7 +59,11 @@ pub struct QuotaRequestInfo<'a> {
 impl ConnectionThrottle {
     /// Returns the quotas of a request. The bytes of a produce request are counted at once.
     #[inline]
-    pub fn begin(&self, shard: &ShardQuotas, request: &QuotaRequestInfo<'_>) -> QuotasOfRequest {
+    pub fn begin(
+        &self,
+        shard: &ShardQuotas,
+        request: &RequestAttributesForQuotas<'_>,
+    ) -> QuotasOfRequest {
         match shard.is_empty() && self.0.get().is_none() {
             true => QuotasOfRequest::default(),
             false => self.begin_at(shard, request, ring::timer::now()),
@@ -69,7 +73,7 @@ impl ConnectionThrottle {
     pub(super) fn begin_at(
         &self,
         shard: &ShardQuotas,
-        request: &QuotaRequestInfo<'_>,
+        request: &RequestAttributesForQuotas<'_>,
         now: Instant,
     ) -> QuotasOfRequest {
         let state = self.0.get_or_init(Rc::default);
@@ -108,11 +112,11 @@ impl ConnectionThrottle {
     }
 }
 
-impl ThrottleState {
+impl SharedConnectionThrottleState {
     /// Holds the connection for `delay`, which is at most [`THROTTLE_TIME_MAX`].
     pub fn hold(
         &self,
-        client: &ClientQuotas,
+        client: &ResolvedQuotasOfClient,
         kind: ClientQuotaKind,
         delay: Duration,
         now: Instant,
@@ -120,7 +124,8 @@ impl ThrottleState {
         let until = now + delay;
         if self.hold.get().is_none_or(|hold| hold.until < until) {
             let limit = client.limit(kind);
-            self.hold.set(Some(ThrottleDeadline { until, kind, limit }));
+            self.hold
+                .set(Some(ConnectionThrottleDeadline { until, kind, limit }));
         }
         if self
             .logged_at
@@ -130,11 +135,11 @@ impl ThrottleState {
             return;
         }
         self.logged_at.set(Some(now));
-        static LINES: LogLineLimiter = LogLineLimiter::few();
+        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
         if let Some(more) = LINES.due((&client.user, &client.client_id, kind)) {
             tracing::info!(
-                user = %QuotedText(&client.user),
-                client_id = %QuotedText(&client.client_id),
+                user = %QuotedTextForLogging(&client.user),
+                client_id = %QuotedTextForLogging(&client.client_id),
                 quota = kind.key(),
                 throttle_time_ms = delay.as_millis() as u64,
                 "a client exceeds its quota and has to wait{more}"
@@ -149,7 +154,7 @@ impl ThrottleState {
         user: &str,
         client_id: &str,
         now: Instant,
-    ) -> Option<Rc<ClientQuotas>> {
+    ) -> Option<Rc<ResolvedQuotasOfClient>> {
         let mut known = self.client.borrow_mut();
         let is_current = known.as_ref().is_some_and(|(image_number, client)| {
             *image_number == shard.image_number()

@@ -8,31 +8,35 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
-use controller::quotas::mutations::{self, TopicMutationResult};
-use controller::{MetadataDecision, MetadataImage};
+use controller::quotas::mutations::{self, ThrottleableTopicAdminResult};
+use controller::{MetadataImage, MetadataRecordsAndResponse};
 use protocol::api::ApiKey;
 
-use super::bucket::BucketWithLimit;
+use super::bucket::QuotaBucketWithLimit;
 
 /// The quota of one request. The metadata shard counts, and the request's shard reads the delay.
 #[derive(Clone)]
-pub struct MutationQuota {
-    quota: BucketWithLimit,
+pub struct ControllerMutationQuota {
+    quota: QuotaBucketWithLimit,
     is_strict: bool,
     /// Whether a topic was refused, or exceeded the quota of a request that is not strict.
     must_wait: Arc<AtomicBool>,
 }
 
 /// The quota of one change of the metadata, which may be decided several times.
-pub struct MutationCounter {
-    request: MutationQuota,
+pub struct ControllerMutationQuotaCharge {
+    request: ControllerMutationQuota,
     /// The mutations of the last decision.
     counted: AtomicUsize,
 }
 
-impl MutationQuota {
+impl ControllerMutationQuota {
     /// The quota of a request; `None` if it cannot change topics.
-    pub(super) fn of(quota: &BucketWithLimit, api: ApiKey, version: i16) -> Option<MutationQuota> {
+    pub(super) fn of(
+        quota: &QuotaBucketWithLimit,
+        api: ApiKey,
+        version: i16,
+    ) -> Option<ControllerMutationQuota> {
         let is_strict = match api {
             ApiKey::CreateTopics => version >= 6,
             ApiKey::CreatePartitions => version >= 3,
@@ -40,15 +44,15 @@ impl MutationQuota {
             ApiKey::Metadata => false,
             _ => return None,
         };
-        Some(MutationQuota {
+        Some(ControllerMutationQuota {
             quota: quota.clone(),
             is_strict,
             must_wait: Arc::default(),
         })
     }
 
-    pub(super) fn counter(&self) -> MutationCounter {
-        MutationCounter {
+    pub(super) fn counter(&self) -> ControllerMutationQuotaCharge {
+        ControllerMutationQuotaCharge {
             request: self.clone(),
             counted: AtomicUsize::new(0),
         }
@@ -76,12 +80,12 @@ impl MutationQuota {
     }
 }
 
-impl MutationCounter {
+impl ControllerMutationQuotaCharge {
     /// Counts a decision on `image` in place of the one before, and rejects its topics beyond the quota.
-    pub fn limit<R: TopicMutationResult>(
+    pub fn limit<R: ThrottleableTopicAdminResult>(
         &self,
         image: &MetadataImage,
-        decision: &mut MetadataDecision<Vec<R>>,
+        decision: &mut MetadataRecordsAndResponse<Vec<R>>,
         now: Instant,
     ) {
         let outdated = self.counted.swap(0, Relaxed);

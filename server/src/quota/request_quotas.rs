@@ -13,12 +13,14 @@ use std::time::{Duration, Instant};
 use controller::quotas::levels::ClientQuotaKind;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
-use super::bucket::BucketWithLimit;
-use super::client_quotas::ClientQuotas;
-use super::connection_throttle::{QuotaRequestInfo, THROTTLE_TIME_MAX, ThrottleState};
-use super::mutation_quota::{MutationCounter, MutationQuota};
+use super::bucket::QuotaBucketWithLimit;
+use super::client_quotas::ResolvedQuotasOfClient;
+use super::connection_throttle::{
+    RequestAttributesForQuotas, SharedConnectionThrottleState, THROTTLE_TIME_MAX,
+};
+use super::mutation_quota::{ControllerMutationQuota, ControllerMutationQuotaCharge};
 use super::shard_quotas::ShardQuotas;
 
 /// A fetch reserves its bytes only if the earlier reservations are due within this time. With more consumers
@@ -27,13 +29,13 @@ const RESERVATIONS_AHEAD_MAX: Duration = Duration::from_secs(10);
 
 /// The quotas of a request. The default is none.
 #[derive(Clone, Default)]
-pub struct QuotasOfRequest(Option<Rc<CountedRequest>>);
+pub struct QuotasOfRequest(Option<Rc<RequestQuotaAccountingState>>);
 
-struct CountedRequest {
-    connection: Rc<ThrottleState>,
-    client: Rc<ClientQuotas>,
+struct RequestQuotaAccountingState {
+    connection: Rc<SharedConnectionThrottleState>,
+    client: Rc<ResolvedQuotasOfClient>,
     api: ApiKey,
-    mutations: Option<MutationQuota>,
+    mutations: Option<ControllerMutationQuota>,
     is_from_broker: Cell<bool>,
     /// The bytes of records that a fetch has counted, if it found any.
     counted_fetch_bytes: Cell<Option<usize>>,
@@ -43,7 +45,7 @@ struct CountedRequest {
 
 /// Whether a fetch sends the records that it has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FetchAdmission {
+pub enum FetchThrottleDecision {
     Send,
     /// The response has no partitions, only the throttle time.
     Withhold,
@@ -51,15 +53,15 @@ pub enum FetchAdmission {
 
 impl QuotasOfRequest {
     pub(super) fn begin(
-        connection: Rc<ThrottleState>,
-        client: Rc<ClientQuotas>,
-        begun: &QuotaRequestInfo<'_>,
+        connection: Rc<SharedConnectionThrottleState>,
+        client: Rc<ResolvedQuotasOfClient>,
+        begun: &RequestAttributesForQuotas<'_>,
         now: Instant,
     ) -> QuotasOfRequest {
         let mutations = client.mutations.as_ref();
-        let request = CountedRequest {
+        let request = RequestQuotaAccountingState {
             mutations: mutations
-                .and_then(|quota| MutationQuota::of(quota, begun.api, begun.version)),
+                .and_then(|quota| ControllerMutationQuota::of(quota, begun.api, begun.version)),
             connection,
             client,
             api: begun.api,
@@ -107,23 +109,27 @@ impl QuotasOfRequest {
     /// As in Kafka, a fetch that exceeds the quota returns nothing. Unlike there, its bytes stay counted, and the
     /// connection's next fetch gets them. So consumers that share a quota are served in turn, and a batch that is
     /// larger than the burst is served at all.
-    pub fn admit_fetch(&self, bytes: impl FnOnce() -> usize, now: Instant) -> FetchAdmission {
+    pub fn admit_fetch(
+        &self,
+        bytes: impl FnOnce() -> usize,
+        now: Instant,
+    ) -> FetchThrottleDecision {
         let Some((request, quota)) = self.of_fetch() else {
-            return FetchAdmission::Send;
+            return FetchThrottleDecision::Send;
         };
         let bytes = bytes();
         if bytes == 0 {
-            return FetchAdmission::Send;
+            return FetchThrottleDecision::Send;
         }
         let reserved = &request.connection.reserved_fetch_bytes;
         if let Some(counted) = reserved.take() {
             request.counted_fetch_bytes.set(Some(counted));
-            return FetchAdmission::Send;
+            return FetchThrottleDecision::Send;
         }
         let delay = match quota.record_unless_exceeded(bytes as f64, RESERVATIONS_AHEAD_MAX, now) {
             Ok(Duration::ZERO) => {
                 request.counted_fetch_bytes.set(Some(bytes));
-                return FetchAdmission::Send;
+                return FetchThrottleDecision::Send;
             }
             Ok(delay) => {
                 reserved.set(Some(bytes));
@@ -133,24 +139,24 @@ impl QuotasOfRequest {
         };
         request.counted_fetch_bytes.set(Some(0));
         request.throttle(ClientQuotaKind::ConsumerBytes, delay, now);
-        FetchAdmission::Withhold
+        FetchThrottleDecision::Withhold
     }
 
     /// The quota for a change of topics that the request makes.
-    pub fn mutations(&self) -> Option<MutationCounter> {
+    pub fn mutations(&self) -> Option<ControllerMutationQuotaCharge> {
         Some(self.0.as_ref()?.mutations.as_ref()?.counter())
     }
 
     /// Counts the rest of the request, holds the connection if a quota is exceeded, and writes the throttle time into
     /// the complete response.
     #[inline]
-    pub fn complete(&self, response: &mut Encoder) {
+    pub fn complete(&self, response: &mut WireEncoder) {
         if self.0.is_some() {
             self.complete_at(response, ring::timer::now());
         }
     }
 
-    pub(super) fn complete_at(&self, response: &mut Encoder, now: Instant) {
+    pub(super) fn complete_at(&self, response: &mut WireEncoder, now: Instant) {
         let Some(request) = &self.0 else {
             return;
         };
@@ -190,15 +196,15 @@ impl QuotasOfRequest {
         }))
     }
 
-    fn of_fetch(&self) -> Option<(&CountedRequest, &BucketWithLimit)> {
+    fn of_fetch(&self) -> Option<(&RequestQuotaAccountingState, &QuotaBucketWithLimit)> {
         let request = self.0.as_deref()?;
         Some((request, request.fetch_quota()?))
     }
 }
 
-impl CountedRequest {
+impl RequestQuotaAccountingState {
     /// The quota of a consumer's fetch.
-    fn fetch_quota(&self) -> Option<&BucketWithLimit> {
+    fn fetch_quota(&self) -> Option<&QuotaBucketWithLimit> {
         let applies = self.api == ApiKey::Fetch && !self.is_from_broker.get();
         self.client.consumer_bytes.as_ref().filter(|_| applies)
     }
@@ -216,7 +222,7 @@ impl CountedRequest {
         }
     }
 
-    fn count_time(&self, response: &Encoder, now: Instant) {
+    fn count_time(&self, response: &WireEncoder, now: Instant) {
         let Some(time) = &self.client.request_time else {
             return;
         };

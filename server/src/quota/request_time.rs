@@ -9,13 +9,13 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use super::bucket::BucketWithLimit;
+use super::bucket::QuotaBucketWithLimit;
 
 /// The time that is not counted for a quota yet. Any shard may add to it.
 #[derive(Clone, Default)]
-pub struct UncountedTime(Arc<AtomicU64>);
+pub struct RequestTimeNotYetCharged(Arc<AtomicU64>);
 
-impl UncountedTime {
+impl RequestTimeNotYetCharged {
     /// Runs `work` and adds its time.
     pub fn measure(&self, work: impl FnOnce()) {
         let began = Instant::now();
@@ -30,17 +30,17 @@ impl UncountedTime {
 
 /// A client's quota of request time, in seconds a second, on the shard of its connection.
 pub(super) struct RequestTimeQuota {
-    pub quota: BucketWithLimit,
-    pub uncounted: UncountedTime,
+    pub quota: QuotaBucketWithLimit,
+    pub uncounted: RequestTimeNotYetCharged,
     /// Set while a handler runs.
     running_since: Cell<Option<Instant>>,
 }
 
 impl RequestTimeQuota {
-    pub fn new(quota: BucketWithLimit) -> RequestTimeQuota {
+    pub fn new(quota: QuotaBucketWithLimit) -> RequestTimeQuota {
         RequestTimeQuota {
             quota,
-            uncounted: UncountedTime::default(),
+            uncounted: RequestTimeNotYetCharged::default(),
             running_since: Cell::new(None),
         }
     }

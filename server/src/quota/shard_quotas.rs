@@ -7,26 +7,26 @@ use std::time::Instant;
 use controller::MetadataImage;
 
 use super::bucket_registry::QuotaBucketRegistry;
-use super::client_quotas::ClientQuotas;
-use super::request_time::UncountedTime;
-use crate::config::QuotaWindows;
+use super::client_quotas::ResolvedQuotasOfClient;
+use super::request_time::RequestTimeNotYetCharged;
+use crate::config::QuotaWindowDurations;
 
 /// The quotas on one shard.
 pub struct ShardQuotas {
     buckets: Arc<QuotaBucketRegistry>,
-    windows: QuotaWindows,
+    windows: QuotaWindowDurations,
     /// The shard's image, if it has quotas.
     image: RefCell<Option<Arc<MetadataImage>>>,
     /// Counts the images, so that a connection notices a new one.
     image_number: Cell<u64>,
     /// Set while the handler of a request runs whose time is measured.
-    measured: RefCell<Option<UncountedTime>>,
+    measured: RefCell<Option<RequestTimeNotYetCharged>>,
 }
 
 impl ShardQuotas {
     pub fn new(
         buckets: Arc<QuotaBucketRegistry>,
-        windows: QuotaWindows,
+        windows: QuotaWindowDurations,
         image: &Arc<MetadataImage>,
     ) -> ShardQuotas {
         let quotas = ShardQuotas {
@@ -47,12 +47,16 @@ impl ShardQuotas {
     }
 
     /// Where another shard adds the time of a message that is sent now, if it is measured.
-    pub fn measured_time(&self) -> Option<UncountedTime> {
+    pub fn measured_time(&self) -> Option<RequestTimeNotYetCharged> {
         self.measured.borrow().clone()
     }
 
     /// Runs `work`, whose messages to other shards add to `time`.
-    pub(super) fn while_measuring<T>(&self, time: &UncountedTime, work: impl FnOnce() -> T) -> T {
+    pub(super) fn while_measuring<T>(
+        &self,
+        time: &RequestTimeNotYetCharged,
+        work: impl FnOnce() -> T,
+    ) -> T {
         let outer = self.measured.replace(Some(time.clone()));
         let result = work();
         self.measured.replace(outer);
@@ -68,10 +72,15 @@ impl ShardQuotas {
     }
 
     /// Looks up the quotas of a client; `None` if the node has none.
-    pub(super) fn of_client(&self, user: &str, id: &str, now: Instant) -> Option<ClientQuotas> {
+    pub(super) fn of_client(
+        &self,
+        user: &str,
+        id: &str,
+        now: Instant,
+    ) -> Option<ResolvedQuotasOfClient> {
         let image = self.image.borrow();
         let (image, client) = (image.as_ref()?, (user, id));
-        Some(ClientQuotas::new(
+        Some(ResolvedQuotasOfClient::new(
             image,
             &self.buckets,
             self.windows,

@@ -9,21 +9,23 @@ use std::time::{Duration, Instant};
 use controller::quotas::{ClientQuotaAlteration, alter};
 use controller::record::{MetadataRecord, PartitionRecord, TopicRecord};
 use controller::topics::CommitOrValidate;
-use controller::{ApiError, MetadataDecision, MetadataImage};
+use controller::{ApiError, MetadataImage, MetadataRecordsAndResponse};
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
-use super::address_rates::AddressRates;
-use super::connection_throttle::{ConnectionThrottle, QuotaRequestInfo, THROTTLE_TIME_MAX};
-use super::mutation_quota::MutationCounter;
-use super::request_quotas::{FetchAdmission, QuotasOfRequest};
+use super::address_rates::PerIpConnectionRateLimiter;
+use super::connection_throttle::{
+    ConnectionThrottle, RequestAttributesForQuotas, THROTTLE_TIME_MAX,
+};
+use super::mutation_quota::ControllerMutationQuotaCharge;
+use super::request_quotas::{FetchThrottleDecision, QuotasOfRequest};
 use super::shard_quotas::ShardQuotas;
-use crate::config::QuotaWindows;
+use crate::config::QuotaWindowDurations;
 
 const SECOND: Duration = Duration::from_secs(1);
-const WINDOWS: QuotaWindows = QuotaWindows {
+const WINDOWS: QuotaWindowDurations = QuotaWindowDurations {
     size: SECOND,
     burst: Duration::from_secs(10),
     mutation_burst: Duration::from_secs(11),
@@ -84,7 +86,7 @@ impl Shards {
 
 impl QuotaClient {
     fn begin(&self, (api, version): (ApiKey, i16), bytes: usize, now: Instant) -> QuotasOfRequest {
-        let request = QuotaRequestInfo {
+        let request = RequestAttributesForQuotas {
             user: self.user,
             client_id: self.id,
             api,
@@ -103,8 +105,8 @@ impl QuotaClient {
     fn fetch(&self, bytes: usize, now: Instant) -> (usize, i32) {
         let request = self.begin((ApiKey::Fetch, 12), 100, now);
         let received = match request.admit_fetch(|| bytes, now) {
-            FetchAdmission::Send => bytes,
-            FetchAdmission::Withhold => 0,
+            FetchThrottleDecision::Send => bytes,
+            FetchThrottleDecision::Withhold => 0,
         };
         (received, respond(&request, 0, now))
     }
@@ -135,7 +137,7 @@ impl QuotaClient {
 
 /// Returns the throttle time of a response with this error code.
 fn respond(request: &QuotasOfRequest, error_code: i16, now: Instant) -> i32 {
-    let mut response = Encoder::new();
+    let mut response = WireEncoder::new();
     response.throttle_time_ms(0);
     response.error_code(error_code);
     request.complete_at(&mut response, now);
@@ -222,7 +224,7 @@ fn followers_have_no_consumer_quota() {
     let request = client.begin((ApiKey::Fetch, 12), 1, now);
     request.exempt_follower();
     assert_eq!(request.fetch_bytes_max(), usize::MAX);
-    assert_eq!(request.admit_fetch(|| MB, now), FetchAdmission::Send);
+    assert_eq!(request.admit_fetch(|| MB, now), FetchThrottleDecision::Send);
     assert_eq!(respond(&request, 0, now), 0);
 }
 
@@ -281,11 +283,16 @@ fn requests_of_brokers_count_only_if_they_are_refused() {
 }
 
 /// Decides on new topics with these numbers of partitions. Returns which are accepted.
-fn create(counter: &MutationCounter, partitions: &[usize], now: Instant) -> Vec<bool> {
-    let mut decision: MetadataDecision<Vec<(String, Result<(), ApiError>)>> = MetadataDecision {
-        records: Vec::new(),
-        outcome: Vec::new(),
-    };
+fn create(
+    counter: &ControllerMutationQuotaCharge,
+    partitions: &[usize],
+    now: Instant,
+) -> Vec<bool> {
+    let mut decision: MetadataRecordsAndResponse<Vec<(String, Result<(), ApiError>)>> =
+        MetadataRecordsAndResponse {
+            records: Vec::new(),
+            outcome: Vec::new(),
+        };
     for (n, count) in (1..).zip(partitions) {
         let (name, topic_id) = (format!("t{n}"), Uuid([n; 16]));
         decision.outcome.push((name.clone(), Ok(())));
@@ -332,7 +339,10 @@ fn each_address_has_its_rate_of_connections() {
     let mut shards = Shards::with(("ip", None), key, 1.0);
     shards.set(("ip", Some("0:0:0:0:0:0:0:1")), key, Some(4.0));
     shards.set(("ip", Some("127.0.0.3")), key, Some(2.0));
-    let (rates, now) = (AddressRates::new(WINDOWS, &shards.image), shards.begin);
+    let (rates, now) = (
+        PerIpConnectionRateLimiter::new(WINDOWS, &shards.image),
+        shards.begin,
+    );
     let admit = |address: &str, now| rates.admit(address.parse::<IpAddr>().unwrap(), now);
     let admitted = |address, now| (0..100).filter(|_| admit(address, now).is_ok()).count();
     assert_eq!(admitted("127.0.0.1", now), 10);

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ring::buffer::{MemoryCharge, pool};
+use ring::buffer::{BufferPoolAccountingGuard, pool};
 
 /// Smaller requests need no permit.
 pub const LARGE_REQUEST_BYTES: usize = 256 * 1024;
@@ -22,7 +22,7 @@ const LOGGED_AFTER: Duration = Duration::from_secs(5);
 
 /// The queue of large requests on one shard.
 #[derive(Default)]
-pub struct LargeRequestAdmission {
+pub struct LargeRequestMemoryQueue {
     waiting: RefCell<VecDeque<u64>>,
     next: Cell<u64>,
     /// Has one more reference for each permit. Responses may be dropped on another thread.
@@ -33,33 +33,33 @@ pub struct LargeRequestAdmission {
 
 /// Allows one connection to receive the rest of its request although the memory limit is exceeded. Without it
 /// all connections could wait for each other with partial requests. It is released on drop.
-pub struct OverLimitPermit {
+pub struct ExceedMemoryLimitPermit {
     _priority: Rc<()>,
 }
 
 /// The memory of one large request and its response, counted until this is dropped.
-pub struct MemoryPermit {
-    charge: MemoryCharge,
+pub struct LargeRequestMemoryPermit {
+    charge: BufferPoolAccountingGuard,
     _held: Arc<()>,
 }
 
-impl MemoryPermit {
+impl LargeRequestMemoryPermit {
     pub fn resize(&mut self, bytes: usize) {
         self.charge.resize(bytes);
     }
 }
 
-impl LargeRequestAdmission {
+impl LargeRequestMemoryQueue {
     /// Waits for a permit of `bytes`.
-    pub async fn admit(&self, bytes: usize) -> MemoryPermit {
-        let turn = AdmissionQueueEntry::new(self);
-        let mut wait = MemoryWaitWarning::begin();
+    pub async fn admit(&self, bytes: usize) -> LargeRequestMemoryPermit {
+        let turn = LargeRequestMemoryQueueEntry::new(self);
+        let mut wait = MemoryWaitWarningTimer::begin();
         while !self.may_begin(turn.number, bytes) {
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
         }
-        MemoryPermit {
-            charge: MemoryCharge::new(bytes),
+        LargeRequestMemoryPermit {
+            charge: BufferPoolAccountingGuard::new(bytes),
             _held: self.held.clone(),
         }
     }
@@ -70,9 +70,9 @@ impl LargeRequestAdmission {
     }
 
     /// Returns the priority permit, unless a connection holds it.
-    pub fn try_priority(&self) -> Option<OverLimitPermit> {
+    pub fn try_priority(&self) -> Option<ExceedMemoryLimitPermit> {
         let is_free = Rc::strong_count(&self.priority) == 1;
-        is_free.then(|| OverLimitPermit {
+        is_free.then(|| ExceedMemoryLimitPermit {
             _priority: self.priority.clone(),
         })
     }
@@ -85,11 +85,11 @@ impl LargeRequestAdmission {
 }
 
 /// A client's wait for memory, which is logged once if it lasts.
-pub struct MemoryWaitWarning(Option<Instant>);
+pub struct MemoryWaitWarningTimer(Option<Instant>);
 
-impl MemoryWaitWarning {
-    pub fn begin() -> MemoryWaitWarning {
-        MemoryWaitWarning(Some(ring::timer::now() + LOGGED_AFTER))
+impl MemoryWaitWarningTimer {
+    pub fn begin() -> MemoryWaitWarningTimer {
+        MemoryWaitWarningTimer(Some(ring::timer::now() + LOGGED_AFTER))
     }
 
     /// The client still waits.
@@ -104,20 +104,20 @@ impl MemoryWaitWarning {
 }
 
 /// A position in the queue, released on drop.
-struct AdmissionQueueEntry<'a> {
-    admission: &'a LargeRequestAdmission,
+struct LargeRequestMemoryQueueEntry<'a> {
+    admission: &'a LargeRequestMemoryQueue,
     number: u64,
 }
 
-impl<'a> AdmissionQueueEntry<'a> {
-    fn new(admission: &'a LargeRequestAdmission) -> AdmissionQueueEntry<'a> {
+impl<'a> LargeRequestMemoryQueueEntry<'a> {
+    fn new(admission: &'a LargeRequestMemoryQueue) -> LargeRequestMemoryQueueEntry<'a> {
         let number = admission.next.replace(admission.next.get() + 1);
         admission.waiting.borrow_mut().push_back(number);
-        AdmissionQueueEntry { admission, number }
+        LargeRequestMemoryQueueEntry { admission, number }
     }
 }
 
-impl Drop for AdmissionQueueEntry<'_> {
+impl Drop for LargeRequestMemoryQueueEntry<'_> {
     fn drop(&mut self) {
         let mut waiting = self.admission.waiting.borrow_mut();
         waiting.retain(|number| *number != self.number);
@@ -136,7 +136,7 @@ mod tests {
         };
         let mut runtime = ring::Runtime::new(options).expect("a ring");
         runtime.block_on(async {
-            let admission = LargeRequestAdmission::default();
+            let admission = LargeRequestMemoryQueue::default();
             let soon = Duration::from_millis(20);
             let larger_than_all = admission.admit(5000).await;
             assert!(

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use ring::event::{OneshotReceiver, OneshotSender, oneshot};
-use ring::mailbox::Sender;
+use ring::mailbox::MailboxSender;
 
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
@@ -101,7 +101,7 @@ impl<A> Drop for PendingShardResponse<A> {
 /// Sends one shard's messages to the mailboxes of the others.
 pub struct ShardOutbox {
     own_id: ShardId,
-    senders: Vec<Sender<ShardMessage>>,
+    senders: Vec<MailboxSender<ShardMessage>>,
     waiting: Vec<RefCell<VecDeque<ShardMessage>>>,
     retrying: Cell<bool>,
     calls: RefCell<TrustedKeyMap<u64, Box<dyn Any>>>,
@@ -110,7 +110,7 @@ pub struct ShardOutbox {
 
 impl ShardOutbox {
     /// The outbox of shard `own_id`; `senders[n]` writes to shard n's mailbox.
-    pub fn new(own_id: ShardId, senders: Vec<Sender<ShardMessage>>) -> Rc<ShardOutbox> {
+    pub fn new(own_id: ShardId, senders: Vec<MailboxSender<ShardMessage>>) -> Rc<ShardOutbox> {
         let waiting = senders.iter().map(|_| RefCell::default()).collect();
         Rc::new(ShardOutbox {
             own_id,

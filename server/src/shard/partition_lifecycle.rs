@@ -15,11 +15,11 @@ use engine::log::Log;
 use engine::{LogOpenError, TopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
-use replication::role_change_effects::{RoleChangeEffect, RoleKind};
+use replication::role_change_effects::{ReplicaRoleChangeAction, ReplicaRoleKind};
 
 use super::Shard;
 use crate::config::topic_log::TopicSettings;
-use crate::partition::{OpenPartitionArgs, Partition, PartitionKey};
+use crate::partition::{OpenPartitionArgs, Partition, TopicIdAndPartitionIndex};
 
 /// Why a partition has no open log. The id is the one that a new log stores for its topic.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +36,7 @@ impl Shard {
     pub async fn prepare_log<'a>(
         &self,
         topic: &Arc<str>,
-        key: PartitionKey,
+        key: TopicIdAndPartitionIndex,
         settings: &'a TopicSettings,
         absence: MissingLogReason,
     ) -> Result<OpenPartitionArgs<'a>, LogOpenError> {
@@ -74,7 +74,10 @@ impl Shard {
         let mut partitions = self.partitions.borrow_mut();
         partitions.insert(partition.key, partition.clone());
         drop(partitions);
-        self.notify(&partition, RoleKind::None.changes_to(partition.role_kind()));
+        self.notify(
+            &partition,
+            ReplicaRoleKind::None.changes_to(partition.role_kind()),
+        );
         partition
     }
 
@@ -98,20 +101,29 @@ impl Shard {
     /// Ends the leadership of a partition before there is another leader.
     pub fn step_down(self: &Rc<Self>, partition: &Rc<Partition>) {
         partition.step_down();
-        self.notify(partition, RoleKind::Leading.changes_to(RoleKind::Following));
+        self.notify(
+            partition,
+            ReplicaRoleKind::Leading.changes_to(ReplicaRoleKind::Following),
+        );
     }
 
     /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
     pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
-        if partition.role_kind() == RoleKind::Following {
-            self.notify(partition, &[RoleChangeEffect::EndFollowing]);
+        if partition.role_kind() == ReplicaRoleKind::Following {
+            self.notify(partition, &[ReplicaRoleChangeAction::EndFollowing]);
         }
     }
 
     /// Removes a partition from the shard, and ends all work on it. Returns its log and high watermark.
-    pub async fn close_partition(self: &Rc<Self>, key: &PartitionKey) -> Option<(Log, Offset)> {
+    pub async fn close_partition(
+        self: &Rc<Self>,
+        key: &TopicIdAndPartitionIndex,
+    ) -> Option<(Log, Offset)> {
         let partition = self.partitions.borrow_mut().remove(key)?;
-        self.notify(&partition, partition.role_kind().changes_to(RoleKind::None));
+        self.notify(
+            &partition,
+            partition.role_kind().changes_to(ReplicaRoleKind::None),
+        );
         for hook in self.hooks {
             hook.release_log(self, &partition).await;
         }
@@ -119,7 +131,10 @@ impl Shard {
     }
 
     /// Closes a partition and deletes its log. KAFKA_STORAGE_ERROR if the log could not be deleted.
-    pub async fn delete_partition(self: &Rc<Self>, key: &PartitionKey) -> Result<(), ErrorCode> {
+    pub async fn delete_partition(
+        self: &Rc<Self>,
+        key: &TopicIdAndPartitionIndex,
+    ) -> Result<(), ErrorCode> {
         let Some((log, _)) = self.close_partition(key).await else {
             return Ok(());
         };
@@ -149,14 +164,16 @@ impl Shard {
         }
     }
 
-    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[RoleChangeEffect]) {
+    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[ReplicaRoleChangeAction]) {
         for change in changes {
             for hook in self.hooks {
                 match change {
-                    RoleChangeEffect::BeginLeading => hook.leadership_began(self, partition),
-                    RoleChangeEffect::EndLeading => hook.leadership_ended(self, partition),
-                    RoleChangeEffect::BeginFollowing => hook.following_began(self, partition),
-                    RoleChangeEffect::EndFollowing => hook.following_ended(self, partition),
+                    ReplicaRoleChangeAction::BeginLeading => hook.leadership_began(self, partition),
+                    ReplicaRoleChangeAction::EndLeading => hook.leadership_ended(self, partition),
+                    ReplicaRoleChangeAction::BeginFollowing => {
+                        hook.following_began(self, partition)
+                    }
+                    ReplicaRoleChangeAction::EndFollowing => hook.following_ended(self, partition),
                 }
             }
         }

@@ -7,7 +7,7 @@ use crate::partition::Partition;
 use crate::shard::Shard;
 
 /// Receives the changes. Observers are called in the order in which the shard has them.
-pub trait RoleChangeHook: Sync {
+pub trait ReplicaRoleChangeListener: Sync {
     /// The shard now leads the partition.
     fn leadership_began(&self, _shard: &Rc<Shard>, _partition: &Rc<Partition>) {}
 

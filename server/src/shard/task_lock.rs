@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 /// An asynchronous mutex without data, for the tasks of one shard. They get it in the order of their arrival,
 /// so a loop that takes it for each step lets waiting tasks run between two steps.
 #[derive(Default)]
-pub struct TaskLock {
+pub struct ShardLocalAsyncMutex {
     /// By the number of their arrival. The first one holds the lock.
     tasks: RefCell<BTreeMap<u64, Waker>>,
     arrivals: Cell<u64>,
@@ -16,16 +16,16 @@ pub struct TaskLock {
 
 /// Releases the lock when dropped.
 #[must_use]
-pub struct TaskLockGuard<'a> {
-    lock: &'a TaskLock,
+pub struct ShardLocalAsyncMutexGuard<'a> {
+    lock: &'a ShardLocalAsyncMutex,
     number: u64,
 }
 
-impl TaskLock {
+impl ShardLocalAsyncMutex {
     /// Waits until all earlier tasks have released the lock, or no longer wait for it.
-    pub async fn lock(&self) -> TaskLockGuard<'_> {
+    pub async fn lock(&self) -> ShardLocalAsyncMutexGuard<'_> {
         let number = self.arrivals.replace(self.arrivals.get() + 1);
-        let guard = TaskLockGuard { lock: self, number };
+        let guard = ShardLocalAsyncMutexGuard { lock: self, number };
         poll_fn(|cx| {
             let mut tasks = self.tasks.borrow_mut();
             tasks.insert(number, cx.waker().clone());
@@ -44,7 +44,7 @@ impl TaskLock {
     }
 }
 
-impl Drop for TaskLockGuard<'_> {
+impl Drop for ShardLocalAsyncMutexGuard<'_> {
     fn drop(&mut self) {
         let mut tasks = self.lock.tasks.borrow_mut();
         tasks.remove(&self.number);

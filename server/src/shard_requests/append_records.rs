@@ -8,15 +8,15 @@ use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
 
 use crate::logging::repeated;
-use crate::node::rejected_first_batches::PartitionBatchBytes;
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionKey};
+use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a produce request.
 pub struct PartitionToAppend {
-    pub key: PartitionKey,
+    pub key: TopicIdAndPartitionIndex,
     /// The record set as received; formats 0 and 1 only below Produce version 3.
     pub batches: Bytes,
     /// Determines which batches are allowed.
@@ -38,14 +38,19 @@ impl ShardRequest for AppendShardRequest {
     type Response = Vec<AppendOutcome>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AppendOutcome>>) {
-        let gather = ResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
+        let gather =
+            PerPartitionResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
         self.append(shard, &gather);
     }
 }
 
 impl AppendShardRequest {
     /// Appends to each partition; its outcome goes into the slot of the same index.
-    pub fn append(self, shard: &Rc<Shard>, gather: &Rc<ResultCollector<AppendOutcome>>) {
+    pub fn append(
+        self,
+        shard: &Rc<Shard>,
+        gather: &Rc<PerPartitionResultCollector<AppendOutcome>>,
+    ) {
         for (slot, requested) in self.partitions.into_iter().enumerate() {
             match requested.partition(shard, self.acks, self.stall_max) {
                 Err(error) => gather.put(slot, AppendOutcome::rejected(error)),
@@ -99,8 +104,8 @@ impl PartitionToAppend {
         Ok(partition)
     }
 
-    fn of_topic<'a>(&'a self, topic: &'a str) -> PartitionBatchBytes<'a> {
-        PartitionBatchBytes {
+    fn of_topic<'a>(&'a self, topic: &'a str) -> ProduceRequestPartitionBatch<'a> {
+        ProduceRequestPartitionBatch {
             topic,
             partition: self.key.partition,
             bytes: &self.batches,

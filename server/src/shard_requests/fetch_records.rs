@@ -11,22 +11,24 @@ use std::io;
 use std::rc::Rc;
 
 use engine::log::Log;
-use engine::{LogReadPlan, LogReadRange, PlannedTxnIndexLookup};
+use engine::{LogReadRange, PlannedTxnIndexLookup, ReadyOrPendingLogRead};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
-use replication::{EpochEnd, FetchPosition, ValidatedFetch, diverging_end};
+use replication::{
+    FollowerFetchPosition, LeaderEpochAndEndOffset, ValidatedFollowerFetch, diverging_end,
+};
 
 use crate::config::topic_log::DownConversionSettings;
-use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
 use crate::partition::follower_next_step::end_of;
-use crate::partition::{Partition, PartitionKey, kafka_error};
+use crate::partition::{Partition, TopicIdAndPartitionIndex, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
-use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers};
+use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
+use crate::shard_requests::fetch_watchers::{DelayedFetchId, DelayedFetchWakeConditions};
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
-use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 pub use read_result::LogReadResult;
 
 /// The isolation level of a fetch (KIP-98).
@@ -52,7 +54,7 @@ pub struct FetchingReplica {
 
 /// A fetch may read several times until it has enough.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchAttempt {
+pub enum FirstOrRepeatedFetchRead {
     /// The fetch has just arrived.
     First,
     /// The fetch has waited for more bytes.
@@ -61,8 +63,8 @@ pub enum FetchAttempt {
 
 /// One partition of a fetch.
 #[derive(Debug, Clone)]
-pub struct PartitionToRead {
-    pub key: PartitionKey,
+pub struct PartitionToFetch {
+    pub key: TopicIdAndPartitionIndex,
     /// The first offset to return.
     pub fetch_offset: Offset,
     /// The client's current leader epoch, or -1 (KIP-320).
@@ -77,7 +79,7 @@ pub struct PartitionToRead {
 
 /// Whether the first batch is returned although it exceeds the limits (KIP-74).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FirstBatchLimit {
+pub enum OversizedFirstBatchPolicy {
     /// It is returned whole, so that the client makes progress.
     Whole,
     /// It is truncated at the limits, as other batches are (fetch versions below 3).
@@ -86,7 +88,7 @@ pub enum FirstBatchLimit {
 
 /// The formats and codecs that a client supports, by the version of its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClientRecordFormats {
+pub struct ClientSupportedRecordFormats {
     /// Record batches. Other clients need down-conversion to older formats.
     pub batches: bool,
     /// Zstandard (KIP-110).
@@ -95,19 +97,19 @@ pub struct ClientRecordFormats {
 
 /// One fetch's partitions on one shard, in the order of the request.
 pub struct FetchShardRequest {
-    pub partitions: Vec<PartitionToRead>,
+    pub partitions: Vec<PartitionToFetch>,
     pub isolation: FetchIsolation,
     /// The follower that fetches; `None` for a consumer.
     pub follower: Option<FetchingReplica>,
     /// The replicas that may serve the fetch.
-    pub replicas: ReadableReplicas,
+    pub replicas: ReplicasAllowedToServeFetch,
     /// Whether the partitions are read again.
-    pub attempt: FetchAttempt,
-    pub supports: ClientRecordFormats,
+    pub attempt: FirstOrRepeatedFetchRead,
+    pub supports: ClientSupportedRecordFormats,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// Whether each partition's first batch ignores the limits.
-    pub first_batch: FirstBatchLimit,
+    pub first_batch: OversizedFirstBatchPolicy,
     /// The fetch to wake if fewer bytes are available now, after that number of new ones.
     pub watch: Option<(DelayedFetchId, u64)>,
 }
@@ -127,11 +129,13 @@ impl ShardRequest for FetchShardRequest {
 pub(super) fn watch_for(
     shard: &Rc<Shard>,
     (fetch_id, needed): (DelayedFetchId, u64),
-) -> Rc<FetchWatcher> {
+) -> Rc<DelayedFetchWakeCondition> {
     let owner_shard = shard.clone();
-    FetchWatcher::new(needed, move || {
+    DelayedFetchWakeCondition::new(needed, move || {
         owner_shard.post_to(fetch_id.connection_shard, move |there| {
-            there.service::<FetchWakeups>().wake(fetch_id.number)
+            there
+                .service::<DelayedFetchWakeupRegistry>()
+                .wake(fetch_id.number)
         });
     })
 }
@@ -141,7 +145,7 @@ impl FetchShardRequest {
         &self,
         shard: &Rc<Shard>,
         (fetch_id, needed): (DelayedFetchId, u64),
-    ) -> Rc<FetchWatcher> {
+    ) -> Rc<DelayedFetchWakeCondition> {
         let watch = watch_for(shard, (fetch_id, needed));
         for requested in &self.partitions {
             match (shard.partition(&requested.key), self.isolation) {
@@ -153,14 +157,14 @@ impl FetchShardRequest {
                 (Some(partition), _) => partition.watch(watch.clone()),
             }
         }
-        let watchers = shard.service::<FetchWatchers>();
+        let watchers = shard.service::<DelayedFetchWakeConditions>();
         watchers.add(fetch_id, watch.clone());
         watch
     }
 }
 
 /// See [`LogReadResult::available_bytes`].
-fn available_in(requested: &PartitionToRead, read: &LogReadResult) -> u64 {
+fn available_in(requested: &PartitionToFetch, read: &LogReadResult) -> u64 {
     match &read.slice {
         None => 0,
         Some(slice) if slice.segment_end < read.upper_bound => u64::MAX,
@@ -177,20 +181,23 @@ pub fn available_bytes(reads: &[LogReadResult]) -> u64 {
 /// The read of a partition: what is known from memory, and the lookups that need file access.
 struct PartitionReadPlan {
     result: LogReadResult,
-    records: Option<LogReadPlan>,
+    records: Option<ReadyOrPendingLogRead>,
     aborted: Option<PlannedTxnIndexLookup>,
 }
 
 /// A fetch in progress on one shard. Its partitions are read one after another.
 pub(super) struct ShardFetchReader {
     request: FetchShardRequest,
-    watch: Option<Rc<FetchWatcher>>,
+    watch: Option<Rc<DelayedFetchWakeCondition>>,
     reads: Vec<LogReadResult>,
 }
 
 impl ShardFetchReader {
     /// `watch` gets the number of bytes that are found.
-    pub(super) fn new(request: FetchShardRequest, watch: Option<Rc<FetchWatcher>>) -> Self {
+    pub(super) fn new(
+        request: FetchShardRequest,
+        watch: Option<Rc<DelayedFetchWakeCondition>>,
+    ) -> Self {
         ShardFetchReader {
             watch,
             reads: Vec::with_capacity(request.partitions.len()),
@@ -202,7 +209,7 @@ impl ShardFetchReader {
     pub(super) fn run(
         mut self,
         shard: &Rc<Shard>,
-        done: impl FnOnce(Vec<PartitionToRead>, Vec<LogReadResult>) + 'static,
+        done: impl FnOnce(Vec<PartitionToFetch>, Vec<LogReadResult>) + 'static,
     ) {
         match self.read_warm(shard) {
             None => self.finish(done),
@@ -244,7 +251,7 @@ impl ShardFetchReader {
         self.reads.push(read);
     }
 
-    fn finish(self, done: impl FnOnce(Vec<PartitionToRead>, Vec<LogReadResult>)) {
+    fn finish(self, done: impl FnOnce(Vec<PartitionToFetch>, Vec<LogReadResult>)) {
         if let Some(watch) = self.watch {
             match self.reads.iter().any(LogReadResult::is_urgent) {
                 true => watch.cancel(),
@@ -260,7 +267,7 @@ impl FetchShardRequest {
     fn fetch_partition(
         &self,
         shard: &Shard,
-        requested: &PartitionToRead,
+        requested: &PartitionToFetch,
     ) -> Result<PartitionReadPlan, ErrorCode> {
         let partition = shard.hosted(&requested.key)?;
         self.check_role(&partition, requested)?;
@@ -279,13 +286,13 @@ impl FetchShardRequest {
         drop(log);
         match (self.follower, self.attempt) {
             (None, _) => partition.on_sent(planned.result.upper_bound),
-            (Some(follower), FetchAttempt::First) => {
+            (Some(follower), FirstOrRepeatedFetchRead::First) => {
                 let log_start = planned.result.log_start_offset;
                 commit_replicated(shard, &partition, follower, requested, log_start);
                 // The high watermark may have moved just now.
                 planned.result = bounds(&partition, self.isolation)?;
             }
-            (Some(_), FetchAttempt::Repeated) => {}
+            (Some(_), FirstOrRepeatedFetchRead::Repeated) => {}
         }
         if is_held_back(shard, &partition, self.follower) {
             return Ok(PartitionReadPlan::warm(planned.result));
@@ -297,14 +304,14 @@ impl FetchShardRequest {
     fn plan_read(
         &self,
         log: &Log,
-        requested: &PartitionToRead,
+        requested: &PartitionToFetch,
         result: LogReadResult,
     ) -> Result<PartitionReadPlan, ErrorCode> {
         let from = LogReadRange {
             offset: requested.fetch_offset,
             upper_bound: result.upper_bound,
             bytes_max: u32::try_from(requested.max_bytes.min(self.max_bytes)).unwrap_or(u32::MAX),
-            min_one_batch: self.first_batch == FirstBatchLimit::Whole,
+            min_one_batch: self.first_batch == OversizedFirstBatchPolicy::Whole,
         };
         let read = log.read(from);
         Ok(PartitionReadPlan {
@@ -317,8 +324,11 @@ impl FetchShardRequest {
 }
 
 /// See [`LogReadResult::diverging`].
-fn find_divergence(log: &Log, requested: &PartitionToRead) -> Result<Option<EpochEnd>, ErrorCode> {
-    let position = FetchPosition {
+fn find_divergence(
+    log: &Log,
+    requested: &PartitionToFetch,
+) -> Result<Option<LeaderEpochAndEndOffset>, ErrorCode> {
+    let position = FollowerFetchPosition {
         leader_epoch: requested.current_leader_epoch,
         log_start: requested.log_start_offset,
         start: requested.fetch_offset,
@@ -352,7 +362,7 @@ impl PartitionReadPlan {
     /// Completes the result if the records are found and no transactions have to be looked up.
     fn use_ready_records(self) -> PartitionReadPlan {
         match (self.records, &self.aborted) {
-            (Some(LogReadPlan::Ready(slice)), None) => {
+            (Some(ReadyOrPendingLogRead::Ready(slice)), None) => {
                 PartitionReadPlan::warm(self.result.with(slice))
             }
             (records, _) => PartitionReadPlan { records, ..self },
@@ -404,10 +414,10 @@ fn commit_replicated(
     shard: &Shard,
     partition: &Partition,
     follower: FetchingReplica,
-    requested: &PartitionToRead,
+    requested: &PartitionToFetch,
     log_start: Offset,
 ) {
-    let fetch = ValidatedFetch {
+    let fetch = ValidatedFollowerFetch {
         broker: follower.broker,
         broker_epoch: follower.broker_epoch,
         log_start: requested.log_start_offset,
@@ -424,7 +434,7 @@ fn commit_replicated(
 /// does not support batches.
 fn check_format(
     conversion: DownConversionSettings,
-    supports: ClientRecordFormats,
+    supports: ClientSupportedRecordFormats,
 ) -> Result<(), ErrorCode> {
     if conversion.needs_zstd && !supports.zstd {
         return Err(ErrorCode::UnsupportedCompressionType);

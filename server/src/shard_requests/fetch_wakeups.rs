@@ -8,7 +8,7 @@ use ring::event::LocalNotify;
 
 /// Waiting fetches by number, on the shard of their connections.
 #[derive(Default)]
-pub struct FetchWakeups {
+pub struct DelayedFetchWakeupRegistry {
     waiting: RefCell<HashMap<u64, Rc<LocalNotify>>>,
     next: Cell<u64>,
     ended: Cell<bool>,
@@ -16,14 +16,14 @@ pub struct FetchWakeups {
 
 /// A waiting fetch; it is removed on drop.
 pub struct DelayedFetch<'a> {
-    waits: &'a FetchWakeups,
+    waits: &'a DelayedFetchWakeupRegistry,
     /// The number of the fetch, for a [`shard_requests::fetch_watchers::DelayedFetchId`].
     pub number: u64,
     /// Notified when bytes have arrived.
     pub woken: Rc<LocalNotify>,
 }
 
-impl FetchWakeups {
+impl DelayedFetchWakeupRegistry {
     pub fn register(&self) -> DelayedFetch<'_> {
         let number = self.next.get();
         self.next.set(number + 1);

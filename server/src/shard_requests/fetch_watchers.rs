@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
 use crate::shard::ShardId;
 
 /// Identifies a waiting fetch on all shards.
@@ -19,13 +19,13 @@ pub struct DelayedFetchId {
 
 /// The watchers of delayed fetches, on the shard that owns the partitions.
 #[derive(Default)]
-pub struct FetchWatchers {
-    by_fetch_id: RefCell<HashMap<DelayedFetchId, Rc<FetchWatcher>>>,
+pub struct DelayedFetchWakeConditions {
+    by_fetch_id: RefCell<HashMap<DelayedFetchId, Rc<DelayedFetchWakeCondition>>>,
 }
 
-impl FetchWatchers {
+impl DelayedFetchWakeConditions {
     /// Adds a watcher and cancels an earlier one of the same fetch.
-    pub fn add(&self, fetch_id: DelayedFetchId, watch: Rc<FetchWatcher>) {
+    pub fn add(&self, fetch_id: DelayedFetchId, watch: Rc<DelayedFetchWakeCondition>) {
         if let Some(earlier) = self.by_fetch_id.borrow_mut().insert(fetch_id, watch) {
             earlier.cancel();
         }

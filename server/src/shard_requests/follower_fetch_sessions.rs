@@ -10,21 +10,24 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use crate::partition::PartitionKey;
-use crate::partition::fetch_session_changes::{FetchSessionChangeMarks, PartitionChangeMark};
+use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::fetch_session_changes::{
+    FetchSessionChangedPartitions, FetchSessionPartitionDirtyFlag,
+};
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
-    ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
-    FirstBatchLimit, LogReadResult, PartitionToRead, ShardFetchReader, available_bytes, watch_for,
+    ClientSupportedRecordFormats, FetchIsolation, FetchShardRequest, FetchingReplica,
+    FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
+    ShardFetchReader, available_bytes, watch_for,
 };
 use crate::shard_requests::fetch_watchers::DelayedFetchId;
-use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 
 /// Identifies a follower's session on all shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct FollowerSessionKey {
+pub struct FollowerFetchSessionKey {
     /// The shard of the follower's connection.
     pub connection_shard: ShardId,
     /// The number of the session on that shard.
@@ -33,14 +36,14 @@ pub struct FollowerSessionKey {
 
 /// A follower's fetch, for one shard of its session.
 pub struct FollowerFetchShardRequest {
-    pub session: FollowerSessionKey,
+    pub session: FollowerFetchSessionKey,
     pub follower: FetchingReplica,
     /// Whether the fetch has waited.
-    pub attempt: FetchAttempt,
+    pub attempt: FirstOrRepeatedFetchRead,
     /// The partitions that the request names. They must exist.
-    pub named: Vec<PartitionToRead>,
+    pub named: Vec<PartitionToFetch>,
     /// The partitions that are removed from the session.
-    pub forgotten: Vec<PartitionKey>,
+    pub forgotten: Vec<TopicIdAndPartitionIndex>,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// With this number of available bytes the fetch does not wait.
@@ -52,8 +55,8 @@ pub struct FollowerFetchShardRequest {
 }
 
 /// The result of a partition that has changed or has records for the follower.
-pub struct SessionReadResult {
-    pub key: PartitionKey,
+pub struct FetchSessionPartitionReadResult {
+    pub key: TopicIdAndPartitionIndex,
     /// Its byte limit.
     pub max_bytes: usize,
     /// It is in the response even without records.
@@ -65,7 +68,7 @@ pub struct SessionReadResult {
 #[derive(Default)]
 pub struct FollowerFetchShardResponse {
     /// The partitions to return, in the order in which they get room in the response.
-    pub reads: Vec<SessionReadResult>,
+    pub reads: Vec<FetchSessionPartitionReadResult>,
     /// The number of partitions in the shard session.
     pub partitions: usize,
     /// The number of appends since the last response, see [`replication::fetch_linger`].
@@ -74,20 +77,20 @@ pub struct FollowerFetchShardResponse {
 
 /// The followers' sessions on one shard.
 #[derive(Default)]
-pub struct ShardFetchSessions {
-    by_session: RefCell<HashMap<FollowerSessionKey, ShardFetchSession>>,
+pub struct ShardFollowerFetchSessions {
+    by_session: RefCell<HashMap<FollowerFetchSessionKey, ShardFollowerFetchSession>>,
 }
 
-struct ShardFetchSession {
+struct ShardFollowerFetchSession {
     follower: FetchingReplica,
-    marks: Rc<FetchSessionChangeMarks>,
-    partitions: TrustedKeyMap<PartitionKey, ShardSessionPartition>,
+    marks: Rc<FetchSessionChangedPartitions>,
+    partitions: TrustedKeyMap<TopicIdAndPartitionIndex, FollowerFetchSessionPartition>,
     next_place: u64,
 }
 
-struct ShardSessionPartition {
-    requested: PartitionToRead,
-    mark: Rc<PartitionChangeMark>,
+struct FollowerFetchSessionPartition {
+    requested: PartitionToFetch,
+    mark: Rc<FetchSessionPartitionDirtyFlag>,
     /// The high watermark and the log start offset in the last response; `None` if the partition must be in
     /// the next one.
     sent: Option<(Offset, Offset)>,
@@ -98,12 +101,12 @@ impl ShardRequest for FollowerFetchShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<FollowerFetchShardResponse>) {
         let now = ring::timer::now();
-        let sessions = shard.service::<ShardFetchSessions>();
+        let sessions = shard.service::<ShardFollowerFetchSessions>();
         let mut by_session = sessions.by_session.borrow_mut();
-        if self.attempt == FetchAttempt::First {
+        if self.attempt == FirstOrRepeatedFetchRead::First {
             let shard_session = by_session
                 .entry(self.session)
-                .or_insert_with(|| ShardFetchSession::new(self.follower));
+                .or_insert_with(|| ShardFollowerFetchSession::new(self.follower));
             shard_session.update(shard, &self, now);
         }
         let Some(shard_session) = by_session.get_mut(&self.session) else {
@@ -118,25 +121,25 @@ impl ShardRequest for FollowerFetchShardRequest {
             partitions: shard_session.take_marked(shard),
             isolation: FetchIsolation::LogEnd,
             follower: Some(self.follower),
-            replicas: ReadableReplicas::Leader,
+            replicas: ReplicasAllowedToServeFetch::Leader,
             attempt: self.attempt,
-            supports: ClientRecordFormats {
+            supports: ClientSupportedRecordFormats {
                 batches: true,
                 zstd: true,
             },
             max_bytes: self.max_bytes,
-            first_batch: FirstBatchLimit::Whole,
+            first_batch: OversizedFirstBatchPolicy::Whole,
             watch: None,
         };
         drop(by_session);
         let owner_shard = shard.clone();
         ShardFetchReader::new(request, watch).run(shard, move |partitions, reads| {
-            let sessions = owner_shard.service::<ShardFetchSessions>();
+            let sessions = owner_shard.service::<ShardFollowerFetchSessions>();
             let mut by_session = sessions.by_session.borrow_mut();
             let response = match by_session.get_mut(&self.session) {
                 None => FollowerFetchShardResponse::default(),
                 Some(shard_session) => {
-                    if self.attempt == FetchAttempt::First {
+                    if self.attempt == FirstOrRepeatedFetchRead::First {
                         shard_session.marks.on_fetch(now);
                     }
                     if available_bytes(&reads) >= self.min_bytes && needed == 0 {
@@ -154,8 +157,8 @@ impl ShardRequest for FollowerFetchShardRequest {
     }
 }
 
-impl ShardFetchSessions {
-    pub fn end(&self, shard: &Shard, session: FollowerSessionKey) {
+impl ShardFollowerFetchSessions {
+    pub fn end(&self, shard: &Shard, session: FollowerFetchSessionKey) {
         let Some(shard_session) = self.by_session.borrow_mut().remove(&session) else {
             return;
         };
@@ -167,11 +170,11 @@ impl ShardFetchSessions {
     }
 }
 
-impl ShardFetchSession {
-    fn new(follower: FetchingReplica) -> ShardFetchSession {
-        ShardFetchSession {
+impl ShardFollowerFetchSession {
+    fn new(follower: FetchingReplica) -> ShardFollowerFetchSession {
+        ShardFollowerFetchSession {
             follower,
-            marks: FetchSessionChangeMarks::new(follower.broker),
+            marks: FetchSessionChangedPartitions::new(follower.broker),
             partitions: TrustedKeyMap::default(),
             next_place: 0,
         }
@@ -196,9 +199,14 @@ impl ShardFetchSession {
                     known.mark.set_at(place);
                 }
                 None => {
-                    let new = ShardSessionPartition {
+                    let new = FollowerFetchSessionPartition {
                         requested: requested.clone(),
-                        mark: PartitionChangeMark::new(&self.marks, requested.key, place, now),
+                        mark: FetchSessionPartitionDirtyFlag::new(
+                            &self.marks,
+                            requested.key,
+                            place,
+                            now,
+                        ),
                         sent: None,
                     };
                     self.partitions.insert(requested.key, new);
@@ -216,7 +224,7 @@ impl ShardFetchSession {
     }
 
     /// The partitions to read.
-    fn take_marked(&self, shard: &Shard) -> Vec<PartitionToRead> {
+    fn take_marked(&self, shard: &Shard) -> Vec<PartitionToFetch> {
         let marked = self.marks.take().map(|key| {
             let known = &self.partitions[&key];
             known.mark.on_read();
@@ -231,7 +239,7 @@ impl ShardFetchSession {
     fn build_response(
         &mut self,
         shard: &Shard,
-        partitions: Vec<PartitionToRead>,
+        partitions: Vec<PartitionToFetch>,
         reads: Vec<LogReadResult>,
     ) -> FollowerFetchShardResponse {
         let reads = partitions.iter().zip(reads);
@@ -247,9 +255,9 @@ impl ShardFetchSession {
     fn record_result(
         &mut self,
         shard: &Shard,
-        requested: &PartitionToRead,
+        requested: &PartitionToFetch,
         read: LogReadResult,
-    ) -> Option<SessionReadResult> {
+    ) -> Option<FetchSessionPartitionReadResult> {
         let known = self.partitions.get_mut(&requested.key)?;
         let bounds = (read.high_watermark, read.log_start_offset);
         let has_changed = read.is_urgent() || known.sent != Some(bounds);
@@ -260,7 +268,7 @@ impl ShardFetchSession {
         } else if let Some(partition) = shard.partition(&requested.key) {
             partition.mark_for_joining();
         }
-        (has_changed || read.bytes() > 0).then(|| SessionReadResult {
+        (has_changed || read.bytes() > 0).then(|| FetchSessionPartitionReadResult {
             key: requested.key,
             max_bytes: requested.max_bytes,
             has_changed,

@@ -8,14 +8,14 @@ use engine::{LeaderEpochEnd, ListOffsetsQuery, TimestampAndOffset};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 
-use crate::partition::{PartitionKey, kafka_error};
+use crate::partition::{TopicIdAndPartitionIndex, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::fetch_records::FetchIsolation;
 
 /// One partition of a ListOffsets request.
-pub struct OffsetLookupPartition {
-    pub key: PartitionKey,
+pub struct ListOffsetsPartitionQuery {
+    pub key: TopicIdAndPartitionIndex,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
     pub query: ListOffsetsQuery,
@@ -23,7 +23,7 @@ pub struct OffsetLookupPartition {
 
 /// One ListOffsets request's partitions on one shard.
 pub struct ListOffsetsShardRequest {
-    pub partitions: Vec<OffsetLookupPartition>,
+    pub partitions: Vec<ListOffsetsPartitionQuery>,
     /// Determines the latest offset.
     pub isolation: FetchIsolation,
 }
@@ -45,7 +45,7 @@ impl ShardRequest for ListOffsetsShardRequest {
 
 async fn find(
     shard: &Shard,
-    requested: &OffsetLookupPartition,
+    requested: &ListOffsetsPartitionQuery,
     isolation: FetchIsolation,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
     let partition = shard.partition(&requested.key);
@@ -108,8 +108,8 @@ fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
 }
 
 /// One partition of an OffsetForLeaderEpoch request.
-pub struct EpochLookupPartition {
-    pub key: PartitionKey,
+pub struct EpochEndOffsetPartitionQuery {
+    pub key: TopicIdAndPartitionIndex,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
     /// The epoch whose end is requested.
@@ -117,11 +117,11 @@ pub struct EpochLookupPartition {
 }
 
 /// One OffsetForLeaderEpoch request's partitions on one shard.
-pub struct EpochEndsShardRequest {
-    pub partitions: Vec<EpochLookupPartition>,
+pub struct EpochEndOffsetsShardRequest {
+    pub partitions: Vec<EpochEndOffsetPartitionQuery>,
 }
 
-impl ShardRequest for EpochEndsShardRequest {
+impl ShardRequest for EpochEndOffsetsShardRequest {
     type Response = Vec<Result<Option<LeaderEpochEnd>, ErrorCode>>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {

@@ -7,11 +7,11 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::partition::Partition;
-use crate::shard_requests::fetch_records::{FetchShardRequest, PartitionToRead};
+use crate::shard_requests::fetch_records::{FetchShardRequest, PartitionToFetch};
 
 /// The replicas that may serve a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReadableReplicas {
+pub enum ReplicasAllowedToServeFetch {
     /// The leader: for followers, and for consumers of old versions.
     Leader,
     /// Any replica.
@@ -26,9 +26,9 @@ impl FetchShardRequest {
     pub(super) fn check_role(
         &self,
         partition: &Partition,
-        requested: &PartitionToRead,
+        requested: &PartitionToFetch,
     ) -> Result<(), ErrorCode> {
-        if self.replicas != ReadableReplicas::Leader {
+        if self.replicas != ReplicasAllowedToServeFetch::Leader {
             return partition.check_epoch(requested.current_leader_epoch);
         }
         let leader = partition.leader_in(requested.current_leader_epoch)?;
@@ -44,9 +44,9 @@ impl FetchShardRequest {
     pub(super) fn nearer_replica(
         &self,
         partition: &Partition,
-        requested: &PartitionToRead,
+        requested: &PartitionToFetch,
     ) -> Option<BrokerId> {
-        let ReadableReplicas::Near(near) = &self.replicas else {
+        let ReplicasAllowedToServeFetch::Near(near) = &self.replicas else {
             return None;
         };
         let leader = partition.leader().ok()?;

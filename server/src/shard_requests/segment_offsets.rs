@@ -8,13 +8,13 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::clock;
-use crate::partition::{PartitionKey, kafka_error};
+use crate::partition::{TopicIdAndPartitionIndex, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a ListOffsets request of version 0.
-pub struct SegmentOffsetsPartition {
-    pub key: PartitionKey,
+pub struct ListOffsetsV0PartitionQuery {
+    pub key: TopicIdAndPartitionIndex,
     /// The requested segments.
     pub query: ListOffsetsQuery,
     /// The maximum number of offsets.
@@ -22,11 +22,11 @@ pub struct SegmentOffsetsPartition {
 }
 
 /// One request's partitions on one shard. The response has the offsets of each, newest first.
-pub struct SegmentOffsetsShardRequest {
-    pub partitions: Vec<SegmentOffsetsPartition>,
+pub struct ListOffsetsV0ShardRequest {
+    pub partitions: Vec<ListOffsetsV0PartitionQuery>,
 }
 
-impl ShardRequest for SegmentOffsetsShardRequest {
+impl ShardRequest for ListOffsetsV0ShardRequest {
     type Response = Vec<Result<Vec<Offset>, ErrorCode>>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
@@ -41,7 +41,10 @@ impl ShardRequest for SegmentOffsetsShardRequest {
     }
 }
 
-async fn find(shard: &Shard, requested: SegmentOffsetsPartition) -> Result<Vec<Offset>, ErrorCode> {
+async fn find(
+    shard: &Shard,
+    requested: ListOffsetsV0PartitionQuery,
+) -> Result<Vec<Offset>, ErrorCode> {
     let partition = shard.partition(&requested.key);
     let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let high_watermark = partition.leader()?.high_watermark();

@@ -9,11 +9,11 @@ use crate::shard::{Shard, ShardId};
 /// The partitions of a request by owning shard. The results of some may be known without a shard.
 pub struct PartitionsByShard<P, A> {
     by_shard: Vec<Vec<P>>,
-    sources: Vec<PartitionResultSource<A>>,
+    sources: Vec<KnownOrPendingPartitionResult<A>>,
 }
 
 /// Where the result of a partition comes from.
-enum PartitionResultSource<A> {
+enum KnownOrPendingPartitionResult<A> {
     Known(A),
     /// The next result in this shard's response.
     Shard(ShardId),
@@ -30,20 +30,26 @@ impl<P, A> PartitionsByShard<P, A> {
 
     /// Adds a partition whose result is already known.
     pub fn add_result(&mut self, result: A) {
-        self.sources.push(PartitionResultSource::Known(result));
+        self.sources
+            .push(KnownOrPendingPartitionResult::Known(result));
     }
 
     /// Adds a partition for the shard `owner`. Nothing is sent yet.
     pub fn add(&mut self, owner: ShardId, requested: P) {
         self.by_shard[owner.0].push(requested);
-        self.sources.push(PartitionResultSource::Shard(owner));
+        self.sources
+            .push(KnownOrPendingPartitionResult::Shard(owner));
     }
 
     /// Converts the results that are already known.
     pub fn map_results<B>(self, map: impl Fn(A) -> B) -> PartitionsByShard<P, B> {
         let sources = self.sources.into_iter().map(|source| match source {
-            PartitionResultSource::Known(result) => PartitionResultSource::Known(map(result)),
-            PartitionResultSource::Shard(shard) => PartitionResultSource::Shard(shard),
+            KnownOrPendingPartitionResult::Known(result) => {
+                KnownOrPendingPartitionResult::Known(map(result))
+            }
+            KnownOrPendingPartitionResult::Shard(shard) => {
+                KnownOrPendingPartitionResult::Shard(shard)
+            }
         });
         PartitionsByShard {
             by_shard: self.by_shard,
@@ -88,7 +94,7 @@ impl<P, A> PartitionsByShard<P, A> {
 /// The responses that a split request waits for.
 pub struct PendingShardResponses<A> {
     pending: Vec<Option<PendingShardResponse<Vec<A>>>>,
-    sources: Vec<PartitionResultSource<A>>,
+    sources: Vec<KnownOrPendingPartitionResult<A>>,
 }
 
 impl<A> PendingShardResponses<A> {
@@ -102,8 +108,8 @@ impl<A> PendingShardResponses<A> {
             });
         }
         let in_order = self.sources.into_iter().map(|source| match source {
-            PartitionResultSource::Known(result) => result,
-            PartitionResultSource::Shard(shard) => results[shard.0]
+            KnownOrPendingPartitionResult::Known(result) => result,
+            KnownOrPendingPartitionResult::Shard(shard) => results[shard.0]
                 .next()
                 .expect("every partition has a result"),
         });

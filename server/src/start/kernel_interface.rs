@@ -1,23 +1,27 @@
 //! Chooses the kernel interface for I/O at startup.
 
-use ring::{IoInterface, UringSetupError};
+use ring::{KernelIoInterfaceKind, UringSetupError};
 
 /// Returns the configured interface, or else io_uring if it is available and epoll otherwise.
 ///
 /// Logs the interface and, if it is not io_uring, the reason.
-pub fn choose(wanted: Option<IoInterface>) -> Result<IoInterface, UringSetupError> {
+pub fn choose(
+    wanted: Option<KernelIoInterfaceKind>,
+) -> Result<KernelIoInterfaceKind, UringSetupError> {
     let rejection = match wanted {
-        Some(IoInterface::Epoll) => {
+        Some(KernelIoInterfaceKind::Epoll) => {
             tracing::info!("io=epoll, as chiplog.io says");
-            return Ok(IoInterface::Epoll);
+            return Ok(KernelIoInterfaceKind::Epoll);
         }
-        Some(IoInterface::IoUring) => IoInterface::probe_io_uring().map(|_| None)?,
-        None => IoInterface::probe_io_uring().err(),
+        Some(KernelIoInterfaceKind::IoUring) => {
+            KernelIoInterfaceKind::probe_io_uring().map(|_| None)?
+        }
+        None => KernelIoInterfaceKind::probe_io_uring().err(),
     };
     let Some(rejection) = rejection else {
         tracing::info!("io=io_uring");
-        return Ok(IoInterface::IoUring);
+        return Ok(KernelIoInterfaceKind::IoUring);
     };
     tracing::warn!("io=epoll, because io_uring cannot be used: {rejection}");
-    Ok(IoInterface::Epoll)
+    Ok(KernelIoInterfaceKind::Epoll)
 }

@@ -4,7 +4,7 @@ use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
 use security::sasl::JaasFile;
 
-use super::ServeError;
+use super::BrokerStartOrRunError;
 use crate::config::listeners::SecurityProtocol;
 use crate::config::{ConfigError, ListenerEndpoint, ServerConfig};
 use crate::listeners::accept::BoundListener;
@@ -16,7 +16,7 @@ pub fn load(
     config: &ServerConfig,
     image: &MetadataImage,
     bound: &[BoundListener],
-) -> Result<Vec<ListenerSecurity>, ServeError> {
+) -> Result<Vec<ListenerSecurity>, BrokerStartOrRunError> {
     // Otherwise a shard would read the file when the first SASL listener is added.
     JaasFile::of_process();
     if let Err(error) = config.check_dynamic_security(image) {
@@ -33,7 +33,7 @@ pub fn load(
         let loaded = ListenerSecurity::load(&live, name);
         loaded.map_err(|error| match is_dynamic {
             true => of_dynamic_settings(config, image, error),
-            false => ServeError::ListenerSecurity {
+            false => BrokerStartOrRunError::ListenerSecurity {
                 error: error.with_origin(&config.origins),
                 is_dynamic,
             },
@@ -80,7 +80,7 @@ fn of_dynamic_settings(
     config: &ServerConfig,
     image: &MetadataImage,
     error: ConfigError,
-) -> ServeError {
+) -> BrokerStartOrRunError {
     let is_of_listeners = |key: &&str| {
         let parts = ["listener", "ssl.", "sasl."];
         parts.iter().any(|part| key.contains(part))
@@ -90,9 +90,9 @@ fn of_dynamic_settings(
     let keys = keys.collect::<Vec<_>>().join(",");
     if config.zookeeper.is_none() || keys.is_empty() {
         let is_dynamic = true;
-        return ServeError::ListenerSecurity { error, is_dynamic };
+        return BrokerStartOrRunError::ListenerSecurity { error, is_dynamic };
     }
-    ServeError::DynamicListener {
+    BrokerStartOrRunError::DynamicListener {
         broker: config.node_id,
         keys,
         error,

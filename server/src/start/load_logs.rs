@@ -6,7 +6,7 @@ use std::sync::Arc;
 use controller::image::MetadataImage;
 use controller::replica_directories::directory_of;
 use controller::zk_broker::{substitute_id, wire_topic_id};
-use controller::zookeeper::AdoptableLogs;
+use controller::zookeeper::PartitionLogsUnknownToZk;
 use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
@@ -15,8 +15,8 @@ use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::topic_settings;
 use crate::directories::{LogDirectories, LogDirectoriesError};
-use crate::node::Node;
-use crate::partition::PartitionKey;
+use crate::node::SharedNodeState;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::owner;
 
 /// The number of topics that a line of the log names.
@@ -24,7 +24,7 @@ const NAMED_MAX: usize = 10;
 
 /// A log with its partition, for the shard that owns it.
 pub struct ShardAssignedLog {
-    pub key: PartitionKey,
+    pub key: TopicIdAndPartitionIndex,
     pub log: Log,
     /// The copy in another directory, if the log is being moved, and the id of that directory.
     pub copy: Option<(Log, Uuid)>,
@@ -75,7 +75,7 @@ impl LoadedLogs {
     /// Assigns the logs of this node's replicas in the image, and creates missing ones.
     pub fn assign_replicas(
         mut self,
-        node: &Node,
+        node: &SharedNodeState,
         image: &MetadataImage,
     ) -> Vec<Vec<ShardAssignedLog>> {
         let (mut assigned, directories) = (empty(node), &node.directories);
@@ -84,7 +84,7 @@ impl LoadedLogs {
                 if !state.replicas.contains(&node.broker_id) {
                     continue;
                 }
-                let key = PartitionKey::new(topic.id, *index);
+                let key = TopicIdAndPartitionIndex::new(topic.id, *index);
                 let partition = TopicPartition::new(&topic.name, *index);
                 let create = || {
                     let config = Arc::new(node.topic_settings(image, &topic.name).log);
@@ -116,7 +116,7 @@ impl LoadedLogs {
 
     /// The logs with records that a new partition would continue: those of partitions that their topic does not
     /// have, and those of unknown topics unless they have an id.
-    pub fn adoptable(&self, image: &MetadataImage) -> Option<AdoptableLogs> {
+    pub fn adoptable(&self, image: &MetadataImage) -> Option<PartitionLogsUnknownToZk> {
         let adoptable = self.logs.iter().filter(|(partition, log)| {
             let is_unknown = match image.topic(&partition.topic) {
                 Some(topic) => topic.partition(partition.partition).is_none(),
@@ -128,7 +128,7 @@ impl LoadedLogs {
             let epoch = log.latest_epoch().unwrap_or(LeaderEpoch::NONE);
             (&*partition.topic, epoch)
         });
-        AdoptableLogs::of(&epochs.collect::<Vec<_>>())
+        PartitionLogsUnknownToZk::of(&epochs.collect::<Vec<_>>())
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Log> {
@@ -138,14 +138,18 @@ impl LoadedLogs {
     /// Assigns all logs in ZooKeeper mode. Missing ones are created when the controller assigns their replicas.
     ///
     /// Logs of topics that the image does not have are kept without a role: ZooKeeper may have lost the topic.
-    pub fn assign_all(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<ShardAssignedLog>> {
+    pub fn assign_all(
+        mut self,
+        node: &SharedNodeState,
+        image: &MetadataImage,
+    ) -> Vec<Vec<ShardAssignedLog>> {
         let unknown = self.unknown_topics(image);
         let mut assigned = empty(node);
         for (partition, mut log) in self.logs {
             let known = image.topic(&partition.topic).map(|topic| topic.id);
             let own =
                 || unknown[&partition.topic].unwrap_or_else(|| substitute_id(&partition.topic));
-            let key = PartitionKey::new(known.unwrap_or_else(own), partition.partition);
+            let key = TopicIdAndPartitionIndex::new(known.unwrap_or_else(own), partition.partition);
             let id = wire_topic_id(key.topic_id);
             let (log, settled) = match log.topic_id() {
                 None if !id.is_zero() => {
@@ -190,7 +194,7 @@ impl LoadedLogs {
     }
 }
 
-fn empty(node: &Node) -> Vec<Vec<ShardAssignedLog>> {
+fn empty(node: &SharedNodeState) -> Vec<Vec<ShardAssignedLog>> {
     (0..node.shards).map(|_| Vec::new()).collect()
 }
 

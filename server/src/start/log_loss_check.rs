@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use controller::MetadataImage;
 use controller::zk_broker::LogIntegrityAtStartup;
-use controller::zookeeper::LogConditions;
+use controller::zookeeper::BrokerLogDataLossStatuses;
 use engine::TopicPartition;
 use protocol::ids::BrokerId;
 
 use super::load_logs::LoadedLogs;
-use crate::directories::{LogDirectories, StartingReplica};
+use crate::directories::{LocalReplicaStateAtStartup, LogDirectories};
 
 /// The partitions that a log line names.
 const NAMED_MAX: usize = 100;
@@ -21,14 +21,14 @@ pub fn judge(
     directories: &LogDirectories,
     found: &LoadedLogs,
     older_copies: &[bool],
-) -> LogConditions {
+) -> BrokerLogDataLossStatuses {
     let mut replicas = Vec::new();
     for topic in image.topics() {
         for (index, state) in &topic.partitions {
             let partition = TopicPartition::new(&topic.name, *index);
             let (log, is_assigned) = (found.get(&partition), state.replicas.contains(&me));
             if is_assigned || log.is_some() {
-                replicas.push(StartingReplica {
+                replicas.push(LocalReplicaStateAtStartup {
                     partition,
                     log,
                     is_assigned,
@@ -51,7 +51,7 @@ pub fn judge(
     let conditions = findings
         .iter()
         .map(|(name, finding)| (&*name.topic, name.partition, finding.condition()));
-    LogConditions::of(&conditions.collect::<Vec<_>>())
+    BrokerLogDataLossStatuses::of(&conditions.collect::<Vec<_>>())
 }
 
 fn report(findings: &[(TopicPartition, LogIntegrityAtStartup)]) {

@@ -12,15 +12,15 @@ use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::ServeError;
+use super::BrokerStartOrRunError;
 use super::load_logs::LoadedLogs;
 use crate::clock;
-use crate::directories::{LogDirectories, StandalonePeriod};
+use crate::directories::{LogDirectories, ZkBrokerStandaloneRunOffsets};
 use crate::zk::join_cluster::StartupZkSession;
-use crate::zk::standalone_records::StandaloneRecordsDecision;
+use crate::zk::standalone_records::KeepOrDiscardStandaloneRecords;
 
 /// A broker that rejoins its cluster after running as a standalone node.
-pub struct RejoiningBroker<'a> {
+pub struct BrokerRejoiningAfterStandalone<'a> {
     pub me: BrokerId,
     /// Its connection to the cluster.
     pub joining: &'a StartupZkSession,
@@ -30,9 +30,13 @@ pub struct RejoiningBroker<'a> {
     pub older_copies: &'a [bool],
 }
 
-impl RejoiningBroker<'_> {
+impl BrokerRejoiningAfterStandalone<'_> {
     /// Changes the logs. Those that are shortened end before their checkpoints, and so are reported as incomplete.
-    pub fn fit(&self, time: StandalonePeriod, found: &mut LoadedLogs) -> Result<(), ServeError> {
+    pub fn fit(
+        &self,
+        time: ZkBrokerStandaloneRunOffsets,
+        found: &mut LoadedLogs,
+    ) -> Result<(), BrokerStartOrRunError> {
         tracing::warn!(
             "this broker has run as a standalone node, and returns to its cluster. Topics and settings \
              that were changed meanwhile are those of the cluster again"
@@ -58,7 +62,7 @@ impl RejoiningBroker<'_> {
         let decided = written.iter().map(|(partition, _)| partition).zip(verdicts);
         let discarded = outdated
             .iter()
-            .zip(repeat(StandaloneRecordsDecision::Discard));
+            .zip(repeat(KeepOrDiscardStandaloneRecords::Discard));
         for (partition, verdict) in decided.chain(discarded) {
             let from = time.shared_below(partition);
             self.carry_out(found, partition, from, verdict)
@@ -73,7 +77,7 @@ impl RejoiningBroker<'_> {
         found: &mut LoadedLogs,
         partition: &TopicPartition,
         from: Offset,
-        verdict: StandaloneRecordsDecision,
+        verdict: KeepOrDiscardStandaloneRecords,
     ) -> io::Result<()> {
         if let Some((copy, directory)) = found.copies.remove(partition) {
             copy.delete()?.run_blocking();
@@ -84,7 +88,7 @@ impl RejoiningBroker<'_> {
         // Records that were written alone may have replaced older ones of their keys.
         let is_compacted = log.cleaned_to().is_some_and(|cleaned| cleaned > from);
         match verdict {
-            StandaloneRecordsDecision::Keep(epoch) => {
+            KeepOrDiscardStandaloneRecords::Keep(epoch) => {
                 if !self.is_only_replica(partition) {
                     log.set_epoch_of_end(from, epoch)?;
                 }
@@ -94,8 +98,9 @@ impl RejoiningBroker<'_> {
                 );
             }
             // Like every log of an unknown topic, it stays without a role.
-            StandaloneRecordsDecision::Unknown if self.image.topic(&partition.topic).is_none() => {}
-            StandaloneRecordsDecision::Discard
+            KeepOrDiscardStandaloneRecords::Unknown
+                if self.image.topic(&partition.topic).is_none() => {}
+            KeepOrDiscardStandaloneRecords::Discard
                 if from > log.log_start_offset() && !is_compacted =>
             {
                 let copy = log.copy_end(from)?;
@@ -106,7 +111,7 @@ impl RejoiningBroker<'_> {
                      cluster's log, and were moved; `chiplog dump-log` prints them"
                 );
             }
-            StandaloneRecordsDecision::Discard | StandaloneRecordsDecision::Unknown => {
+            KeepOrDiscardStandaloneRecords::Discard | KeepOrDiscardStandaloneRecords::Unknown => {
                 let log = found.logs.remove(partition).expect("it was loaded");
                 self.directories.set_aside(log)?;
                 tracing::warn!(
@@ -148,8 +153,8 @@ fn truncate(log: &mut Log, end: Offset) -> io::Result<()> {
     Ok(())
 }
 
-fn failed(source: io::Error) -> ServeError {
-    ServeError::System {
+fn failed(source: io::Error) -> BrokerStartOrRunError {
+    BrokerStartOrRunError::System {
         what: "could not prepare the logs for the return to the cluster",
         source,
     }

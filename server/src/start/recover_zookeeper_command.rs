@@ -4,20 +4,20 @@
 use std::collections::HashMap;
 
 use controller::MetadataImage;
-use controller::zookeeper::{RecoveryLogReport, ReportedLog};
+use controller::zookeeper::{ZkRebuildLogInventory, ZkRebuildReplicaLogSummary};
 use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
-use crate::directories::{LogDirectories, LogDirectoriesError, ZkDirectoryOpener};
+use crate::directories::{LogDirectories, LogDirectoriesError, ZkModeLogDirOpener};
 use crate::zk::join_cluster::{JoinClusterError, StartupZkSession};
-use crate::zk::offline_recovery::{self, ZkRecoveryProgress};
+use crate::zk::offline_recovery::{self, ZkMetadataRebuildProgress};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]
-pub enum RecoverZooKeeperError {
+pub enum RecoverZooKeeperCommandError {
     /// The configuration is that of a standalone node.
     #[error("zookeeper.connect is not set: give the broker's server.properties with --config")]
     NoZooKeeper,
@@ -50,11 +50,11 @@ pub enum RecoverZooKeeperError {
 pub fn recover_zookeeper(
     config: &ServerConfig,
     brokers: &[BrokerId],
-) -> Result<ZkRecoveryProgress, RecoverZooKeeperError> {
-    use RecoverZooKeeperError::{Incomplete, NoIdentity, NoZooKeeper, NotListed};
+) -> Result<ZkMetadataRebuildProgress, RecoverZooKeeperCommandError> {
+    use RecoverZooKeeperCommandError::{Incomplete, NoIdentity, NoZooKeeper, NotListed};
     let settings = config.zookeeper.as_ref().ok_or(NoZooKeeper)?;
-    let cluster_id = ZkDirectoryOpener::cluster_id(config).ok_or(NoIdentity)?;
-    let mut opening = ZkDirectoryOpener::begin(config, Some(&cluster_id))?;
+    let cluster_id = ZkModeLogDirOpener::cluster_id(config).ok_or(NoIdentity)?;
+    let mut opening = ZkModeLogDirOpener::begin(config, Some(&cluster_id))?;
     let me = opening.broker_id().ok_or(NoIdentity)?;
     if !brokers.contains(&me) {
         return Err(NotListed(me));
@@ -86,7 +86,7 @@ pub fn recover_zookeeper(
         let epoch = epochs.get(log.topic_partition()).copied();
         reported(log, epoch, &directories)
     });
-    let report = RecoveryLogReport {
+    let report = ZkRebuildLogInventory {
         cluster_id,
         change_count: change_count.unwrap_or_default(),
         logs: logs.collect(),
@@ -107,7 +107,7 @@ fn reported(
     log: &Log,
     checkpointed_epoch: Option<LeaderEpoch>,
     directories: &LogDirectories,
-) -> ReportedLog {
+) -> ZkRebuildReplicaLogSummary {
     let end = log.log_end_offset();
     let last_epoch = log.epoch_of(Offset(end.0 - 1)).unwrap_or(LeaderEpoch::NONE);
     let before = log.offset_for_leader_epoch(LeaderEpoch(last_epoch.0 - 1));
@@ -116,7 +116,7 @@ fn reported(
         directories.initial_high_watermark(log),
     );
     let latest_epoch = log.latest_epoch().max(checkpointed_epoch);
-    ReportedLog {
+    ZkRebuildReplicaLogSummary {
         topic: log.topic_partition().topic.to_string(),
         topic_id: log.topic_id(),
         partition: log.topic_partition().partition,

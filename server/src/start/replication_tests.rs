@@ -23,7 +23,9 @@ use controller::image::{
     AdvertisedEndpoint, LeaderRecoveryState, MetadataImage, PartitionImage as Assignment,
 };
 use controller::record::{PartitionRecord, TopicRecord};
-use controller::standalone_bootstrap::{NodeLifecycleStage, NodeRegistration, advance, register};
+use controller::standalone_bootstrap::{
+    RegisteredBrokerState, StandaloneBrokerRegistration, advance, register,
+};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
 use protocol::api::ApiKey;
@@ -40,30 +42,32 @@ use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse, RemainingPartition,
 };
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{Decoder, Encoder};
-use ring::net::{OutgoingChunk, TcpListener, TcpStream};
+use protocol::wire::{WireDecoder, WireEncoder};
+use ring::net::{BytesOrFileSliceToSend, TcpListener, TcpStream};
 use tempfile::TempDir;
 
-use super::{ShardAssignedLog, ShardSetup, build, drain};
+use super::{ShardAssignedLog, ShardThreadStartArgs, build, drain};
 use crate::config::ServerConfig;
 use crate::connection::ClientConnection;
-use crate::directories::StandaloneDirectoryOpener;
+use crate::directories::StandaloneLogDirOpener;
 use crate::inter_broker;
 use crate::metadata::store;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionKey};
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdAndPartitionIndex};
 use crate::request::frame::FrameReader;
 use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::shard_requests::fetch_records::{FetchAttempt, FetchingReplica, PartitionToRead};
+use crate::shard_requests::fetch_records::{
+    FetchingReplica, FirstOrRepeatedFetchRead, PartitionToFetch,
+};
 use crate::shard_requests::follower_fetch_sessions::{
-    FollowerFetchShardRequest, FollowerSessionKey,
+    FollowerFetchSessionKey, FollowerFetchShardRequest,
 };
 
 const TOPIC: Uuid = Uuid([3; 16]);
-const KEY: PartitionKey = PartitionKey {
+const KEY: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
     topic_id: TOPIC,
     partition: PartitionIndex(0),
 };
@@ -97,17 +101,18 @@ impl TestNode {
         ];
         let settings = own.into_iter().chain(settings.iter().copied());
         let config = ServerConfig::local(settings).unwrap();
-        let opening = StandaloneDirectoryOpener::begin(&config).unwrap();
+        let opening = StandaloneLogDirOpener::begin(&config).unwrap();
         let store = store::open(&config, &opening).unwrap();
         let directories = opening.finish(&config, &store.image()).unwrap();
         let member = ZkBrokerStatus::new(BrokerEpoch(i64::from(id.0)));
         member.follow_controller(CONTROLLER);
-        let node = Node::new(config, MetadataMode::ZooKeeper(member), directories, image);
+        let node =
+            SharedNodeState::new(config, MetadataMode::ZooKeeper(member), directories, image);
         let name = TopicPartition::new("t", KEY.partition);
         let log_config = Arc::new(node.topic_settings(image, "t").log);
         let log = node.directories.create_log(&name, TOPIC, log_config);
         let (sender, mailbox) = ring::mailbox::channel(MAILBOX_MESSAGES_MAX);
-        let setup = ShardSetup {
+        let setup = ShardThreadStartArgs {
             id: METADATA_SHARD,
             node: Arc::new(node),
             image: Arc::new(image.clone()),
@@ -187,7 +192,7 @@ async fn append(partition: &Rc<Partition>, acks: Acks, value: &[u8]) -> ErrorCod
     let wait = DelayedProduce {
         acks,
         deadline: ring::timer::now() + Duration::from_secs(60),
-        gather: ResultCollector::new(1, |outcomes: Vec<AppendOutcome>| {
+        gather: PerPartitionResultCollector::new(1, |outcomes: Vec<AppendOutcome>| {
             outcome.send(outcomes[0].error)
         }),
         slot: 0,
@@ -259,7 +264,7 @@ impl TestController {
             }
             reader.put_buffer(buffer, &mut frames).unwrap();
             for frame in frames.drain(..) {
-                let response = OutgoingChunk::Bytes(self.respond(&frame));
+                let response = BytesOrFileSliceToSend::Bytes(self.respond(&frame));
                 stream.send_pieces(vec![response]).await.unwrap();
             }
         }
@@ -268,10 +273,10 @@ impl TestController {
     fn respond(&self, frame: &[u8]) -> Bytes {
         let (key, version) = (i16::from_be_bytes([frame[0], frame[1]]), frame[3].into());
         let spec = ApiKey::from_code(key).unwrap().spec();
-        let mut decoder = Decoder::new(frame);
+        let mut decoder = WireDecoder::new(frame);
         let header_version = spec.request_header_version(version);
         let header = RequestHeader::decode(&mut decoder, header_version).unwrap();
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         encoder.i32(0);
         let correlation_id = header.correlation_id;
         let header = ResponseHeader { correlation_id };
@@ -437,7 +442,7 @@ impl Pair {
 fn image(brokers: &[(BrokerId, u16)]) -> MetadataImage {
     let mut records = Vec::new();
     for (id, port) in brokers {
-        let registration = NodeRegistration {
+        let registration = StandaloneBrokerRegistration {
             id: *id,
             epoch: BrokerEpoch(i64::from(id.0)),
             incarnation: TOPIC,
@@ -451,7 +456,11 @@ fn image(brokers: &[(BrokerId, u16)]) -> MetadataImage {
             log_dirs: Vec::new(),
         };
         records.push(register(&registration));
-        records.push(advance(*id, registration.epoch, NodeLifecycleStage::Ready));
+        records.push(advance(
+            *id,
+            registration.epoch,
+            RegisteredBrokerState::Ready,
+        ));
     }
     records.push(MetadataRecord::Topic(TopicRecord {
         name: "t".into(),

@@ -3,30 +3,30 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::authorizer::shard_acls::ShardAcls;
+use crate::authorizer::shard_acls::ShardAclCache;
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination::ShardCoordinators;
-use crate::handle::records::fetch::follower_session::FollowerSessionCache;
+use crate::handle::records::fetch::follower_session::FollowerFetchSessionCache;
 use crate::handle::records::fetch::session::{FetchSessionCache, FetchSessionIdAllocator};
 use crate::inter_broker::controller_client::alter_partition::AlterPartitionManager;
 use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
 use crate::log_dir_moves::LogDirMoves;
-use crate::maintenance::checkpoints::CheckpointWriters;
+use crate::maintenance::checkpoints::CheckpointWritersByLogDir;
 use crate::metadata::change::MetadataChangeQueue;
 use crate::metadata::producer_ids::ProducerIdManager;
 use crate::metadata::store::MetadataStore;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::shard::ShardId;
 use crate::shard::services::{ShardService, ShardServiceRegistry};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
-use crate::shard_requests::fetch_watchers::FetchWatchers;
-use crate::shard_requests::follower_fetch_sessions::ShardFetchSessions;
+use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
+use crate::shard_requests::fetch_watchers::DelayedFetchWakeConditions;
+use crate::shard_requests::follower_fetch_sessions::ShardFollowerFetchSessions;
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
-use crate::transport::reload_stores::StoreReloader;
-use crate::zk::ZkServices;
+use crate::transport::reload_stores::TlsKeystoreReloader;
+use crate::zk::ZkModeBrokerComponents;
 use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
-use crate::zk::join_cluster::RegisteredZkBroker;
+use crate::zk::join_cluster::OwnZkSessionAndRegistration;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! services {
@@ -39,9 +39,9 @@ macro_rules! services {
 /// Only the metadata shard has a `store`, and in a cluster `joined`.
 pub fn of_shard(
     id: ShardId,
-    node: &Node,
+    node: &SharedNodeState,
     store: Option<Box<dyn MetadataStore>>,
-    joined: Option<&RegisteredZkBroker>,
+    joined: Option<&OwnZkSessionAndRegistration>,
 ) -> ShardServiceRegistry {
     let slots = node.config.max_incremental_fetch_session_cache_slots;
     let slots = slots.div_ceil(node.shards);
@@ -50,24 +50,24 @@ pub fn of_shard(
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
     services! {
         ConnectionRegistry = ConnectionRegistry::default();
-        ShardAcls = ShardAcls::default();
+        ShardAclCache = ShardAclCache::default();
         ShardCoordinators = ShardCoordinators::default();
-        FetchWakeups = FetchWakeups::default();
+        DelayedFetchWakeupRegistry = DelayedFetchWakeupRegistry::default();
         ReplicaFetcherManager = ReplicaFetcherManager::default();
         ProposedIsrChanges = ProposedIsrChanges::default();
         LogDirMoves = LogDirMoves::default();
         ProducerIdManager = ProducerIdManager::default();
-        FetchWatchers = FetchWatchers::default();
-        ShardFetchSessions = ShardFetchSessions::default();
+        DelayedFetchWakeConditions = DelayedFetchWakeConditions::default();
+        ShardFollowerFetchSessions = ShardFollowerFetchSessions::default();
         RefCell<FetchSessionCache> = RefCell::new(FetchSessionCache::new(slots, ids(0)));
-        RefCell<FollowerSessionCache> = RefCell::new(FollowerSessionCache::new(slots, ids(1)));
+        RefCell<FollowerFetchSessionCache> = RefCell::new(FollowerFetchSessionCache::new(slots, ids(1)));
         // On the metadata shard.
         Option<AlterPartitionManager> = is_metadata_shard.then(|| AlterPartitionManager::new(notifier));
-        Option<StoreReloader> = is_metadata_shard.then(StoreReloader::default);
-        Option<CheckpointWriters> = is_metadata_shard.then(CheckpointWriters::default);
+        Option<TlsKeystoreReloader> = is_metadata_shard.then(TlsKeystoreReloader::default);
+        Option<CheckpointWritersByLogDir> = is_metadata_shard.then(CheckpointWritersByLogDir::default);
         Option<Rc<MetadataChangeQueue>> = store.map(MetadataChangeQueue::new);
         // On the metadata shard of a broker with ZooKeeper.
-        Option<ControlRequestQueue> = joined.map(RegisteredZkBroker::control_queue);
-        Option<Rc<ZkServices>> = joined.map(RegisteredZkBroker::broker_state);
+        Option<ControlRequestQueue> = joined.map(OwnZkSessionAndRegistration::control_queue);
+        Option<Rc<ZkModeBrokerComponents>> = joined.map(OwnZkSessionAndRegistration::broker_state);
     }
 }

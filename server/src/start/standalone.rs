@@ -4,34 +4,34 @@ use std::sync::Arc;
 
 use controller::image::MetadataImage;
 use controller::replica_directories::{AssignedDirectory, directory_of};
-use controller::standalone_bootstrap::NodeRegistration;
+use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use engine::TopicPartition;
 use protocol::ids::{BrokerEpoch, Uuid};
 
 use super::load_logs::{self, ShardAssignedLog, is_replica};
-use super::{PreparedNode, ServeError, load_listener_security};
+use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security};
 use crate::config::ServerConfig;
-use crate::directories::StandaloneDirectoryOpener;
+use crate::directories::StandaloneLogDirOpener;
 use crate::entropy::random_uuid;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
-use crate::metadata::bootstrap_credentials::BootstrapCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::{assign_directories, startup_records, store};
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
 
 /// Opens everything that the shards need.
 pub fn prepare(
     config: ServerConfig,
-    credentials: &BootstrapCredentials,
-) -> Result<PreparedNode, ServeError> {
+    credentials: &BootstrapScramCredentials,
+) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let listeners = accept::bind(&config)?;
-    let opening = StandaloneDirectoryOpener::begin(&config)?;
+    let opening = StandaloneLogDirOpener::begin(&config)?;
     let mut store = store::open(&config, &opening)?;
     let directories = opening.finish(&config, &store.image())?;
     let security = load_listener_security::load(&config, &store.image(), &listeners)?;
     let ports = listeners.iter().map(BoundListener::port).collect();
-    let registration = NodeRegistration {
+    let registration = StandaloneBrokerRegistration {
         id: config.node_id,
         epoch: BrokerEpoch::NONE, // The offset that the record will have.
         incarnation: random_uuid(),
@@ -51,12 +51,12 @@ pub fn prepare(
         is_replica(&image, config.node_id, partition, topic_id)
     };
     let found = load_logs::load(&config, &directories, &image, &is_own)?;
-    let node = Node::new(config, MetadataMode::Standalone, directories, &image);
+    let node = SharedNodeState::new(config, MetadataMode::Standalone, directories, &image);
     node.listener_security.set_all(security);
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);
     startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;
-    Ok(PreparedNode {
+    Ok(BrokerStateBeforeShardsStart {
         node: Arc::new(node),
         logs,
         store,
@@ -68,7 +68,7 @@ pub fn prepare(
 /// Returns the logs for which the metadata names another directory, except if they are being moved
 /// to that one.
 fn misrecorded_directories(
-    node: &Node,
+    node: &SharedNodeState,
     image: &MetadataImage,
     assigned: &[Vec<ShardAssignedLog>],
 ) -> Vec<AssignedDirectory> {

@@ -14,20 +14,22 @@ use std::sync::Arc;
 
 use controller::MetadataImage;
 use controller::image::AdvertisedEndpoint;
-use controller::zookeeper::{LogConditions, ZkBrokerRegistration};
+use controller::zookeeper::{BrokerLogDataLossStatuses, ZkBrokerRegistration};
 use engine::TopicPartition;
 use protocol::ids::Uuid;
 
 use super::load_logs::{self, is_kept_by_zk_broker};
-use super::reconcile_standalone_logs::RejoiningBroker;
-use super::{PreparedNode, ServeError, load_listener_security, log_loss_check};
+use super::reconcile_standalone_logs::BrokerRejoiningAfterStandalone;
+use super::{
+    BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, log_loss_check,
+};
 use crate::clock;
 use crate::config::{ServerConfig, ZooKeeperSettings};
-use crate::directories::ZkDirectoryOpener;
+use crate::directories::ZkModeLogDirOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
-use crate::metadata::bootstrap_credentials::BootstrapCredentials;
-use crate::node::Node;
+use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::encode_passwords::outdated_passwords;
 use crate::zk::join_cluster::StartupZkSession;
@@ -37,11 +39,11 @@ use crate::zk::lost_topic_ids::with_other_id;
 pub fn prepare(
     config: &ServerConfig,
     settings: &ZooKeeperSettings,
-    interface: ring::IoInterface,
-    credentials: &BootstrapCredentials,
-) -> Result<PreparedNode, ServeError> {
+    interface: ring::KernelIoInterfaceKind,
+    credentials: &BootstrapScramCredentials,
+) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let mut session = StartupZkSession::begin(settings, interface)?;
-    let mut opener = ZkDirectoryOpener::begin(config, session.cluster_id())?;
+    let mut opener = ZkModeLogDirOpener::begin(config, session.cluster_id())?;
     session.verify(session.cluster_id().and_then(|id| opener.last_seen(id)))?;
     opener.lock()?;
     if session.cluster_id().is_none() {
@@ -55,7 +57,7 @@ pub fn prepare(
     let directories = opener.finish(&cluster_id, id)?;
     let live = session.read_metadata()?;
     let passwords = config.check_stored_passwords(&live.newest());
-    passwords.map_err(ServeError::StoredPassword)?;
+    passwords.map_err(BrokerStartOrRunError::StoredPassword)?;
     session.read_delegation_tokens(&config, &live)?;
     session.add_bootstrap_credentials(&live, credentials)?;
     let (listeners, endpoints) = bind(&config, &live.newest())?;
@@ -67,7 +69,7 @@ pub fn prepare(
         features: Vec::new(),
         jmx_port: -1,
         registered_at: clock::now_ms(),
-        logs: LogConditions::default(),
+        logs: BrokerLogDataLossStatuses::default(),
         adoptable_logs: None,
     };
     let older_copies = directories.older_copies(&cluster_id, id, session.stored_count(id)?);
@@ -87,7 +89,7 @@ pub fn prepare(
     let standalone_period = own_metadata.map(|it| directories.standalone_period(it));
     let standalone_period = standalone_period.transpose()?;
     let mut found = load_logs::load(&config, &directories, &image, &is_own)?;
-    let rejoining = RejoiningBroker {
+    let rejoining = BrokerRejoiningAfterStandalone {
         me: id,
         joining: &session,
         directories: &directories,
@@ -109,12 +111,12 @@ pub fn prepare(
     if let Some(controller) = controller {
         status.follow_controller(controller);
     }
-    let node = Node::new(config, MetadataMode::ZooKeeper(status), directories, &image);
+    let node = SharedNodeState::new(config, MetadataMode::ZooKeeper(status), directories, &image);
     node.listener_security.set_all(security);
     let logs = found.assign_all(&node, &image);
     let node = Arc::new(node);
     joined.stand_for_election(&node, interface)?;
-    Ok(PreparedNode {
+    Ok(BrokerStateBeforeShardsStart {
         logs,
         node,
         store: Box::new(joined.store()),
@@ -128,7 +130,7 @@ pub fn prepare(
 fn bind(
     config: &ServerConfig,
     image: &MetadataImage,
-) -> Result<(Vec<BoundListener>, Vec<AdvertisedEndpoint>), ServeError> {
+) -> Result<(Vec<BoundListener>, Vec<AdvertisedEndpoint>), BrokerStartOrRunError> {
     config.report_ignored(image);
     let live = config.with_dynamic(image);
     let listeners = accept::bind(&live)?;

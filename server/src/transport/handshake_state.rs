@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, UnbufferedStatus};
 use rustls::{ClientConfig, CommonState, PeerMisbehaved, ServerConfig};
-use security::tls::{PeerRole, TlsFailure, TlsRecordLayer, complete_record_bytes};
+use security::tls::{TlsFailure, TlsPeerRole, TlsRecordLayer, complete_record_bytes};
 
 /// The limit of the records of one handshake message, which rustls limits to 64 KiB.
 const FRAGMENTS_BYTES_MAX: usize = 96 * 1024;
@@ -40,7 +40,7 @@ macro_rules! with_status {
 }
 
 /// One side of a handshake.
-pub struct HandshakeState {
+pub struct TlsHandshakeState {
     connection: RustlsConnection,
     /// The records of an incomplete handshake message. rustls refers to them in every call.
     fragments: Vec<u8>,
@@ -51,31 +51,31 @@ pub struct HandshakeState {
 
 /// What rustls needs after one of its states was handled.
 #[derive(PartialEq, Eq)]
-enum NextStep {
+enum TlsHandshakeNextStep {
     Continue,
     MoreInput,
     PeerClosed,
 }
 
-impl HandshakeState {
-    pub fn of_server(config: Arc<ServerConfig>) -> Result<HandshakeState, TlsFailure> {
+impl TlsHandshakeState {
+    pub fn of_server(config: Arc<ServerConfig>) -> Result<TlsHandshakeState, TlsFailure> {
         let connection = UnbufferedServerConnection::new(config)?;
-        Ok(HandshakeState::new(RustlsConnection::Server(connection)))
+        Ok(TlsHandshakeState::new(RustlsConnection::Server(connection)))
     }
 
     /// A client whose hello is in its output. This generates a key.
     pub fn of_client(
         config: Arc<ClientConfig>,
         server: ServerName<'static>,
-    ) -> Result<HandshakeState, TlsFailure> {
+    ) -> Result<TlsHandshakeState, TlsFailure> {
         let connection = UnbufferedClientConnection::new(config, server)?;
-        let mut state = HandshakeState::new(RustlsConnection::Client(connection));
+        let mut state = TlsHandshakeState::new(RustlsConnection::Client(connection));
         state.process(&mut [])?;
         Ok(state)
     }
 
-    fn new(connection: RustlsConnection) -> HandshakeState {
-        HandshakeState {
+    fn new(connection: RustlsConnection) -> TlsHandshakeState {
+        TlsHandshakeState {
             connection,
             fragments: Vec::new(),
             output: Vec::new(),
@@ -126,10 +126,10 @@ impl HandshakeState {
     }
 
     /// Whether the peer is the client or the server.
-    pub fn peer(&self) -> PeerRole {
+    pub fn peer(&self) -> TlsPeerRole {
         match self.connection {
-            RustlsConnection::Server(_) => PeerRole::Client,
-            RustlsConnection::Client(_) => PeerRole::Server,
+            RustlsConnection::Server(_) => TlsPeerRole::Client,
+            RustlsConnection::Client(_) => TlsPeerRole::Server,
         }
     }
 
@@ -168,9 +168,9 @@ impl HandshakeState {
                 handle(status, &mut consumed, &mut self.output)
             });
             match next {
-                Ok(NextStep::Continue) => {}
-                Ok(NextStep::MoreInput) => return Ok(consumed),
-                Ok(NextStep::PeerClosed) => self.is_closed_by_peer = true,
+                Ok(TlsHandshakeNextStep::Continue) => {}
+                Ok(TlsHandshakeNextStep::MoreInput) => return Ok(consumed),
+                Ok(TlsHandshakeNextStep::PeerClosed) => self.is_closed_by_peer = true,
                 Err(error) => {
                     self.collect_alert();
                     return Err(TlsFailure::Protocol(error));
@@ -194,19 +194,19 @@ fn handle<Side>(
     status: UnbufferedStatus<'_, '_, Side>,
     consumed: &mut usize,
     output: &mut Vec<u8>,
-) -> Result<NextStep, rustls::Error> {
+) -> Result<TlsHandshakeNextStep, rustls::Error> {
     *consumed += status.discard;
     match status.state? {
         ConnectionState::EncodeTlsData(data) => encode(data, output),
         // The output is sent before anything else.
         ConnectionState::TransmitTlsData(data) => data.done(),
-        ConnectionState::PeerClosed => return Ok(NextStep::PeerClosed),
+        ConnectionState::PeerClosed => return Ok(TlsHandshakeNextStep::PeerClosed),
         ConnectionState::WriteTraffic(_)
         | ConnectionState::BlockedHandshake
-        | ConnectionState::Closed => return Ok(NextStep::MoreInput),
+        | ConnectionState::Closed => return Ok(TlsHandshakeNextStep::MoreInput),
         other => return Err(rustls::Error::General(format!("unexpected {other:?}"))),
     }
-    Ok(NextStep::Continue)
+    Ok(TlsHandshakeNextStep::Continue)
 }
 
 fn encode<Side>(mut data: EncodeTlsData<'_, Side>, output: &mut Vec<u8>) {

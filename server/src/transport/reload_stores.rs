@@ -12,14 +12,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use security::tls::{FileDigest, TlsSettings};
+use security::tls::{KeyAndTrustStoreDigests, TlsSettings};
 
 use crate::config::listener_security::ListenerSecuritySettings;
 use crate::config::{ConfigError, ServerConfig};
 use crate::node::listener_security::ListenerSecurity;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::task_lock::TaskLock;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// How often the files are read. Changed files are loaded when two reads find the same contents, since a
 /// file that is half written may be valid too.
@@ -29,29 +29,31 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The changes of stores that are not in effect, on the metadata shard.
 #[derive(Default)]
-pub struct StoreReloader {
-    reloading: TaskLock,
-    pending: RefCell<HashMap<String, PendingStores>>,
+pub struct TlsKeystoreReloader {
+    reloading: ShardLocalAsyncMutex,
+    pending: RefCell<HashMap<String, PendingTlsKeystoreReload>>,
 }
 
-struct PendingStores {
+struct PendingTlsKeystoreReload {
     settings: TlsSettings,
-    files: FileDigest,
+    files: KeyAndTrustStoreDigests,
     load_at: Instant,
 }
 
 /// Reloads the stores of these listeners now, if they have changed.
-pub struct ReloadStoresShardRequest(pub Vec<String>);
+pub struct ReloadTlsKeystoresShardRequest(pub Vec<String>);
 
-impl ShardRequest for ReloadStoresShardRequest {
+impl ShardRequest for ReloadTlsKeystoresShardRequest {
     type Response = ();
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
-            let reloader = shard.metadata_service::<StoreReloader>();
+            let reloader = shard.metadata_service::<TlsKeystoreReloader>();
             for listener in &self.0 {
-                reloader.reload(&shard, listener, ReloadTime::Now).await;
+                reloader
+                    .reload(&shard, listener, TlsKeystoreReloadTiming::Now)
+                    .await;
             }
             done.put(());
         });
@@ -59,19 +61,19 @@ impl ShardRequest for ReloadStoresShardRequest {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum ReloadTime {
+enum TlsKeystoreReloadTiming {
     Now,
     WhenUnchanged,
 }
 
 /// Follows the settings and files of all TLS listeners. It runs on the metadata shard.
 pub async fn reload_forever(shard: Rc<Shard>) {
-    let reloader = shard.metadata_service::<StoreReloader>();
+    let reloader = shard.metadata_service::<TlsKeystoreReloader>();
     while !shard.is_stopping() {
         ring::timer::sleep(CHECK_INTERVAL).await;
         let live = shard.live();
         for listener in live.listeners.iter().filter(|it| it.protocol.has_tls()) {
-            let when = ReloadTime::WhenUnchanged;
+            let when = TlsKeystoreReloadTiming::WhenUnchanged;
             reloader.reload(&shard, &listener.name, when).await;
         }
     }
@@ -97,8 +99,13 @@ fn has_changed(open: &ListenerSecurity, settings: &ListenerSecuritySettings) -> 
     open.settings != *settings || open.tls.as_ref().is_some_and(|tls| tls.files_changed())
 }
 
-impl StoreReloader {
-    async fn reload(&self, shard: &Shard, listener: &str, when: ReloadTime) -> Option<()> {
+impl TlsKeystoreReloader {
+    async fn reload(
+        &self,
+        shard: &Shard,
+        listener: &str,
+        when: TlsKeystoreReloadTiming,
+    ) -> Option<()> {
         let _lock = self.reloading.lock().await;
         let pending = self.pending.borrow_mut().remove(listener);
         let open = shard.node.listener_security.of(listener)?;
@@ -112,13 +119,13 @@ impl StoreReloader {
         let now = ring::timer::now();
         let pending = pending.filter(|it| it.settings == tls && it.files == files);
         let mut load_at = pending.as_ref().map_or(now, |it| it.load_at);
-        if when == ReloadTime::Now || (pending.is_some() && load_at <= now) {
+        if when == TlsKeystoreReloadTiming::Now || (pending.is_some() && load_at <= now) {
             if replace_stores(shard, open, settings, when).await {
                 return Some(());
             }
             load_at = now + RETRY_INTERVAL;
         }
-        let pending = PendingStores {
+        let pending = PendingTlsKeystoreReload {
             settings: tls,
             files,
             load_at,
@@ -133,12 +140,12 @@ async fn replace_stores(
     shard: &Shard,
     open: Arc<ListenerSecurity>,
     settings: ListenerSecuritySettings,
-    when: ReloadTime,
+    when: TlsKeystoreReloadTiming,
 ) -> bool {
     let old = open.clone();
     let load = move || match when {
-        ReloadTime::Now => old.with_stores(&settings),
-        ReloadTime::WhenUnchanged => old.with_changed_files(&settings),
+        TlsKeystoreReloadTiming::Now => old.with_stores(&settings),
+        TlsKeystoreReloadTiming::WhenUnchanged => old.with_changed_files(&settings),
     };
     let new = match ring::offload_concurrent(load).await {
         Ok(new) => Arc::new(new),

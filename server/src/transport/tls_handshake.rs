@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use ring::buffer::PooledBuffer;
 use rustls::pki_types::CertificateDer;
-use security::tls::{ClientTls, PeerRole, ServerTls, TlsFailure, complete_record_bytes};
+use security::tls::{
+    TlsClientContext, TlsFailure, TlsPeerRole, TlsServerContext, complete_record_bytes,
+};
 
-use super::handshake_queue::HandshakeQueue;
-use super::handshake_state::HandshakeState;
-use super::tls_stream::TlsStream;
-use super::{Transport, TransportError};
+use super::handshake_queue::TlsHandshakeCpuQueue;
+use super::handshake_state::TlsHandshakeState;
+use super::tls_stream::TlsConnectionState;
+use super::{PlaintextOrTlsSocket, TransportError};
 
 /// The most that a client may send in a handshake. Java limits each message to 32 KiB.
 pub const CLIENT_HANDSHAKE_BYTES_MAX: usize = 64 * 1024;
@@ -23,21 +25,22 @@ const ALERT_READ_WITHIN: Duration = Duration::from_secs(1);
 
 /// A handshake between two of its steps.
 struct TlsHandshake {
-    state: HandshakeState,
+    state: TlsHandshakeState,
     input: PooledBuffer,
 }
 
-impl Transport {
+impl PlaintextOrTlsSocket {
     /// Completes the handshake with a client. Returns its verified certificates, if it has shown any.
     /// `on_received` is called with the size of each receive.
     pub async fn accept_tls(
         &self,
-        tls: &ServerTls,
-        queue: &HandshakeQueue,
+        tls: &TlsServerContext,
+        queue: &TlsHandshakeCpuQueue,
         on_received: impl Fn(usize),
     ) -> Result<Option<Vec<CertificateDer<'static>>>, TransportError> {
-        let state = HandshakeState::of_server(tls.config());
-        let state = state.map_err(|failure| TransportError::of_tls(failure, PeerRole::Client))?;
+        let state = TlsHandshakeState::of_server(tls.config());
+        let state =
+            state.map_err(|failure| TransportError::of_tls(failure, TlsPeerRole::Client))?;
         let done = self.shake_hands(state, queue, on_received).await?;
         let certificates = done.state.peer_certificates().map(<[_]>::to_vec);
         self.begin_tls(done)?;
@@ -46,27 +49,32 @@ impl Transport {
 
     /// Completes the handshake with the server that was dialled as `host`. With TLS 1.3 a server rejects the
     /// client's certificate only afterwards, which fails the first receive.
-    pub async fn connect_tls(&self, tls: &ClientTls, host: &str) -> Result<(), TransportError> {
+    pub async fn connect_tls(
+        &self,
+        tls: &TlsClientContext,
+        host: &str,
+    ) -> Result<(), TransportError> {
         let name = tls.server_name(host);
         let name = name.map_err(|error| TransportError::Tls(error.to_string()))?;
         let config = tls.config();
-        let state = ring::compute(move || HandshakeState::of_client(config, name)).await;
-        let state = state.map_err(|failure| TransportError::of_tls(failure, PeerRole::Server))?;
+        let state = ring::compute(move || TlsHandshakeState::of_client(config, name)).await;
+        let state =
+            state.map_err(|failure| TransportError::of_tls(failure, TlsPeerRole::Server))?;
         let done = self
-            .shake_hands(state, &HandshakeQueue::default(), |_| ())
+            .shake_hands(state, &TlsHandshakeCpuQueue::default(), |_| ())
             .await?;
         self.begin_tls(done)
     }
 
     async fn shake_hands(
         &self,
-        state: HandshakeState,
-        queue: &HandshakeQueue,
+        state: TlsHandshakeState,
+        queue: &TlsHandshakeCpuQueue,
         on_received: impl Fn(usize),
     ) -> Result<TlsHandshake, TransportError> {
         let bytes_max = match state.peer() {
-            PeerRole::Client => CLIENT_HANDSHAKE_BYTES_MAX,
-            PeerRole::Server => SERVER_HANDSHAKE_BYTES_MAX,
+            TlsPeerRole::Client => CLIENT_HANDSHAKE_BYTES_MAX,
+            TlsPeerRole::Server => SERVER_HANDSHAKE_BYTES_MAX,
         };
         let input = PooledBuffer::new();
         let mut handshake = TlsHandshake { state, input };
@@ -119,7 +127,7 @@ impl Transport {
         if is_sent
             && matches!(
                 (peer, &failure),
-                (PeerRole::Client, TlsFailure::Protocol(_))
+                (TlsPeerRole::Client, TlsFailure::Protocol(_))
             )
         {
             // The connection is closed in any case.
@@ -141,7 +149,7 @@ impl Transport {
         let peer = done.state.peer();
         let records = done.state.into_record_layer();
         let records = records.map_err(|failure| TransportError::of_tls(failure, peer))?;
-        let stream = Box::new(TlsStream::new(records, done.input));
+        let stream = Box::new(TlsConnectionState::new(records, done.input));
         let is_first = self.tls.set(stream).is_ok();
         assert!(is_first, "a connection has one handshake");
         Ok(())

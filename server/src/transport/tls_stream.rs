@@ -13,7 +13,7 @@ use std::io;
 use bytes::Bytes;
 use ring::buffer::{PooledBuffer, pool};
 use ring::file::File;
-use ring::net::{OutgoingChunk, TcpStream};
+use ring::net::{BytesOrFileSliceToSend, TcpStream};
 use security::tls::{PLAINTEXT_BYTES_MAX, TlsFailure, TlsRecordLayer, complete_record_bytes};
 
 use super::TransportError;
@@ -32,7 +32,7 @@ const BATCHES_PER_POLL: usize = 4;
 const RECORDS_WITHOUT_DATA_PER_POLL: usize = 64;
 
 /// The TLS state of a connection.
-pub struct TlsStream {
+pub struct TlsConnectionState {
     /// `None` after the connection has moved to another thread.
     layer: RefCell<Option<TlsRecordLayer>>,
     /// Received bytes that are not decrypted yet. During a receive the kernel has them.
@@ -43,10 +43,10 @@ pub struct TlsStream {
     has_unsent_records: Cell<bool>,
 }
 
-impl TlsStream {
+impl TlsConnectionState {
     /// `input` has the bytes that arrived after the handshake.
-    pub fn new(layer: TlsRecordLayer, input: PooledBuffer) -> TlsStream {
-        TlsStream {
+    pub fn new(layer: TlsRecordLayer, input: PooledBuffer) -> TlsConnectionState {
+        TlsConnectionState {
             layer: RefCell::new(Some(layer)),
             input: RefCell::new(input),
             receive_bytes: Cell::new(FIRST_BUFFER_BYTES),
@@ -54,7 +54,7 @@ impl TlsStream {
         }
     }
 
-    /// See [`super::Transport::receive`].
+    /// See [`super::PlaintextOrTlsSocket::receive`].
     pub async fn receive(
         &self,
         socket: &TcpStream,
@@ -97,13 +97,13 @@ impl TlsStream {
         Ok(received)
     }
 
-    /// See [`super::Transport::send_pieces`].
+    /// See [`super::PlaintextOrTlsSocket::send_pieces`].
     pub async fn send_pieces(
         &self,
         socket: &TcpStream,
-        pieces: Vec<OutgoingChunk>,
+        pieces: Vec<BytesOrFileSliceToSend>,
     ) -> Result<(), TransportError> {
-        let mut unsent = UnsentPieces::new(pieces);
+        let mut unsent = UnsentTlsPlaintextChunks::new(pieces);
         let mut batches = 0;
         while unsent.bytes > 0 {
             let plaintext = unsent.take(batch_bytes()).await?;
@@ -131,8 +131,8 @@ impl TlsStream {
     }
 
     /// Takes the state, for another thread.
-    pub fn hand_over(&self) -> TlsStream {
-        TlsStream {
+    pub fn hand_over(&self) -> TlsConnectionState {
+        TlsConnectionState {
             layer: RefCell::new(self.layer.take()),
             input: RefCell::new(self.input.take()),
             receive_bytes: self.receive_bytes.clone(),
@@ -192,21 +192,21 @@ fn batch_bytes() -> usize {
 }
 
 /// The pieces that remain to be sent.
-struct UnsentPieces {
+struct UnsentTlsPlaintextChunks {
     /// The next one is last.
-    reversed: Vec<OutgoingChunk>,
+    reversed: Vec<BytesOrFileSliceToSend>,
     bytes: usize,
 }
 
-impl UnsentPieces {
-    fn new(mut pieces: Vec<OutgoingChunk>) -> UnsentPieces {
-        let bytes_of = |piece: &OutgoingChunk| match piece {
-            OutgoingChunk::Bytes(bytes) => bytes.len(),
-            OutgoingChunk::File { len, .. } => *len as usize,
+impl UnsentTlsPlaintextChunks {
+    fn new(mut pieces: Vec<BytesOrFileSliceToSend>) -> UnsentTlsPlaintextChunks {
+        let bytes_of = |piece: &BytesOrFileSliceToSend| match piece {
+            BytesOrFileSliceToSend::Bytes(bytes) => bytes.len(),
+            BytesOrFileSliceToSend::File { len, .. } => *len as usize,
         };
         pieces.retain(|piece| bytes_of(piece) > 0);
         pieces.reverse();
-        UnsentPieces {
+        UnsentTlsPlaintextChunks {
             bytes: pieces.iter().map(bytes_of).sum(),
             reversed: pieces,
         }
@@ -220,10 +220,10 @@ impl UnsentPieces {
         while gathered.len() < wanted {
             let missing = wanted - gathered.len();
             match self.reversed.pop().expect("the bytes were counted") {
-                OutgoingChunk::Bytes(mut bytes) => {
+                BytesOrFileSliceToSend::Bytes(mut bytes) => {
                     let taken = bytes.split_to(missing.min(bytes.len()));
                     if !bytes.is_empty() {
-                        self.reversed.push(OutgoingChunk::Bytes(bytes));
+                        self.reversed.push(BytesOrFileSliceToSend::Bytes(bytes));
                     }
                     if taken.len() == wanted {
                         return Ok(taken);
@@ -231,7 +231,7 @@ impl UnsentPieces {
                     gathered.reserve(missing);
                     gathered.extend_from_slice(&taken);
                 }
-                OutgoingChunk::File {
+                BytesOrFileSliceToSend::File {
                     file,
                     position,
                     len,
@@ -240,7 +240,7 @@ impl UnsentPieces {
                     gathered.reserve(missing);
                     gathered = read_slice(&file, position, taken, gathered).await?;
                     if taken < len as usize {
-                        self.reversed.push(OutgoingChunk::File {
+                        self.reversed.push(BytesOrFileSliceToSend::File {
                             file,
                             position: position + taken as u64,
                             len: len - taken as u32,

@@ -15,28 +15,30 @@ use std::sync::Arc;
 
 use controller::ApiError;
 use controller::acls::{
-    AclAction, AclBinding, AclChange, PatternType, ResourcePattern, ResourceType, WILDCARD,
+    AclBinding, AclCreateOrDelete, AclCreateOrDeleteBatch, PatternType, ResourcePattern,
+    ResourceType, WILDCARD,
 };
 use controller::zookeeper::{
-    AclChangeNotification, ResourceAcls, Znode, ZnodeContent, is_acl_znode_name,
+    AclChangeNotification, ResourceAcls, ZnodeContent, ZnodePath, is_acl_znode_name,
 };
 use protocol::error::ErrorCode;
 
-use super::ZkServices;
+use super::ZkModeBrokerComponents;
 use super::live_image::LiveMetadataImage;
 use super::metadata_store::with_retries;
-use super::notifications::NotificationPosition;
+use super::notifications::ZkChangeNotificationCursor;
 use super::zookeeper::{
-    VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, request_all,
+    VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient,
+    request_all,
 };
 use crate::entropy::random_u64;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::publish::publish;
 use crate::metadata::store::DECISIONS_MAX;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::task_lock::TaskLock;
+use crate::shard::task_lock::ShardLocalAsyncMutex;
 pub(super) use follow::follow_acls;
 
 /// The number of patterns that are changed or compared in one step. Notifications are followed in between.
@@ -56,7 +58,7 @@ pub struct RefreshAclsShardRequest(pub BTreeSet<ResourcePattern>);
 
 /// A request to the metadata shard to write a change. The response is sent once all shards use it. After an error a
 /// part may be written.
-pub struct ChangeAclsShardRequest(pub AclChange);
+pub struct ChangeAclsShardRequest(pub AclCreateOrDeleteBatch);
 
 impl ShardRequest for RefreshAclsShardRequest {
     type Response = Result<(), ApiError>;
@@ -86,16 +88,16 @@ impl ShardRequest for ChangeAclsShardRequest {
 
 /// Reads and writes the znodes of ACLs, and keeps the live image equal to them.
 pub(super) struct ZkAclStore {
-    zookeeper: Arc<dyn ZooKeeper>,
+    zookeeper: Arc<dyn ZooKeeperClient>,
     live: Arc<LiveMetadataImage>,
     requests_max: usize,
-    lock: TaskLock,
+    lock: ShardLocalAsyncMutex,
     /// The notifications up to which the image is up to date.
-    seen: RefCell<BTreeMap<PatternType, NotificationPosition>>,
+    seen: RefCell<BTreeMap<PatternType, ZkChangeNotificationCursor>>,
 }
 
 /// What ZooKeeper has for a pattern.
-struct StoredAcls {
+struct VersionedResourceAcls {
     pattern: ResourcePattern,
     entries: ResourceAcls,
     /// `None` if there is no znode.
@@ -106,7 +108,7 @@ struct StoredAcls {
 
 impl ZkAclStore {
     pub fn new(
-        zookeeper: Arc<dyn ZooKeeper>,
+        zookeeper: Arc<dyn ZooKeeperClient>,
         live: Arc<LiveMetadataImage>,
         requests_max: usize,
     ) -> ZkAclStore {
@@ -114,13 +116,13 @@ impl ZkAclStore {
             zookeeper,
             live,
             requests_max,
-            lock: TaskLock::default(),
+            lock: ShardLocalAsyncMutex::default(),
             seen: RefCell::default(),
         }
     }
 
     fn of(shard: &Shard) -> &ZkAclStore {
-        &shard.metadata_service::<Rc<ZkServices>>().acls
+        &shard.metadata_service::<Rc<ZkModeBrokerComponents>>().acls
     }
 
     /// Creates the znodes that Kafka's authorizer expects, and reads all ACLs.
@@ -137,9 +139,12 @@ impl ZkAclStore {
                     name: WILDCARD.to_owned(),
                     pattern_type,
                 };
-                self.zookeeper.create_parents(&Znode::Acls(pattern)).await?;
+                self.zookeeper
+                    .create_parents(&ZnodePath::Acls(pattern))
+                    .await?;
             }
-            let notification = Znode::Notification(AclChangeNotification::kind(pattern_type), 0);
+            let notification =
+                ZnodePath::Notification(AclChangeNotification::kind(pattern_type), 0);
             self.zookeeper.create_parents(&notification).await?;
         }
         Ok(())
@@ -157,7 +162,7 @@ impl ZkAclStore {
         with_retries(&*self.zookeeper, refresh).await
     }
 
-    async fn change(&self, change: &AclChange) -> Result<RejectedPatterns, ApiError> {
+    async fn change(&self, change: &AclCreateOrDeleteBatch) -> Result<RejectedPatterns, ApiError> {
         let bindings: Vec<&AclBinding> = change.bindings.iter().map(|it| &**it).collect();
         let by_pattern: Vec<_> = bindings.chunk_by(|a, b| a.pattern == b.pattern).collect();
         let mut rejected = RejectedPatterns::new();
@@ -174,7 +179,7 @@ impl ZkAclStore {
     /// Repeats a write as long as other brokers change the same znodes first.
     async fn write_until_first(
         &self,
-        action: AclAction,
+        action: AclCreateOrDelete,
         patterns: &[&[&AclBinding]],
     ) -> Result<RejectedPatterns, ApiError> {
         for _ in 0..DECISIONS_MAX {
@@ -196,7 +201,7 @@ impl ZkAclStore {
     /// Changes the znodes as they are now. Repeating it after a lost response changes nothing more.
     async fn write(
         &self,
-        action: AclAction,
+        action: AclCreateOrDelete,
         patterns: &[&[&AclBinding]],
     ) -> ZkResult<RejectedPatterns> {
         let _lock = self.lock.lock().await;
@@ -228,21 +233,21 @@ impl ZkAclStore {
     async fn read(
         &self,
         patterns: impl Iterator<Item = ResourcePattern>,
-    ) -> ZkResult<Vec<StoredAcls>> {
-        let znodes = patterns.map(Znode::Acls).collect();
+    ) -> ZkResult<Vec<VersionedResourceAcls>> {
+        let znodes = patterns.map(ZnodePath::Acls).collect();
         let mut stored = Vec::new();
         let take = |znode, found| {
-            if let Znode::Acls(pattern) = znode {
-                stored.push(StoredAcls::new(pattern, found));
+            if let ZnodePath::Acls(pattern) = znode {
+                stored.push(VersionedResourceAcls::new(pattern, found));
             }
         };
-        let read = |znode: &Znode| self.zookeeper.read(znode);
+        let read = |znode: &ZnodePath| self.zookeeper.read(znode);
         request_all(self.requests_max, znodes, read, take).await?;
         Ok(stored)
     }
 
     /// Gives the image these entries, all at once.
-    async fn apply(&self, stored: &[StoredAcls]) {
+    async fn apply(&self, stored: &[VersionedResourceAcls]) {
         let acls = self.live.newest().acls().clone();
         let mut records = Vec::new();
         for step in stored.chunks(PATTERNS_TOGETHER_MAX) {
@@ -260,21 +265,21 @@ impl ZkAclStore {
     }
 }
 
-impl StoredAcls {
-    fn new(pattern: ResourcePattern, found: Option<VersionedZnode>) -> StoredAcls {
-        static LINES: LogLineLimiter = LogLineLimiter::new(100, 1);
+impl VersionedResourceAcls {
+    fn new(pattern: ResourcePattern, found: Option<VersionedZnode>) -> VersionedResourceAcls {
+        static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
         let parsed = ResourceAcls::parse(found.as_ref().map_or(&[], |found| &found.data));
         if let Err(problem) = &parsed
             && let Some(more) = LINES.due(&pattern)
         {
             tracing::error!(
-                znode = %QuotedText(&Znode::Acls(pattern.clone()).to_string()),
-                problem = %QuotedText(&problem.0),
+                znode = %QuotedTextForLogging(&ZnodePath::Acls(pattern.clone()).to_string()),
+                problem = %QuotedTextForLogging(&problem.0),
                 "ACLs in ZooKeeper cannot be read, so only super users may use their resources: remove all ACLs of \
                  this pattern, and add them again{more}"
             );
         }
-        StoredAcls {
+        VersionedResourceAcls {
             pattern,
             version: found.map(|found| found.version),
             is_damaged: parsed.is_err(),
@@ -285,21 +290,23 @@ impl StoredAcls {
     /// Changes the entries, and returns the steps that write them. After an error they are unchanged.
     fn change(
         &mut self,
-        action: AclAction,
+        action: AclCreateOrDelete,
         bindings: &[&AclBinding],
     ) -> Result<Vec<ZkWriteOp>, ApiError> {
         let invalid = |text: &str| Err(ApiError::new(ErrorCode::InvalidRequest, text));
         let mut entries = self.entries.clone();
         match action {
-            AclAction::Create if self.is_damaged => {
+            AclCreateOrDelete::Create if self.is_damaged => {
                 return invalid(
                     "The ACLs of this resource in ZooKeeper cannot be read. Remove all of them first.",
                 );
             }
             // Before they are copied and encoded, which would hold the shard.
-            AclAction::Create if exceed_a_znode(bindings) => return invalid(TOO_LARGE),
-            AclAction::Create => entries.0.extend(bindings.iter().map(|it| it.entry.clone())),
-            AclAction::Delete => {
+            AclCreateOrDelete::Create if exceed_a_znode(bindings) => return invalid(TOO_LARGE),
+            AclCreateOrDelete::Create => {
+                entries.0.extend(bindings.iter().map(|it| it.entry.clone()))
+            }
+            AclCreateOrDelete::Delete => {
                 for binding in bindings {
                     entries.0.remove(&binding.entry);
                 }
@@ -308,7 +315,7 @@ impl StoredAcls {
         if entries == self.entries {
             return Ok(Vec::new());
         }
-        let znode = Znode::Acls(self.pattern.clone());
+        let znode = ZnodePath::Acls(self.pattern.clone());
         let mut steps = match self.version {
             Some(version) if entries.0.is_empty() => vec![
                 ZkWriteOp::Check(znode.clone(), version),

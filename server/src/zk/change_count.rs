@@ -7,14 +7,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use controller::zk_broker::LastSeenZkState;
-use controller::zookeeper::{MetadataChangeCount, Znode, ZnodeContent};
+use controller::zk_broker::LastSeenZkClusterAndCounter;
+use controller::zookeeper::{BrokerZkChangeCounter, ZnodeContent, ZnodePath};
 use ring::event::{LocalNotify, first_of};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
-use super::{PAUSE_AFTER_ERROR, ZkServices, cluster_and_broker_id};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
+use super::{PAUSE_AFTER_ERROR, ZkModeBrokerComponents, cluster_and_broker_id};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -25,7 +25,11 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const BURST: u32 = 20;
 
 /// Counts until the node stops. The broker must be registered: another process may have its id until then.
-pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkServices>, live: Arc<LiveMetadataImage>) {
+pub async fn count_forever(
+    shard: Rc<Shard>,
+    broker: Rc<ZkModeBrokerComponents>,
+    live: Arc<LiveMetadataImage>,
+) {
     // A task for each directory: a disk that hangs does not hold up the others.
     let raised = Rc::new(LocalNotify::default());
     for directory in 0..shard.node.directories.count() {
@@ -52,7 +56,7 @@ pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkServices>, live: Arc<L
             Err(error) => {
                 if error.rejected().is_some() && repeated::due(error.to_string()).is_some() {
                     tracing::error!(
-                        znode = %Znode::ChangeCount(seen.broker),
+                        znode = %ZnodePath::ChangeCount(seen.broker),
                         %error,
                         "could not write this broker's change count to ZooKeeper; retrying. Until then it would not \
                          notice if ZooKeeper were restored from a backup"
@@ -73,7 +77,7 @@ fn pause_after_count(paced_until: &mut Instant, now: Instant) -> Duration {
 /// Reads each new block of producer ids, which is a change that no request reports to the other brokers.
 pub async fn follow_producer_ids(reader: ZkMetadataReader<'_>) {
     loop {
-        let watched = reader.zookeeper.watch(&Znode::ProducerIds).await;
+        let watched = reader.zookeeper.watch(&ZnodePath::ProducerIds).await;
         match (watched, reader.read_producer_ids().await) {
             (Ok((_, changed)), Ok(())) => changed.await,
             _ => ring::timer::sleep(PAUSE_AFTER_ERROR).await,
@@ -81,8 +85,11 @@ pub async fn follow_producer_ids(reader: ZkMetadataReader<'_>) {
     }
 }
 
-async fn raise(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkResult<MetadataChangeCount> {
-    let (znode, count) = (Znode::ChangeCount(seen.broker), seen.count.next());
+async fn raise(
+    zookeeper: &dyn ZooKeeperClient,
+    seen: &LastSeenZkClusterAndCounter,
+) -> ZkResult<BrokerZkChangeCounter> {
+    let (znode, count) = (ZnodePath::ChangeCount(seen.broker), seen.count.next());
     let replace = ZkWriteOp::overwrite(znode.clone(), count.to_bytes());
     let written = match zookeeper.write(vec![replace]).await {
         // After the znodes of the whole cluster were deleted, the count must not suggest that they are complete.
@@ -105,7 +112,7 @@ async fn raise(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkResult<Me
 async fn store_forever(
     shard: Rc<Shard>,
     directory: usize,
-    broker: Rc<ZkServices>,
+    broker: Rc<ZkModeBrokerComponents>,
     raised: Rc<LocalNotify>,
 ) {
     let verifier = &broker.verifier;

@@ -1,15 +1,15 @@
 //! The ids of the cluster and of this broker, which ZooKeeper has or generates.
 
-use controller::zookeeper::{ClusterId, Znode, ZnodeContent, read};
+use controller::zookeeper::{ClusterId, ZnodeContent, ZnodePath, read};
 use protocol::ids::BrokerId;
 
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 use crate::entropy::random_uuid;
 
 /// Creates the znodes that each broker expects. Those that contain JSON are left to Kafka: it reads an
 /// empty one only if that has no data at all, which this client cannot write.
-pub async fn create_znodes(zookeeper: &dyn ZooKeeper) -> ZkResult<()> {
-    for znode in Znode::persistent().filter(|znode| *znode != Znode::ProducerIds) {
+pub async fn create_znodes(zookeeper: &dyn ZooKeeperClient) -> ZkResult<()> {
+    for znode in ZnodePath::persistent().filter(|znode| *znode != ZnodePath::ProducerIds) {
         create_if_missing(zookeeper, znode, Vec::new()).await?;
     }
     Ok(())
@@ -17,8 +17,8 @@ pub async fn create_znodes(zookeeper: &dyn ZooKeeper) -> ZkResult<()> {
 
 /// Creates a znode with its parents. Returns false if it exists.
 async fn create_if_missing(
-    zookeeper: &dyn ZooKeeper,
-    znode: Znode,
+    zookeeper: &dyn ZooKeeperClient,
+    znode: ZnodePath,
     data: Vec<u8>,
 ) -> ZkResult<bool> {
     zookeeper.create_parents(&znode).await?;
@@ -30,8 +30,8 @@ async fn create_if_missing(
 }
 
 /// Returns the id of the cluster, if ZooKeeper has one.
-pub async fn read_cluster_id(zookeeper: &dyn ZooKeeper) -> ZkResult<Option<String>> {
-    let znode = Znode::ClusterId;
+pub async fn read_cluster_id(zookeeper: &dyn ZooKeeperClient) -> ZkResult<Option<String>> {
+    let znode = ZnodePath::ClusterId;
     match zookeeper.read(&znode).await? {
         Some(stored) => Ok(Some(read::<ClusterId>(&znode, &stored.data)?.0)),
         None => Ok(None),
@@ -39,13 +39,13 @@ pub async fn read_cluster_id(zookeeper: &dyn ZooKeeper) -> ZkResult<Option<Strin
 }
 
 /// Returns the id of the cluster. The first broker of a cluster creates it.
-pub async fn cluster_id(zookeeper: &dyn ZooKeeper) -> ZkResult<String> {
+pub async fn cluster_id(zookeeper: &dyn ZooKeeperClient) -> ZkResult<String> {
     loop {
         if let Some(id) = read_cluster_id(zookeeper).await? {
             return Ok(id);
         }
         let id = ClusterId(random_uuid().to_string());
-        if create_if_missing(zookeeper, Znode::ClusterId, id.to_bytes()).await? {
+        if create_if_missing(zookeeper, ZnodePath::ClusterId, id.to_bytes()).await? {
             return Ok(id.0);
         }
     }
@@ -53,10 +53,10 @@ pub async fn cluster_id(zookeeper: &dyn ZooKeeper) -> ZkResult<String> {
 
 /// Generates an id for a broker that has none: the number of ids so far above `reserved_max`.
 pub async fn generate_broker_id(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     reserved_max: i32,
 ) -> ZkResult<BrokerId> {
-    let next = ZkWriteOp::overwrite(Znode::BrokerSequence, Vec::new());
+    let next = ZkWriteOp::overwrite(ZnodePath::BrokerSequence, Vec::new());
     let replaced = zookeeper.write(vec![next]).await?;
     Ok(BrokerId(reserved_max + replaced[0].version))
 }

@@ -21,24 +21,24 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::zk_broker::{
-    AssignedTopic, ControlRequestEpochFence, ControlRequestEpochs, PartitionToStop,
+    ControlRequestEpochFence, ControlRequestEpochs, PartitionToStop, ReceivedLeaderAndIsrTopic,
     published_records, wire_topic_id,
 };
 use controller::{MetadataImage, MetadataRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::update_metadata::UpdateMetadataRequest;
-use replication::control_request::{LocalReplica, ReplicaLogState};
+use replication::control_request::{ReplicaLogOnlineStatus, ReplicaTopicIdAndLogStatus};
 use ring::event::LocalNotify;
 
 use crate::metadata::publish::publish;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_queue::SerialTaskQueue;
-use crate::zk::detect_wrong_zookeeper::ZkConnectionVerifier;
+use crate::zk::detect_wrong_zookeeper::WrongOrStaleZkDetector;
 use crate::zk::live_image::LiveMetadataImage;
-use crate::zk::zookeeper::ZooKeeper;
+use crate::zk::zookeeper::ZooKeeperClient;
 use hosted_topics::HostedTopics;
 
 /// Serves the controller's requests one at a time, on the metadata shard.
@@ -47,9 +47,9 @@ pub struct ControlRequestQueue {
     fence: RefCell<ControlRequestEpochFence>,
     topics: HostedTopics,
     image: Arc<LiveMetadataImage>,
-    zookeeper: Arc<dyn ZooKeeper>,
+    zookeeper: Arc<dyn ZooKeeperClient>,
     requests_max: usize,
-    verifier: Arc<ZkConnectionVerifier>,
+    verifier: Arc<WrongOrStaleZkDetector>,
     /// Notified when requests for the present registration are no longer admitted.
     revoked: LocalNotify,
 }
@@ -58,7 +58,7 @@ pub struct ControlRequestQueue {
 /// order of the request, or with one for the whole request.
 pub struct QueueLeaderAndIsrShardRequest {
     pub epochs: ControlRequestEpochs,
-    pub topics: Arc<[AssignedTopic]>,
+    pub topics: Arc<[ReceivedLeaderAndIsrTopic]>,
 }
 
 /// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`QueueLeaderAndIsrShardRequest`].
@@ -116,10 +116,10 @@ impl ControlRequestQueue {
     /// Creates a queue that changes this image. `requests_max` limits the concurrent requests to ZooKeeper.
     pub fn new(
         image: Arc<LiveMetadataImage>,
-        zookeeper: Arc<dyn ZooKeeper>,
+        zookeeper: Arc<dyn ZooKeeperClient>,
         requests_max: usize,
         fence: ControlRequestEpochFence,
-        verifier: Arc<ZkConnectionVerifier>,
+        verifier: Arc<WrongOrStaleZkDetector>,
     ) -> ControlRequestQueue {
         ControlRequestQueue {
             queue: Rc::default(),
@@ -199,15 +199,15 @@ impl ControlRequestQueue {
 }
 
 /// What a shard has of a partition that it owns.
-fn replica(shard: &Shard, key: &PartitionKey) -> LocalReplica {
+fn replica(shard: &Shard, key: &TopicIdAndPartitionIndex) -> ReplicaTopicIdAndLogStatus {
     let id = wire_topic_id(key.topic_id);
     let log = match shard.partition(key) {
-        _ if shard.node.offline.contains(key) => ReplicaLogState::Offline,
-        Some(partition) if partition.is_offline() => ReplicaLogState::Offline,
-        Some(partition) => ReplicaLogState::Online(partition.leader_epoch()),
-        None => ReplicaLogState::Missing,
+        _ if shard.node.offline.contains(key) => ReplicaLogOnlineStatus::Offline,
+        Some(partition) if partition.is_offline() => ReplicaLogOnlineStatus::Offline,
+        Some(partition) => ReplicaLogOnlineStatus::Online(partition.leader_epoch()),
+        None => ReplicaLogOnlineStatus::Missing,
     };
-    LocalReplica {
+    ReplicaTopicIdAndLogStatus {
         topic_id: (!id.is_zero()).then_some(id),
         log,
     }

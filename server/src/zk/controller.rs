@@ -8,7 +8,7 @@
 //! The steps of a fail-over:
 //! 1. The leader's session expires. `znode_events` reads the registrations; `event_loop` passes them on.
 //! 2. `controller::zk_control` elects a leader and shrinks the ISR, in `partition/next_leader_and_isr`.
-//! 3. `state_znodes` writes the new states to ZooKeeper, and the `ControllerTerm` learns the outcome.
+//! 3. `state_znodes` writes the new states to ZooKeeper, and the `ActiveZkControllerStateMachine` learns the outcome.
 //! 4. `broker_channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
 //! 5. On each broker `control_requests/apply_leader_and_isr` checks the epoch and calls `Shard::update_role`.
 //!    `partition/role` begins the epoch, and the shard's role change hooks start fetchers and load coordinators.
@@ -40,36 +40,36 @@ mod znode_events;
 use std::io;
 use std::sync::Arc;
 
-use ring::event::{FirstFinished, first_of};
-use ring::mailbox::{Receiver, Sender, channel};
+use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::mailbox::{MailboxReceiver, MailboxSender, channel};
 
-use super::zookeeper::ZooKeeper;
-use super::zookeeper::dedicated_thread::DedicatedThread;
+use super::zookeeper::ZooKeeperClient;
+use super::zookeeper::dedicated_thread::DedicatedNonShardThread;
 use crate::config::ServerConfig;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::metadata_mode::ZkBrokerStatus;
 use controller_election::ControllerCandidate;
-use input::{ControllerCall, REQUESTS_MAX};
+use input::{REQUESTS_MAX, ShardToControllerRequest};
 
 /// The handle for sending requests to the controller's thread, on the metadata shard.
 #[derive(Clone)]
 pub struct ControllerThreadHandle {
-    requests: Sender<ControllerCall>,
-    stop: Sender<()>,
+    requests: MailboxSender<ShardToControllerRequest>,
+    stop: MailboxSender<()>,
 }
 
 impl ControllerThreadHandle {
     /// Lets a registered broker take part in elections.
     pub fn start(
-        node: Arc<Node>,
-        zookeeper: Arc<dyn ZooKeeper>,
-        interface: ring::IoInterface,
+        node: Arc<SharedNodeState>,
+        zookeeper: Arc<dyn ZooKeeperClient>,
+        interface: ring::KernelIoInterfaceKind,
     ) -> io::Result<ControllerThreadHandle> {
         let (requests, received) = channel(REQUESTS_MAX);
         let (stop, mut stopped) = channel(1);
         let sender = requests.clone();
-        DedicatedThread::start("controller", interface)?.spawn(async move || {
+        DedicatedNonShardThread::start("controller", interface)?.spawn(async move || {
             // A mailbox without senders could not be waited for.
             let _sender = sender;
             let member = node.zk_broker().expect("only members have a controller");
@@ -96,15 +96,15 @@ impl ControllerThreadHandle {
 async fn serve(
     config: &Arc<ServerConfig>,
     listeners: &Arc<ListenerSecurityRegistry>,
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     member: &ZkBrokerStatus,
-    mut requests: Receiver<ControllerCall>,
+    mut requests: MailboxReceiver<ShardToControllerRequest>,
 ) {
     let settings = config.zookeeper.as_ref().expect("members have ZooKeeper");
     let mut candidate = ControllerCandidate::new(zookeeper, config.node_id, settings.requests_max);
     loop {
         let rejecting = async { while requests.recv_batch(&mut Vec::new()).await > 0 {} };
-        let FirstFinished::A(fence) = first_of(candidate.win(), rejecting).await else {
+        let FirstFinishedFutureOutput::A(fence) = first_of(candidate.win(), rejecting).await else {
             return;
         };
         let epoch = fence.epoch.0;
@@ -114,10 +114,10 @@ async fn serve(
         let ended = first_of(candidate.deposed(), serving).await;
         member.end_term();
         match ended {
-            FirstFinished::A(()) => {
+            FirstFinishedFutureOutput::A(()) => {
                 tracing::info!(epoch, "this broker is no longer the controller")
             }
-            FirstFinished::B(Err(reason)) => {
+            FirstFinishedFutureOutput::B(Err(reason)) => {
                 tracing::warn!(epoch, %reason, "this broker resigns as the controller")
             }
         }

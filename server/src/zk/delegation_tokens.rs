@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use controller::MetadataRecord;
 use controller::delegation_tokens::{DelegationToken, removal};
-use controller::zookeeper::{NotificationKind, Znode, ZnodeContent};
+use controller::zookeeper::{ZkNotificationKind, ZnodeContent, ZnodePath};
 
 use super::PAUSE_AFTER_ERROR;
 use super::join_cluster::{JoinClusterError, StartupZkSession};
@@ -23,7 +23,7 @@ use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 
-const CHANGES: NotificationKind = NotificationKind::TokenChanges;
+const CHANGES: ZkNotificationKind = ZkNotificationKind::TokenChanges;
 /// The number of tokens that are applied to the image in one step.
 const READ_TOGETHER_MAX: usize = 500;
 /// How often a broker with only PLAINTEXT listeners checks whether it has got another one.
@@ -70,7 +70,7 @@ pub(super) async fn follow_forever(shard: &Rc<Shard>, reader: ZkMetadataReader<'
 
 /// Follows the changes until the session changes.
 async fn follow(shard: &Rc<Shard>, reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
-    let (zookeeper, notifications) = (reader.zookeeper, Znode::Notifications(CHANGES));
+    let (zookeeper, notifications) = (reader.zookeeper, ZnodePath::Notifications(CHANGES));
     let session = zookeeper.session();
     create_znodes(reader).await?;
     let (found, mut changed) = zookeeper.watch_notifications(&notifications).await?;
@@ -98,8 +98,8 @@ async fn follow(shard: &Rc<Shard>, reader: &ZkMetadataReader<'_>) -> ZkResult<()
 
 async fn create_znodes(reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
     for child in [
-        Znode::DelegationToken("id".into()),
-        Znode::Notification(CHANGES, 0),
+        ZnodePath::DelegationToken("id".into()),
+        ZnodePath::Notification(CHANGES, 0),
     ] {
         reader.zookeeper.create_parents(&child).await?;
     }
@@ -107,14 +107,17 @@ async fn create_znodes(reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
 }
 
 async fn read_all(reader: &ZkMetadataReader<'_>) -> ZkResult<()> {
-    let children = reader.zookeeper.children(&Znode::DelegationTokens).await?;
+    let children = reader
+        .zookeeper
+        .children(&ZnodePath::DelegationTokens)
+        .await?;
     let image = reader.live.newest();
     let mut ids: Vec<_> = image
         .delegation_tokens()
         .map(|it| it.token_id.to_string())
         .collect();
     ids.extend(children.into_iter().filter_map(|znode| match znode {
-        Znode::DelegationToken(id) if image.delegation_token(&id).is_none() => Some(id),
+        ZnodePath::DelegationToken(id) if image.delegation_token(&id).is_none() => Some(id),
         _ => None,
     }));
     read(reader, &ids).await
@@ -140,7 +143,7 @@ pub(super) async fn read(reader: &ZkMetadataReader<'_>, ids: &[String]) -> ZkRes
 }
 
 /// The znode of a token.
-pub(super) struct StoredToken {
+pub(super) struct DelegationTokenZnode {
     /// `None` if it cannot be read.
     pub token: Option<DelegationToken>,
     pub version: i32,
@@ -150,11 +153,11 @@ pub(super) struct StoredToken {
 pub(super) async fn read_stored(
     reader: &ZkMetadataReader<'_>,
     ids: impl Iterator<Item = &str>,
-) -> ZkResult<BTreeMap<String, StoredToken>> {
-    let znodes = ids.filter_map(|id| Znode::DelegationTokens.child(id));
+) -> ZkResult<BTreeMap<String, DelegationTokenZnode>> {
+    let znodes = ids.filter_map(|id| ZnodePath::DelegationTokens.child(id));
     let mut found = BTreeMap::new();
-    let take = |znode: &Znode, stored: VersionedZnode| {
-        let Znode::DelegationToken(id) = znode else {
+    let take = |znode: &ZnodePath, stored: VersionedZnode| {
+        let ZnodePath::DelegationToken(id) = znode else {
             return;
         };
         let parsed = DelegationToken::parse(&stored.data).map_err(|problem| problem.0);
@@ -166,7 +169,7 @@ pub(super) async fn read_stored(
             tracing::error!(%znode, problem, "ignoring a delegation token that cannot be read");
         }
         let (token, version) = (token.ok(), stored.version);
-        found.insert(id.clone(), StoredToken { token, version });
+        found.insert(id.clone(), DelegationTokenZnode { token, version });
     };
     reader.read_each(znodes.collect(), take).await?;
     Ok(found)

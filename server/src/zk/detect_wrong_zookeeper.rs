@@ -1,5 +1,5 @@
 //! Checks each connection to ZooKeeper before it is used: it must lead to the broker's own cluster, with every change
-//! that the broker has seen (`controller::zk_broker::LastSeenZkState`). Until then ZooKeeper counts as unavailable.
+//! that the broker has seen (`controller::zk_broker::LastSeenZkClusterAndCounter`). Until then ZooKeeper counts as unavailable.
 //!
 //! Only reads. The checks run on the session's thread; `change_count` keeps up to date what they compare with.
 
@@ -7,55 +7,60 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use controller::MetadataImage;
-use controller::zk_broker::{LastSeenZkState, ZkStateMismatch};
-use controller::zookeeper::{MetadataChangeCount, ProducerIdBlock, TopicAssignment, Znode};
+use controller::zk_broker::{LastSeenZkClusterAndCounter, WrongOrStaleZooKeeperError};
+use controller::zookeeper::{BrokerZkChangeCounter, ProducerIdBlock, TopicAssignment, ZnodePath};
 use protocol::ids::BrokerId;
 
 use super::live_image::LiveMetadataImage;
 use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkConnectionCheck, ZkResult, ZooKeeper, ZooKeeperError, read_valid};
+use super::zookeeper::{
+    ZkReconnectValidator, ZkResult, ZooKeeperClient, ZooKeeperError, read_valid,
+};
 use super::{PAUSE_AFTER_ERROR, cluster_and_broker_id};
 use crate::logging::repeated;
 
-/// What an operator can do about a [`ZkStateMismatch`].
+/// What an operator can do about a [`WrongOrStaleZooKeeperError`].
 pub const ADVICE: &str = "Check zookeeper.connect with its path, and that ZooKeeper has its data directory. If ZooKeeper \
     is lost or was restored from a backup, stop all brokers and run `chiplog recover-zookeeper` for each";
 
 /// Checks that each connection leads to this broker's cluster, and not to an older state of it.
-pub struct ZkConnectionVerifier {
+pub struct WrongOrStaleZkDetector {
     live: Arc<LiveMetadataImage>,
-    state: Mutex<ZkVerifierState>,
+    state: Mutex<WrongOrStaleZkDetectorState>,
 }
 
-struct ZkVerifierState {
-    seen: LastSeenZkState,
+struct WrongOrStaleZkDetectorState {
+    seen: LastSeenZkClusterAndCounter,
     /// The image of which all changes are in the count.
     counted: Arc<MetadataImage>,
     /// Whether the last check has failed.
     has_mismatch: bool,
 }
 
-impl ZkConnectionVerifier {
+impl WrongOrStaleZkDetector {
     /// For a broker that has just read `live` from a ZooKeeper with this count.
-    pub fn new(seen: LastSeenZkState, live: Arc<LiveMetadataImage>) -> ZkConnectionVerifier {
-        let state = ZkVerifierState {
+    pub fn new(
+        seen: LastSeenZkClusterAndCounter,
+        live: Arc<LiveMetadataImage>,
+    ) -> WrongOrStaleZkDetector {
+        let state = WrongOrStaleZkDetectorState {
             seen,
             counted: live.newest(),
             has_mismatch: false,
         };
-        ZkConnectionVerifier {
+        WrongOrStaleZkDetector {
             live,
             state: Mutex::new(state),
         }
     }
 
     /// What the broker has seen.
-    pub fn last_seen(&self) -> LastSeenZkState {
+    pub fn last_seen(&self) -> LastSeenZkClusterAndCounter {
         self.lock().seen.clone()
     }
 
     /// ZooKeeper has confirmed a count that was raised after `image`.
-    pub fn on_counted(&self, count: MetadataChangeCount, image: Arc<MetadataImage>) {
+    pub fn on_counted(&self, count: BrokerZkChangeCounter, image: Arc<MetadataImage>) {
         let mut state = self.lock();
         state.seen.count = count;
         state.counted = image;
@@ -66,7 +71,7 @@ impl ZkConnectionVerifier {
         self.lock().has_mismatch
     }
 
-    async fn check(&self, zookeeper: &dyn ZooKeeper) -> ZkVerificationResult {
+    async fn check(&self, zookeeper: &dyn ZooKeeperClient) -> ZkVerificationResult {
         if let Err(mismatch) = check(zookeeper, &self.last_seen()).await? {
             return Ok(Err(mismatch));
         }
@@ -74,15 +79,15 @@ impl ZkConnectionVerifier {
         check_uncounted(zookeeper, &counted, &self.live.newest()).await
     }
 
-    fn lock(&self) -> MutexGuard<'_, ZkVerifierState> {
+    fn lock(&self) -> MutexGuard<'_, WrongOrStaleZkDetectorState> {
         self.state.lock().expect("lock poisoned")
     }
 }
 
-impl ZkConnectionCheck for ZkConnectionVerifier {
+impl ZkReconnectValidator for WrongOrStaleZkDetector {
     fn admits<'a>(
         &'a self,
-        zookeeper: &'a dyn ZooKeeper,
+        zookeeper: &'a dyn ZooKeeperClient,
     ) -> Pin<Box<dyn Future<Output = ZkResult<bool>> + 'a>> {
         Box::pin(async move {
             let problem = match self.check(zookeeper).await {
@@ -107,7 +112,7 @@ impl ZkConnectionCheck for ZkConnectionVerifier {
 /// Has the connection checked again whenever the cluster's id changes: its znodes may be deleted while it lasts.
 pub async fn watch_cluster_id(session: Arc<ZkSession>) {
     loop {
-        let watched = session.watch(&Znode::ClusterId).await;
+        let watched = session.watch(&ZnodePath::ClusterId).await;
         session.check_again().await;
         match watched {
             Ok((_, changed)) => changed.await,
@@ -117,10 +122,13 @@ pub async fn watch_cluster_id(session: Arc<ZkSession>) {
 }
 
 /// The result of a check, if ZooKeeper could be read.
-type ZkVerificationResult = ZkResult<Result<(), ZkStateMismatch>>;
+type ZkVerificationResult = ZkResult<Result<(), WrongOrStaleZooKeeperError>>;
 
 /// Checks that ZooKeeper has the cluster and the count that a broker has seen.
-pub async fn check(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkVerificationResult {
+pub async fn check(
+    zookeeper: &dyn ZooKeeperClient,
+    seen: &LastSeenZkClusterAndCounter,
+) -> ZkVerificationResult {
     let cluster_id = cluster_and_broker_id::read_cluster_id(zookeeper).await?;
     let count = read_count(zookeeper, seen.broker).await?;
     Ok(seen.check(cluster_id.as_deref(), count))
@@ -128,26 +136,27 @@ pub async fn check(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkVerif
 
 /// Returns the count of a broker; zero if there is no valid one.
 pub async fn read_count(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     broker: BrokerId,
-) -> ZkResult<MetadataChangeCount> {
-    let count = read_valid(zookeeper, &Znode::ChangeCount(broker)).await?;
+) -> ZkResult<BrokerZkChangeCounter> {
+    let count = read_valid(zookeeper, &ZnodePath::ChangeCount(broker)).await?;
     Ok(count.unwrap_or_default())
 }
 
 /// The connection may have been lost between a change and its count: checks the changes from `counted` to `newest`.
 /// A topic that is missing proves nothing, since it may have been deleted.
 async fn check_uncounted(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     counted: &MetadataImage,
     newest: &MetadataImage,
 ) -> ZkVerificationResult {
     let next_id = newest.next_producer_id().0;
     if next_id > counted.next_producer_id().0 {
-        let block = read_valid::<ProducerIdBlock>(zookeeper, &Znode::ProducerIds).await?;
+        let block = read_valid::<ProducerIdBlock>(zookeeper, &ZnodePath::ProducerIds).await?;
         let found = block.map_or(0, |block| block.ids.end);
         if found < next_id {
-            let mismatch = ZkStateMismatch::older("the next producer id", next_id, found);
+            let mismatch =
+                WrongOrStaleZooKeeperError::older("the next producer id", next_id, found);
             return Ok(Err(mismatch));
         }
     }
@@ -160,18 +169,19 @@ async fn check_uncounted(
         let partitions = partitions.iter();
         let partitions = partitions.filter_map(|it| Some((*it.key, it.after?)));
         let reads = partitions.map(|(index, partition)| {
-            let znode = Znode::PartitionState(name.clone(), index);
+            let znode = ZnodePath::PartitionState(name.clone(), index);
             (index, partition.partition_epoch, zookeeper.read(&znode))
         });
         for (index, own, state) in reads.collect::<Vec<_>>() {
             let Some(state) = state.await?.filter(|state| state.version < own.0) else {
                 continue;
             };
-            let znode = Znode::Topic(name.clone());
+            let znode = ZnodePath::Topic(name.clone());
             let stored = read_valid::<TopicAssignment>(zookeeper, &znode).await?;
             if stored.is_some_and(|it| it.topic_id == Some(topic.id)) {
                 let what = format!("the partition epoch of {name}-{index}");
-                let mismatch = ZkStateMismatch::older(what, own.0.into(), state.version.into());
+                let mismatch =
+                    WrongOrStaleZooKeeperError::older(what, own.0.into(), state.version.into());
                 return Ok(Err(mismatch));
             }
         }
@@ -202,7 +212,7 @@ mod tests {
         })
     }
 
-    async fn put(zookeeper: &InMemoryZooKeeper, znode: Znode, data: Vec<u8>) {
+    async fn put(zookeeper: &InMemoryZooKeeper, znode: ZnodePath, data: Vec<u8>) {
         let version = zookeeper.read(&znode).await.unwrap().map(|it| it.version);
         let written = zookeeper.write(vec![ZkWriteOp::put(znode, data, version)]);
         written.await.unwrap();
@@ -218,12 +228,12 @@ mod tests {
                 topic_id: TOPIC_ID,
             });
             live.change(|_| vec![topic, partition(0)]).unwrap();
-            let seen = LastSeenZkState {
+            let seen = LastSeenZkClusterAndCounter {
                 cluster_id: "a".into(),
                 broker: BrokerId(1),
-                count: MetadataChangeCount(0),
+                count: BrokerZkChangeCounter(0),
             };
-            let verifier = ZkConnectionVerifier::new(seen, live.clone());
+            let verifier = WrongOrStaleZkDetector::new(seen, live.clone());
             let zookeeper = InMemoryZooKeeper::new();
             let problem = async || match verifier.check(&zookeeper).await.unwrap() {
                 Ok(()) => String::new(),
@@ -231,7 +241,7 @@ mod tests {
             };
             assert_eq!(verifier.admits(&zookeeper).await, Ok(false));
             assert!(verifier.has_mismatch());
-            let state = Znode::PartitionState("t".into(), PartitionIndex(0));
+            let state = ZnodePath::PartitionState("t".into(), PartitionIndex(0));
             let replicas = ReplicaAssignment {
                 replicas: vec![BrokerId(1)],
                 ..ReplicaAssignment::default()
@@ -240,10 +250,10 @@ mod tests {
                 topic_id: Some(topic_id),
                 partitions: vec![(PartitionIndex(0), replicas.clone())],
             };
-            let topic = Znode::Topic("t".into());
+            let topic = ZnodePath::Topic("t".into());
             put(
                 &zookeeper,
-                Znode::ClusterId,
+                ZnodePath::ClusterId,
                 ClusterId("a".into()).to_bytes(),
             )
             .await;
@@ -264,14 +274,14 @@ mod tests {
             live.change(|_| vec![MetadataRecord::ProducerIds(ids)])
                 .unwrap();
             assert!(problem().await.contains("0 as the next producer id"));
-            verifier.on_counted(MetadataChangeCount(1), live.newest());
+            verifier.on_counted(BrokerZkChangeCounter(1), live.newest());
             assert!(
                 problem()
                     .await
                     .contains("0 as the change count of broker 1")
             );
-            let count = Znode::ChangeCount(BrokerId(1));
-            put(&zookeeper, count, MetadataChangeCount(1).to_bytes()).await;
+            let count = ZnodePath::ChangeCount(BrokerId(1));
+            put(&zookeeper, count, BrokerZkChangeCounter(1).to_bytes()).await;
             assert_eq!(problem().await, "");
         });
     }

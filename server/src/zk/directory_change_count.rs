@@ -15,44 +15,44 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zk_broker::{LastSeenZkState, is_older_copy};
-use controller::zookeeper::{MetadataChangeCount, Znode, ZnodeContent};
+use controller::zk_broker::{LastSeenZkClusterAndCounter, is_older_copy};
+use controller::zookeeper::{BrokerZkChangeCounter, ZnodeContent, ZnodePath};
 use protocol::ids::BrokerId;
 use ring::event::LocalNotify;
 use ring::timer::{sleep, timeout};
 
 use super::PAUSE_AFTER_ERROR;
-use super::detect_wrong_zookeeper::ZkConnectionVerifier;
-use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper, read_valid};
+use super::detect_wrong_zookeeper::WrongOrStaleZkDetector;
+use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient, read_valid};
 use crate::logging::repeated;
 
 /// How long a shutdown waits for its count.
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Tracks the change count of each log directory, and stores in ZooKeeper the count that all have reached.
-pub struct DirectoryChangeCountTracker {
-    zookeeper: Arc<dyn ZooKeeper>,
-    verifier: Arc<ZkConnectionVerifier>,
+pub struct LogDirMetadataChangeCounter {
+    zookeeper: Arc<dyn ZooKeeperClient>,
+    verifier: Arc<WrongOrStaleZkDetector>,
     /// What this process has written to each directory.
-    of_directories: RefCell<BTreeMap<usize, MetadataChangeCount>>,
-    published: Cell<MetadataChangeCount>,
+    of_directories: RefCell<BTreeMap<usize, BrokerZkChangeCounter>>,
+    published: Cell<BrokerZkChangeCounter>,
     /// The change count has to exceed this, even if the metadata does not change.
-    to_exceed: Cell<Option<MetadataChangeCount>>,
+    to_exceed: Cell<Option<BrokerZkChangeCounter>>,
     changed: LocalNotify,
 }
 
 /// Returns the stored count of a broker, if it has a valid one.
 pub async fn read(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     broker: BrokerId,
-) -> ZkResult<Option<MetadataChangeCount>> {
-    read_valid(zookeeper, &Znode::StoredCount(broker)).await
+) -> ZkResult<Option<BrokerZkChangeCounter>> {
+    read_valid(zookeeper, &ZnodePath::StoredCount(broker)).await
 }
 
-impl DirectoryChangeCountTracker {
+impl LogDirMetadataChangeCounter {
     /// For the broker whose change count `verifier` has.
-    pub fn new(zookeeper: Arc<dyn ZooKeeper>, verifier: Arc<ZkConnectionVerifier>) -> Self {
-        DirectoryChangeCountTracker {
+    pub fn new(zookeeper: Arc<dyn ZooKeeperClient>, verifier: Arc<WrongOrStaleZkDetector>) -> Self {
+        LogDirMetadataChangeCounter {
             zookeeper,
             verifier,
             of_directories: RefCell::default(),
@@ -63,7 +63,7 @@ impl DirectoryChangeCountTracker {
     }
 
     /// The directory with this index has a count on disk, or has failed.
-    pub fn on_stored(&self, directory: usize, count: MetadataChangeCount) {
+    pub fn on_stored(&self, directory: usize, count: BrokerZkChangeCounter) {
         self.of_directories.borrow_mut().insert(directory, count);
         self.changed.notify();
     }
@@ -123,7 +123,7 @@ impl DirectoryChangeCountTracker {
         let own = self.verifier.last_seen();
         let stored = read(&*self.zookeeper, own.broker).await?;
         let is_older =
-            |stored: &MetadataChangeCount| is_older_copy(Some(own.count.0), Some(stored.0));
+            |stored: &BrokerZkChangeCounter| is_older_copy(Some(own.count.0), Some(stored.0));
         let Some(stored) = stored.filter(is_older) else {
             return Ok(false);
         };
@@ -139,7 +139,7 @@ impl DirectoryChangeCountTracker {
     }
 
     /// What the next change count follows.
-    pub fn raised_from(&self) -> LastSeenZkState {
+    pub fn raised_from(&self) -> LastSeenZkClusterAndCounter {
         let mut seen = self.verifier.last_seen();
         seen.count = seen.count.max(self.to_exceed.get().unwrap_or_default());
         seen
@@ -152,16 +152,16 @@ impl DirectoryChangeCountTracker {
         }
     }
 
-    fn exceed(&self, count: MetadataChangeCount) {
+    fn exceed(&self, count: BrokerZkChangeCounter) {
         self.to_exceed.set(Some(count));
         self.changed.notify();
     }
 
     /// Returns false, and writes nothing, while this process is not registered: it may be a resumed copy.
-    async fn publish(&self, count: MetadataChangeCount) -> ZkResult<bool> {
+    async fn publish(&self, count: BrokerZkChangeCounter) -> ZkResult<bool> {
         let broker = self.verifier.last_seen().broker;
-        let znode = Znode::StoredCount(broker);
-        let registration = self.zookeeper.read(&Znode::Broker(broker));
+        let znode = ZnodePath::StoredCount(broker);
+        let registration = self.zookeeper.read(&ZnodePath::Broker(broker));
         let found = self.zookeeper.read(&znode).await?;
         if registration.await?.and_then(|it| it.owner) != Some(self.zookeeper.session()) {
             return Ok(false);
@@ -186,17 +186,17 @@ mod tests {
 
     const ME: BrokerId = BrokerId(1);
 
-    fn with_count(count: i64, zookeeper: &InMemoryZooKeeper) -> DirectoryChangeCountTracker {
-        let seen = LastSeenZkState {
+    fn with_count(count: i64, zookeeper: &InMemoryZooKeeper) -> LogDirMetadataChangeCounter {
+        let seen = LastSeenZkClusterAndCounter {
             cluster_id: "a".into(),
             broker: ME,
-            count: MetadataChangeCount(count),
+            count: BrokerZkChangeCounter(count),
         };
-        let verifier = ZkConnectionVerifier::new(
+        let verifier = WrongOrStaleZkDetector::new(
             seen,
             Arc::new(LiveMetadataImage::new(MetadataImage::new("a"))),
         );
-        DirectoryChangeCountTracker::new(Arc::new(zookeeper.clone()), Arc::new(verifier))
+        LogDirMetadataChangeCounter::new(Arc::new(zookeeper.clone()), Arc::new(verifier))
     }
 
     #[test]
@@ -205,27 +205,30 @@ mod tests {
         runtime.block_on(async {
             let zookeeper = InMemoryZooKeeper::new();
             let (copy, later) = (with_count(5, &zookeeper), with_count(9, &zookeeper));
-            assert_eq!(later.publish(MetadataChangeCount(9)).await, Ok(false));
+            assert_eq!(later.publish(BrokerZkChangeCounter(9)).await, Ok(false));
             assert_eq!(copy.is_resumed_copy().await, Ok(false));
             let registration = ZkWriteOp::Create {
-                znode: Znode::Broker(ME),
+                znode: ZnodePath::Broker(ME),
                 data: Vec::new(),
                 lifetime: ZnodeCreateMode::Ephemeral,
             };
             zookeeper.write(vec![registration]).await.unwrap();
-            later.on_stored(0, MetadataChangeCount(9));
-            later.on_stored(1, MetadataChangeCount(8));
+            later.on_stored(0, BrokerZkChangeCounter(9));
+            later.on_stored(1, BrokerZkChangeCounter(8));
             let published = async {
-                while later.published.get() == MetadataChangeCount(0) {
+                while later.published.get() == BrokerZkChangeCounter(0) {
                     later.changed.wait().await;
                 }
             };
             first_of(published, later.publish_forever(2)).await;
-            assert_eq!(read(&zookeeper, ME).await, Ok(Some(MetadataChangeCount(8))));
+            assert_eq!(
+                read(&zookeeper, ME).await,
+                Ok(Some(BrokerZkChangeCounter(8)))
+            );
             assert_eq!(later.is_resumed_copy().await, Ok(false));
             assert_eq!(copy.is_resumed_copy().await, Ok(true));
             copy.needs_count().await;
-            assert_eq!(copy.raised_from().count, MetadataChangeCount(8));
+            assert_eq!(copy.raised_from().count, BrokerZkChangeCounter(8));
         });
     }
 }

@@ -4,12 +4,13 @@
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
 use controller::zookeeper::{
-    ConfigChangeNotification, ConfigEntity, EntityConfigs, NotificationKind, Znode, ZnodeContent,
+    ConfigChangeNotification, ConfigEntity, EntityConfigs, ZkNotificationKind, ZnodeContent,
+    ZnodePath,
 };
 use protocol::ids::BrokerId;
 
 use super::join_cluster::{JoinClusterError, StartupZkSession};
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 use crate::config::ServerConfig;
 use crate::config::stored_passwords::is_password;
 
@@ -50,12 +51,12 @@ pub fn outdated_passwords(
 
 /// A password that a tool has changed meanwhile is kept.
 async fn replace(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
     replacements: &[PasswordReplacement],
 ) -> ZkResult<()> {
     let entity = ConfigEntity::Broker(Some(id));
-    let znode = Znode::Config(entity.clone());
+    let znode = ZnodePath::Config(entity.clone());
     while let Some(stored) = zookeeper.read(&znode).await? {
         let mut settings: EntityConfigs = controller::zookeeper::read(&znode, &stored.data)?;
         let unchanged = replacements
@@ -71,7 +72,7 @@ async fn replace(
         let notification = ConfigChangeNotification(entity.clone()).to_bytes();
         let steps = vec![
             ZkWriteOp::put(znode.clone(), settings.to_bytes(), Some(stored.version)),
-            ZkWriteOp::Notify(NotificationKind::ConfigChanges, notification),
+            ZkWriteOp::Notify(ZkNotificationKind::ConfigChanges, notification),
         ];
         match zookeeper.write(steps).await {
             Err(error) if error.rejected() == Some(&ZkRejectionReason::Changed) => {}

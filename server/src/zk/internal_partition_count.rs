@@ -8,13 +8,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use controller::zookeeper::{TopicAssignment, Znode, ZnodeContent};
+use controller::zookeeper::{TopicAssignment, ZnodeContent, ZnodePath};
 use ring::event::first_of;
 
 use super::PAUSE_AFTER_ERROR;
 use super::live_image::LiveMetadataImage;
 use super::zookeeper::{
-    VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, ZooKeeperError,
+    VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient, ZooKeeperError,
 };
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
@@ -22,12 +22,12 @@ use crate::shard::Shard;
 const TOPICS: [&str; 2] = [CONSUMER_OFFSETS, TRANSACTION_STATE];
 
 /// Reads the numbers at the start, before any request is served. It writes nothing.
-pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveMetadataImage) -> ZkResult<()> {
+pub async fn read(zookeeper: &dyn ZooKeeperClient, live: &LiveMetadataImage) -> ZkResult<()> {
     for name in TOPICS {
-        let topic = zookeeper.read(&Znode::Topic(name.into())).await?;
-        let znode = Znode::HashedPartitions(name.into());
+        let topic = zookeeper.read(&ZnodePath::Topic(name.into())).await?;
+        let znode = ZnodePath::HashedPartitions(name.into());
         let kept = zookeeper.read(&znode).await?;
-        if let Some(found) = InternalTopicZnodes::new(topic.as_ref(), kept.as_ref()) {
+        if let Some(found) = InternalTopicPartitionCountsInZk::new(topic.as_ref(), kept.as_ref()) {
             live.set_hashed_partitions(name, found.kept.unwrap_or(found.partitions));
         }
     }
@@ -35,9 +35,14 @@ pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveMetadataImage) -> ZkResu
 }
 
 /// Follows both topics for as long as the metadata shard runs.
-pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveMetadataImage>) {
+pub fn follow(
+    shard: &Rc<Shard>,
+    zookeeper: Arc<dyn ZooKeeperClient>,
+    live: &Arc<LiveMetadataImage>,
+) {
     for name in TOPICS {
-        let mut topic = InternalPartitionCountRecorder::new(name, zookeeper.clone(), live.clone());
+        let mut topic =
+            InternalTopicPartitionCountWriter::new(name, zookeeper.clone(), live.clone());
         let shard = shard.clone();
         ring::spawn(async move {
             while !shard.is_stopping() {
@@ -57,20 +62,20 @@ pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveM
 }
 
 /// What ZooKeeper has about an internal topic.
-struct InternalTopicZnodes {
+struct InternalTopicPartitionCountsInZk {
     created_by: i64,
     partitions: usize,
     kept: Option<usize>,
 }
 
-impl InternalTopicZnodes {
+impl InternalTopicPartitionCountsInZk {
     /// A number that is older than the topic belongs to a deleted one.
     fn new(topic: Option<&VersionedZnode>, kept: Option<&VersionedZnode>) -> Option<Self> {
         let topic = topic?;
         let partitions = TopicAssignment::parse(&topic.data).ok()?.partitions.len();
         let kept = kept.filter(|kept| kept.written_by > topic.created_by);
         let kept = kept.and_then(|kept| str::from_utf8(&kept.data).ok()?.trim().parse().ok());
-        (partitions > 0).then_some(InternalTopicZnodes {
+        (partitions > 0).then_some(InternalTopicPartitionCountsInZk {
             created_by: topic.created_by,
             partitions,
             kept: kept.filter(|kept| (1..=partitions).contains(kept)),
@@ -78,9 +83,9 @@ impl InternalTopicZnodes {
     }
 }
 
-struct InternalPartitionCountRecorder {
+struct InternalTopicPartitionCountWriter {
     name: &'static str,
-    zookeeper: Arc<dyn ZooKeeper>,
+    zookeeper: Arc<dyn ZooKeeperClient>,
     live: Arc<LiveMetadataImage>,
     /// The czxid of the topic at the last look.
     created_by: Option<i64>,
@@ -88,13 +93,13 @@ struct InternalPartitionCountRecorder {
     is_stored: bool,
 }
 
-impl InternalPartitionCountRecorder {
+impl InternalTopicPartitionCountWriter {
     fn new(
         name: &'static str,
-        zookeeper: Arc<dyn ZooKeeper>,
+        zookeeper: Arc<dyn ZooKeeperClient>,
         live: Arc<LiveMetadataImage>,
     ) -> Self {
-        InternalPartitionCountRecorder {
+        InternalTopicPartitionCountWriter {
             name,
             zookeeper,
             live,
@@ -105,14 +110,15 @@ impl InternalPartitionCountRecorder {
 
     /// Brings the image and ZooKeeper up to date. Returns a future that ends when that is needed again.
     async fn look(&mut self) -> ZkResult<impl Future<Output = ()> + use<>> {
-        let znode = Znode::HashedPartitions(self.name.into());
-        let topic = Znode::Topic(self.name.into());
+        let znode = ZnodePath::HashedPartitions(self.name.into());
+        let topic = ZnodePath::Topic(self.name.into());
         let (topic, topic_changed) = self.zookeeper.watch(&topic).await?;
         let (kept, kept_changed) = self.zookeeper.watch(&znode).await?;
         let changed = async move {
             first_of(topic_changed, kept_changed).await;
         };
-        let Some(found) = InternalTopicZnodes::new(topic.as_ref(), kept.as_ref()) else {
+        let Some(found) = InternalTopicPartitionCountsInZk::new(topic.as_ref(), kept.as_ref())
+        else {
             return Ok(changed);
         };
         let before = self.created_by.replace(found.created_by);
@@ -159,7 +165,7 @@ mod tests {
     use super::*;
 
     async fn put_topic(zookeeper: &InMemoryZooKeeper, partitions: usize) {
-        let znode = Znode::Topic(CONSUMER_OFFSETS.into());
+        let znode = ZnodePath::Topic(CONSUMER_OFFSETS.into());
         let partitions: Vec<_> = (0..partitions).map(|it| format!(r#""{it}":[1]"#)).collect();
         let data = format!(r#"{{"partitions":{{{}}}}}"#, partitions.join(","));
         let version = zookeeper.read(&znode).await.unwrap().map(|it| it.version);
@@ -167,13 +173,13 @@ mod tests {
         zookeeper.write(vec![write]).await.unwrap();
     }
 
-    async fn start(zookeeper: &InMemoryZooKeeper) -> InternalPartitionCountRecorder {
+    async fn start(zookeeper: &InMemoryZooKeeper) -> InternalTopicPartitionCountWriter {
         let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("cluster")));
         read(zookeeper, &live).await.unwrap();
-        InternalPartitionCountRecorder::new(CONSUMER_OFFSETS, Arc::new(zookeeper.clone()), live)
+        InternalTopicPartitionCountWriter::new(CONSUMER_OFFSETS, Arc::new(zookeeper.clone()), live)
     }
 
-    async fn count(broker: &mut InternalPartitionCountRecorder) -> Option<usize> {
+    async fn count(broker: &mut InternalTopicPartitionCountWriter) -> Option<usize> {
         drop(broker.look().await.unwrap());
         broker.live.newest().hashed_partitions(CONSUMER_OFFSETS)
     }
@@ -200,14 +206,14 @@ mod tests {
             assert_eq!(count(&mut too_early).await, Some(2));
             assert_eq!(count(&mut start(&zookeeper).await).await, Some(2));
 
-            delete(Znode::Topic(CONSUMER_OFFSETS.into())).await;
+            delete(ZnodePath::Topic(CONSUMER_OFFSETS.into())).await;
             put_topic(&zookeeper, 4).await;
             assert_eq!(count(&mut running).await, Some(4));
             put_topic(&zookeeper, 5).await;
             assert_eq!(count(&mut running).await, Some(4));
             assert_eq!(count(&mut start(&zookeeper).await).await, Some(4));
 
-            delete(Znode::HashedPartitions(CONSUMER_OFFSETS.into())).await;
+            delete(ZnodePath::HashedPartitions(CONSUMER_OFFSETS.into())).await;
             assert_eq!(count(&mut running).await, Some(4));
             assert_eq!(count(&mut start(&zookeeper).await).await, Some(5));
         });

@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use controller::zookeeper::{IsrChangeNotification, NotificationKind, ZnodeContent};
+use controller::zookeeper::{IsrChangeNotification, ZkNotificationKind, ZnodeContent};
 
 use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkWriteOp, ZooKeeper};
+use super::zookeeper::{ZkWriteOp, ZooKeeperClient};
 use crate::inter_broker::controller_client::alter_partition::ControllerIsrChangeNotifier;
 
 /// Writes notifications in this session.
 pub fn notifier(session: Arc<ZkSession>) -> ControllerIsrChangeNotifier {
     ControllerIsrChangeNotifier(Box::new(move |partitions| {
         let content = IsrChangeNotification(partitions).to_bytes();
-        let notify = ZkWriteOp::Notify(NotificationKind::IsrChanges, content);
+        let notify = ZkWriteOp::Notify(ZkNotificationKind::IsrChanges, content);
         let written = session.write(vec![notify]);
         Box::pin(async move {
             if let Err(error) = written.await {

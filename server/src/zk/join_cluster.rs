@@ -8,47 +8,49 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::MetadataImage;
-use controller::zk_broker::{ControlRequestEpochFence, LastSeenZkState, ZkStateMismatch};
+use controller::zk_broker::{
+    ControlRequestEpochFence, LastSeenZkClusterAndCounter, WrongOrStaleZooKeeperError,
+};
 use controller::zookeeper::{
-    ActiveController, ControllerEpoch, MetadataChangeCount, ZkBrokerRegistration, Znode,
-    broker_record,
+    BrokerZkChangeCounter, ControllerEpoch, ControllerZnodeContent, ZkBrokerRegistration,
+    ZnodePath, broker_record,
 };
 use protocol::ids::{BrokerEpoch, BrokerId};
-use ring::event::{FirstFinished, first_of};
+use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
 
-use super::ZkServices;
+use super::ZkModeBrokerComponents;
 use super::acl_store::ZkAclStore;
 use super::cluster_and_broker_id;
 use super::control_requests::ControlRequestQueue;
 use super::controller::ControllerThreadHandle;
-use super::detect_wrong_zookeeper::{self, ADVICE, ZkConnectionVerifier};
-use super::directory_change_count::{self, DirectoryChangeCountTracker};
+use super::detect_wrong_zookeeper::{self, ADVICE, WrongOrStaleZkDetector};
+use super::directory_change_count::{self, LogDirMetadataChangeCounter};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::metadata_store::ZooKeeperStore;
-use super::offline_recovery::{self, ZkRecoveryError};
+use super::metadata_store::ZkMetadataStore;
+use super::offline_recovery::{self, ZkMetadataRebuildError};
 use super::registration::{self, BrokerRegistrationError};
-use super::zookeeper::dedicated_thread::DedicatedThread;
-use super::zookeeper::session::{ZkConnectError, ZkSession};
+use super::zookeeper::dedicated_thread::DedicatedNonShardThread;
+use super::zookeeper::session::{ZkSession, ZkStartupConnectError};
 use super::zookeeper::{
-    ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError, read_valid, retry_until_response,
+    ZkResult, ZkSessionId, ZooKeeperClient, ZooKeeperError, read_valid, retry_until_response,
 };
 use crate::config::{ServerConfig, ZooKeeperSettings};
-use crate::metadata::bootstrap_credentials::BootstrapCredentials;
+use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
-use crate::node::Node;
+use crate::node::SharedNodeState;
 
 /// Why the node cannot join the cluster.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JoinClusterError {
     #[error(transparent)]
-    Connect(#[from] ZkConnectError),
+    Connect(#[from] ZkStartupConnectError),
     #[error("the cluster's metadata cannot be read: {0}")]
     Metadata(#[from] ZooKeeperError),
     /// ZooKeeper is not the one that the log directories have seen.
     #[error("{0}. Nothing was changed. {ADVICE}")]
-    Mismatch(#[from] ZkStateMismatch),
+    Mismatch(#[from] WrongOrStaleZooKeeperError),
     /// Topics may be missing until all brokers have reported their logs.
     #[error(
         "ZooKeeper is being recovered, and has the logs of the brokers {0:?} so far: run `chiplog recover-zookeeper` \
@@ -56,11 +58,11 @@ pub enum JoinClusterError {
     )]
     Recovering(Vec<i32>),
     #[error(transparent)]
-    Recovery(#[from] ZkRecoveryError),
+    Recovery(#[from] ZkMetadataRebuildError),
     #[error(transparent)]
     Registration(#[from] BrokerRegistrationError),
     #[error("--add-scram: the credentials cannot be written to ZooKeeper: {0}")]
-    BootstrapCredentials(String),
+    BootstrapScramCredentials(String),
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.
@@ -70,24 +72,24 @@ pub enum JoinClusterError {
 
 /// The connection of a starting node to its cluster.
 pub struct StartupZkSession {
-    control: DedicatedThread,
+    control: DedicatedNonShardThread,
     session: Arc<ZkSession>,
     settings: ZooKeeperSettings,
     /// `None` until the first broker of a cluster has created it.
     cluster_id: Option<String>,
     /// What the log directories have seen of ZooKeeper.
-    last_seen: Option<LastSeenZkState>,
+    last_seen: Option<LastSeenZkClusterAndCounter>,
 }
 
 /// A broker that has registered in ZooKeeper: what the metadata shard needs to keep it registered.
-pub struct RegisteredZkBroker {
+pub struct OwnZkSessionAndRegistration {
     pub session: Arc<ZkSession>,
     /// The session in which the node is registered.
     pub registered_in: ZkSessionId,
     pub registration: ZkBrokerRegistration,
     pub live: Arc<LiveMetadataImage>,
     /// The checks of later connections to ZooKeeper.
-    pub verifier: Arc<ZkConnectionVerifier>,
+    pub verifier: Arc<WrongOrStaleZkDetector>,
     pub settings: ZooKeeperSettings,
     /// The thread that takes part in the controller's election.
     pub controller: Option<ControllerThreadHandle>,
@@ -99,9 +101,9 @@ impl StartupZkSession {
     /// Connects to ZooKeeper, and reads the id of the cluster. Writes nothing.
     pub fn begin(
         settings: &ZooKeeperSettings,
-        interface: ring::IoInterface,
+        interface: ring::KernelIoInterfaceKind,
     ) -> Result<StartupZkSession, JoinClusterError> {
-        let control = DedicatedThread::start("zookeeper", interface);
+        let control = DedicatedNonShardThread::start("zookeeper", interface);
         let control = control.map_err(|error| JoinClusterError::Thread(error.to_string()))?;
         let of_session = settings.clone();
         let (session, cluster_id) = run(&control, async move || {
@@ -127,7 +129,10 @@ impl StartupZkSession {
     }
 
     /// Rejects a ZooKeeper that is being recovered, or that is older than what the log directories have seen.
-    pub fn verify(&mut self, last_seen: Option<LastSeenZkState>) -> Result<(), JoinClusterError> {
+    pub fn verify(
+        &mut self,
+        last_seen: Option<LastSeenZkClusterAndCounter>,
+    ) -> Result<(), JoinClusterError> {
         self.last_seen.clone_from(&last_seen);
         self.with_session(async move |session| {
             let reported = async || offline_recovery::reported(session).await;
@@ -159,7 +164,7 @@ impl StartupZkSession {
             };
             let created = retry_until_response(create).await?;
             let own = known.unwrap_or_default();
-            Ok(created.ok_or(ZkStateMismatch::NoCluster { own })?)
+            Ok(created.ok_or(WrongOrStaleZooKeeperError::NoCluster { own })?)
         })?;
         self.cluster_id = Some(cluster_id.clone());
         Ok(cluster_id)
@@ -193,7 +198,7 @@ impl StartupZkSession {
     pub fn stored_count(
         &self,
         broker: BrokerId,
-    ) -> Result<Option<MetadataChangeCount>, JoinClusterError> {
+    ) -> Result<Option<BrokerZkChangeCounter>, JoinClusterError> {
         self.with_zookeeper(async move |it| directory_change_count::read(it, broker).await)
     }
 
@@ -215,16 +220,16 @@ impl StartupZkSession {
     pub fn add_bootstrap_credentials(
         &self,
         live: &Arc<LiveMetadataImage>,
-        credentials: &BootstrapCredentials,
+        credentials: &BootstrapScramCredentials,
     ) -> Result<(), JoinClusterError> {
-        let store = ZooKeeperStore::new(
+        let store = ZkMetadataStore::new(
             self.session.clone(),
             live.clone(),
             self.settings.requests_max,
         );
         let credentials = credentials.clone();
         run(&self.control, async move || {
-            let fail = JoinClusterError::BootstrapCredentials;
+            let fail = JoinClusterError::BootstrapScramCredentials;
             for _ in 0..DECISIONS_MAX {
                 let records = credentials.records(&store.image());
                 let written = match records.is_empty() {
@@ -249,17 +254,17 @@ impl StartupZkSession {
         &self,
         broker: BrokerId,
         live: Arc<LiveMetadataImage>,
-    ) -> Result<Arc<ZkConnectionVerifier>, JoinClusterError> {
+    ) -> Result<Arc<WrongOrStaleZkDetector>, JoinClusterError> {
         let (cluster_id, last_seen) = (self.known_cluster_id(), self.last_seen.clone());
         self.with_session(async move |session| {
             let read = async || detect_wrong_zookeeper::read_count(session, broker).await;
             let count = retry_until_response(read).await?;
-            let seen = LastSeenZkState {
+            let seen = LastSeenZkClusterAndCounter {
                 cluster_id,
                 broker,
                 count,
             };
-            let verifier = Arc::new(ZkConnectionVerifier::new(seen.clone(), live));
+            let verifier = Arc::new(WrongOrStaleZkDetector::new(seen.clone(), live));
             session.set_guard(verifier.clone());
             let seen = last_seen.unwrap_or(seen);
             check_last_seen(session, &seen).await?;
@@ -275,7 +280,7 @@ impl StartupZkSession {
     /// Runs a step of the start that needs ZooKeeper, and repeats it until ZooKeeper responds.
     pub(super) fn with_zookeeper<T: Send + 'static>(
         &self,
-        step: impl AsyncFn(&dyn ZooKeeper) -> ZkResult<T> + Send + 'static,
+        step: impl AsyncFn(&dyn ZooKeeperClient) -> ZkResult<T> + Send + 'static,
     ) -> Result<T, JoinClusterError> {
         self.with_session(async move |session| {
             Ok(retry_until_response(async || step(session).await).await?)
@@ -303,7 +308,8 @@ impl StartupZkSession {
         config: &ServerConfig,
         mut registration: ZkBrokerRegistration,
         live: Arc<LiveMetadataImage>,
-    ) -> Result<(RegisteredZkBroker, BrokerEpoch, Option<BrokerId>), JoinClusterError> {
+    ) -> Result<(OwnZkSessionAndRegistration, BrokerEpoch, Option<BrokerId>), JoinClusterError>
+    {
         let id = config.node_id;
         let verifier = self.guard(id, live.clone())?;
         let of_acls = config
@@ -349,7 +355,7 @@ impl StartupZkSession {
             epoch = epoch.0,
             "registered in ZooKeeper"
         );
-        let joined = RegisteredZkBroker {
+        let joined = OwnZkSessionAndRegistration {
             session: self.session,
             registered_in,
             registration,
@@ -382,12 +388,12 @@ impl StartupZkSession {
     }
 }
 
-impl RegisteredZkBroker {
+impl OwnZkSessionAndRegistration {
     /// Takes part in the controller's election from now on, unless the settings forbid it.
     pub fn stand_for_election(
         &mut self,
-        node: &Arc<Node>,
-        interface: ring::IoInterface,
+        node: &Arc<SharedNodeState>,
+        interface: ring::KernelIoInterfaceKind,
     ) -> Result<(), JoinClusterError> {
         if node.config.controller.is_enabled {
             let thread =
@@ -412,11 +418,11 @@ impl RegisteredZkBroker {
     }
 
     /// The state for the metadata shard.
-    pub fn broker_state(&self) -> Rc<ZkServices> {
-        Rc::new(ZkServices {
+    pub fn broker_state(&self) -> Rc<ZkModeBrokerComponents> {
+        Rc::new(ZkModeBrokerComponents {
             session: self.session.clone(),
             verifier: self.verifier.clone(),
-            stored_count: DirectoryChangeCountTracker::new(
+            stored_count: LogDirMetadataChangeCounter::new(
                 self.session.clone(),
                 self.verifier.clone(),
             ),
@@ -430,15 +436,15 @@ impl RegisteredZkBroker {
     }
 
     /// The store for changes of the cluster's metadata.
-    pub fn store(&self) -> ZooKeeperStore {
+    pub fn store(&self) -> ZkMetadataStore {
         let session = self.session.clone();
-        ZooKeeperStore::new(session, self.live.clone(), self.settings.requests_max)
+        ZkMetadataStore::new(session, self.live.clone(), self.settings.requests_max)
     }
 }
 
 async fn check_last_seen(
     session: &ZkSession,
-    seen: &LastSeenZkState,
+    seen: &LastSeenZkClusterAndCounter,
 ) -> Result<(), JoinClusterError> {
     let check = async || detect_wrong_zookeeper::check(session, seen).await;
     Ok(retry_until_response(check).await??)
@@ -446,8 +452,8 @@ async fn check_last_seen(
 
 /// The controller, if there is one, and the epoch of the last election.
 async fn read_controller(session: &ZkSession) -> ZkResult<(Option<BrokerId>, ControllerEpoch)> {
-    let active = read_valid::<ActiveController>(session, &Znode::Controller).await?;
-    let epoch = read_valid(session, &Znode::ControllerEpoch).await?;
+    let active = read_valid::<ControllerZnodeContent>(session, &ZnodePath::Controller).await?;
+    let epoch = read_valid(session, &ZnodePath::ControllerEpoch).await?;
     Ok((active.map(|it| it.broker), epoch.unwrap_or_default()))
 }
 
@@ -459,14 +465,16 @@ pub fn registration_timeout(settings: &ZooKeeperSettings) -> Duration {
 
 /// Runs a step on the control thread, unless the process receives a signal to stop first.
 fn run<T: Send + 'static>(
-    control: &DedicatedThread,
+    control: &DedicatedNonShardThread,
     step: impl AsyncFnOnce() -> Result<T, JoinClusterError> + Send + 'static,
 ) -> Result<T, JoinClusterError> {
     control.block_on(move || async move {
         match first_of(step(), ring::signal::terminated()).await {
-            FirstFinished::A(result) => result,
-            FirstFinished::B(Ok(signal)) => Err(JoinClusterError::Ended(signal)),
-            FirstFinished::B(Err(error)) => Err(JoinClusterError::Thread(error.to_string())),
+            FirstFinishedFutureOutput::A(result) => result,
+            FirstFinishedFutureOutput::B(Ok(signal)) => Err(JoinClusterError::Ended(signal)),
+            FirstFinishedFutureOutput::B(Err(error)) => {
+                Err(JoinClusterError::Thread(error.to_string()))
+            }
         }
     })
 }

@@ -9,18 +9,18 @@ use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 
-use controller::image::ImageReplayError;
+use controller::image::MetadataRecordReplayError;
 use controller::zk_broker::epoch_records;
 use controller::{MetadataImage, MetadataRecord};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 /// The newest image, shared by everything that changes it.
 pub struct LiveMetadataImage {
-    state: Mutex<LiveImageState>,
+    state: Mutex<LiveMetadataImageState>,
 }
 
 #[derive(Default)]
-struct LiveImageState {
+struct LiveMetadataImageState {
     newest: Arc<MetadataImage>,
     /// The epochs of all registered brokers, which the controller's requests do not have.
     broker_epochs: BTreeMap<BrokerId, BrokerEpoch>,
@@ -36,9 +36,9 @@ impl LiveMetadataImage {
     /// Begins with an image, usually the one that was read at startup.
     pub fn new(image: MetadataImage) -> LiveMetadataImage {
         LiveMetadataImage {
-            state: Mutex::new(LiveImageState {
+            state: Mutex::new(LiveMetadataImageState {
                 newest: Arc::new(image),
-                ..LiveImageState::default()
+                ..LiveMetadataImageState::default()
             }),
         }
     }
@@ -52,7 +52,7 @@ impl LiveMetadataImage {
     pub fn change(
         &self,
         decide: impl FnOnce(&MetadataImage) -> Vec<MetadataRecord>,
-    ) -> Result<(), ImageReplayError> {
+    ) -> Result<(), MetadataRecordReplayError> {
         let mut state = self.lock();
         let mut records = decide(&state.newest);
         add_epochs(&mut records, &state.broker_epochs);
@@ -126,7 +126,7 @@ impl LiveMetadataImage {
         .await
     }
 
-    fn lock(&self) -> MutexGuard<'_, LiveImageState> {
+    fn lock(&self) -> MutexGuard<'_, LiveMetadataImageState> {
         self.state.lock().expect("lock poisoned")
     }
 }
@@ -195,7 +195,10 @@ mod tests {
             topic_id: Uuid([9; 16]),
         };
         let failed = live.change(|_| vec![topic(3), MetadataRecord::RemoveTopic(unknown)]);
-        assert!(matches!(failed, Err(ImageReplayError::UnknownTopic(_))));
+        assert!(matches!(
+            failed,
+            Err(MetadataRecordReplayError::UnknownTopic(_))
+        ));
         assert!(Arc::ptr_eq(&before, &live.newest()));
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         assert_eq!(runtime.block_on(live.new_topics()), ["t1", "t2"]);

@@ -6,14 +6,14 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use controller::MetadataImage;
-use controller::zookeeper::{PartitionState, TopicAssignment, Znode, ZnodeContent};
+use controller::zookeeper::{PartitionState, TopicAssignment, ZnodeContent, ZnodePath};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, Uuid};
 
 use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
+use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient};
 
 /// The logs whose topic has another id in the image, unless one of its logs has that id.
 pub fn with_other_id(
@@ -53,14 +53,14 @@ impl StartupZkSession {
 
 /// Writes the id of a log into the znode of its topic, unless that may be a new topic of the same name.
 async fn restore_id(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     me: BrokerId,
     partition: &TopicPartition,
     id: Uuid,
 ) -> ZkResult<()> {
     let name = partition.topic.to_string();
-    let state = Znode::PartitionState(name.clone(), partition.partition);
-    let znode = Znode::Topic(name);
+    let state = ZnodePath::PartitionState(name.clone(), partition.partition);
+    let znode = ZnodePath::Topic(name);
     let (Some(stored), Some(state)) =
         (zookeeper.read(&znode).await?, zookeeper.read(&state).await?)
     else {
@@ -75,8 +75,8 @@ async fn restore_id(
     let found = topic.topic_id.replace(id);
     if found.is_some() {
         // A replica that is in sync with a new topic has no log of the former one.
-        let brokers = zookeeper.children(&Znode::Brokers).await?;
-        let runs = |other: &BrokerId| *other != me && brokers.contains(&Znode::Broker(*other));
+        let brokers = zookeeper.children(&ZnodePath::Brokers).await?;
+        let runs = |other: &BrokerId| *other != me && brokers.contains(&ZnodePath::Broker(*other));
         let was_edited = stored.version > 0;
         if !was_edited || !state.isr.contains(&me) || state.isr.iter().any(runs) {
             return Ok(());

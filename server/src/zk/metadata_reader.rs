@@ -12,8 +12,8 @@ use controller::record::RemoveTopicRecord;
 use controller::topic_config::topic_key;
 use controller::zk_broker::substitute_id;
 use controller::zookeeper::{
-    ConfigEntity, ConfigEntityGroup, EntityConfigs, InvalidZnode, InvalidZnodeContent,
-    ProducerIdBlock, TopicAssignment, ZkBrokerRegistration, Znode, broker_record,
+    ConfigEntity, ConfigEntityParentZnode, EntityConfigs, InvalidZnodeError, ProducerIdBlock,
+    TopicAssignment, ZkBrokerRegistration, ZnodeContentParseError, ZnodePath, broker_record,
     entities_with_settings, producer_ids_record, read, setting_records, topic_records,
 };
 use controller::{MetadataImage, MetadataRecord};
@@ -21,12 +21,12 @@ use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
 use super::live_image::LiveMetadataImage;
 use super::unreadable_settings;
-use super::zookeeper::{VersionedZnode, ZkResult, ZooKeeper, ZooKeeperError, read_all};
+use super::zookeeper::{VersionedZnode, ZkResult, ZooKeeperClient, ZooKeeperError, read_all};
 use crate::logging::repeated;
 
 /// Reads the metadata of a ZooKeeper cluster.
 pub struct ZkMetadataReader<'a> {
-    pub zookeeper: &'a dyn ZooKeeper,
+    pub zookeeper: &'a dyn ZooKeeperClient,
     /// The number of requests that may wait for a response.
     pub requests_max: usize,
     pub live: &'a LiveMetadataImage,
@@ -34,7 +34,7 @@ pub struct ZkMetadataReader<'a> {
 
 impl<'a> ZkMetadataReader<'a> {
     pub fn new(
-        zookeeper: &'a dyn ZooKeeper,
+        zookeeper: &'a dyn ZooKeeperClient,
         requests_max: usize,
         live: &'a LiveMetadataImage,
     ) -> Self {
@@ -48,20 +48,20 @@ impl<'a> ZkMetadataReader<'a> {
     /// Passes those of the znodes that exist to `take`.
     pub async fn read_each(
         &self,
-        znodes: Vec<Znode>,
-        take: impl FnMut(&Znode, VersionedZnode),
+        znodes: Vec<ZnodePath>,
+        take: impl FnMut(&ZnodePath, VersionedZnode),
     ) -> ZkResult<()> {
         read_all(self.zookeeper, self.requests_max, znodes, take).await
     }
 
     /// Reads everything. The live image must be empty.
     pub async fn read_all(&self) -> ZkResult<()> {
-        let brokers = self.zookeeper.children(&Znode::Brokers).await?;
-        let take = |znode: &Znode, stored| self.take_broker(znode, &stored);
+        let brokers = self.zookeeper.children(&ZnodePath::Brokers).await?;
+        let take = |znode: &ZnodePath, stored| self.take_broker(znode, &stored);
         self.read_each(brokers, take).await?;
-        let topics = self.zookeeper.children(&Znode::Topics).await?;
+        let topics = self.zookeeper.children(&ZnodePath::Topics).await?;
         let names = topics.into_iter().filter_map(|znode| match znode {
-            Znode::Topic(name) => Some(name),
+            ZnodePath::Topic(name) => Some(name),
             _ => None,
         });
         self.read_valid_topics(names).await?;
@@ -73,12 +73,12 @@ impl<'a> ZkMetadataReader<'a> {
     /// Reads topics. Partitions that the image has are not changed: the controller may have sent newer
     /// assignments. If one is not valid, that is the error after all others were read.
     pub async fn read_topics(&self, names: impl IntoIterator<Item = String>) -> ZkResult<()> {
-        let znodes = names.into_iter().map(Znode::Topic).collect();
+        let znodes = names.into_iter().map(ZnodePath::Topic).collect();
         let mut found = Vec::new();
-        let take = |znode: &Znode, stored| found.push((znode.clone(), stored));
+        let take = |znode: &ZnodePath, stored| found.push((znode.clone(), stored));
         self.read_each(znodes, take).await?;
         // Of two znodes with one id the later one is the copy.
-        found.sort_by_key(|(_, stored): &(Znode, VersionedZnode)| stored.created_by);
+        found.sort_by_key(|(_, stored): &(ZnodePath, VersionedZnode)| stored.created_by);
         let mut result = Ok(());
         for (znode, stored) in found {
             if let Err(error) = self.take_topic(&znode, &stored) {
@@ -103,8 +103,8 @@ impl<'a> ZkMetadataReader<'a> {
         }
     }
 
-    fn take_broker(&self, znode: &Znode, stored: &VersionedZnode) {
-        let Znode::Broker(id) = znode else { return };
+    fn take_broker(&self, znode: &ZnodePath, stored: &VersionedZnode) {
+        let ZnodePath::Broker(id) = znode else { return };
         self.change(|_| {
             let registration = read::<ZkBrokerRegistration>(znode, &stored.data)?;
             let epoch = BrokerEpoch(stored.created_by);
@@ -112,8 +112,12 @@ impl<'a> ZkMetadataReader<'a> {
         });
     }
 
-    fn take_topic(&self, znode: &Znode, stored: &VersionedZnode) -> Result<(), InvalidZnode> {
-        let Znode::Topic(name) = znode else {
+    fn take_topic(
+        &self,
+        znode: &ZnodePath,
+        stored: &VersionedZnode,
+    ) -> Result<(), InvalidZnodeError> {
+        let ZnodePath::Topic(name) = znode else {
             return Ok(());
         };
         let topic = read::<TopicAssignment>(znode, &stored.data)?;
@@ -121,9 +125,12 @@ impl<'a> ZkMetadataReader<'a> {
         if let Some(other) = self.live.newest().topic_by_id(id)
             && *other.name != **name
         {
-            return Err(InvalidZnode {
+            return Err(InvalidZnodeError {
                 znode: znode.clone(),
-                problem: InvalidZnodeContent(format!("it has the id of the topic {}", other.name)),
+                problem: ZnodeContentParseError(format!(
+                    "it has the id of the topic {}",
+                    other.name
+                )),
             });
         }
         self.change(|image| {
@@ -141,7 +148,7 @@ impl<'a> ZkMetadataReader<'a> {
 
     /// Reads the newest block of producer ids.
     pub async fn read_producer_ids(&self) -> ZkResult<()> {
-        let znode = Znode::ProducerIds;
+        let znode = ZnodePath::ProducerIds;
         if let Some(stored) = self.zookeeper.read(&znode).await? {
             self.change(|image| {
                 let newest = read::<Option<ProducerIdBlock>>(&znode, &stored.data)?;
@@ -154,11 +161,11 @@ impl<'a> ZkMetadataReader<'a> {
 
     pub async fn read_all_settings(&self) -> ZkResult<()> {
         let mut entities = Vec::new();
-        for group in ConfigEntityGroup::TOP {
+        for group in ConfigEntityParentZnode::TOP {
             entities.extend(self.entities(group).await?);
         }
         let users = entities.iter().filter_map(|entity| match entity {
-            ConfigEntity::User(user) => Some(ConfigEntityGroup::ClientsOf(user.clone())),
+            ConfigEntity::User(user) => Some(ConfigEntityParentZnode::ClientsOf(user.clone())),
             _ => None,
         });
         for clients in users.collect::<Vec<_>>() {
@@ -169,7 +176,7 @@ impl<'a> ZkMetadataReader<'a> {
 
     /// Reads the SCRAM credentials and the quotas of all users.
     pub async fn read_users(&self) -> ZkResult<()> {
-        let users = self.entities(ConfigEntityGroup::Users).await?;
+        let users = self.entities(ConfigEntityParentZnode::Users).await?;
         self.read_found_and_known(users, |it| matches!(it, ConfigEntity::User(_)))
             .await
     }
@@ -189,9 +196,11 @@ impl<'a> ZkMetadataReader<'a> {
     /// Reads the settings of these entities. One without a znode has none.
     pub async fn read_settings(&self, entities: Vec<ConfigEntity>) -> ZkResult<()> {
         let mut deleted: HashSet<_> = entities.iter().cloned().collect();
-        let znodes = entities.into_iter().map(Znode::Config).collect();
+        let znodes = entities.into_iter().map(ZnodePath::Config).collect();
         self.read_each(znodes, |znode, stored| {
-            let Znode::Config(entity) = znode else { return };
+            let ZnodePath::Config(entity) = znode else {
+                return;
+            };
             deleted.remove(entity);
             self.change(|image| {
                 let settings = match entity {
@@ -201,7 +210,7 @@ impl<'a> ZkMetadataReader<'a> {
                     _ => read::<EntityConfigs>(znode, &stored.data)?,
                 };
                 let records = setting_records(image, entity, &settings);
-                records.map_err(|problem| InvalidZnode {
+                records.map_err(|problem| InvalidZnodeError {
                     znode: znode.clone(),
                     problem,
                 })
@@ -221,12 +230,12 @@ impl<'a> ZkMetadataReader<'a> {
     /// earlier image.
     pub async fn forget_deleted_topics(&self, before: &MetadataImage) -> ZkResult<()> {
         let known: Vec<Uuid> = before.topics().map(|topic| topic.id).collect();
-        let existing = self.zookeeper.children(&Znode::Topics).await?;
-        let existing: HashSet<Znode> = existing.into_iter().collect();
+        let existing = self.zookeeper.children(&ZnodePath::Topics).await?;
+        let existing: HashSet<ZnodePath> = existing.into_iter().collect();
         self.change(|image| {
             let known = known.iter().filter_map(|id| image.topic_by_id(*id));
             let deleted =
-                known.filter(|topic| !existing.contains(&Znode::Topic(topic.name.to_string())));
+                known.filter(|topic| !existing.contains(&ZnodePath::Topic(topic.name.to_string())));
             let record = |topic: &Arc<TopicImage>| {
                 MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: topic.id })
             };
@@ -235,11 +244,11 @@ impl<'a> ZkMetadataReader<'a> {
         Ok(())
     }
 
-    async fn entities(&self, group: ConfigEntityGroup) -> ZkResult<Vec<ConfigEntity>> {
-        let parent = Znode::ConfigEntities(group);
+    async fn entities(&self, group: ConfigEntityParentZnode) -> ZkResult<Vec<ConfigEntity>> {
+        let parent = ZnodePath::ConfigEntities(group);
         let children = self.zookeeper.children(&parent).await?;
         let entities = children.into_iter().filter_map(|znode| match znode {
-            Znode::Config(entity) => Some(entity),
+            ZnodePath::Config(entity) => Some(entity),
             _ => None,
         });
         Ok(entities.collect())
@@ -247,7 +256,7 @@ impl<'a> ZkMetadataReader<'a> {
 
     fn change(
         &self,
-        decide: impl FnOnce(&MetadataImage) -> Result<Vec<MetadataRecord>, InvalidZnode>,
+        decide: impl FnOnce(&MetadataImage) -> Result<Vec<MetadataRecord>, InvalidZnodeError>,
     ) {
         let changed = self.live.change(|image| {
             decide(image).unwrap_or_else(|invalid| {
@@ -263,7 +272,7 @@ fn settings_of_logs(image: &MetadataImage, entity: &ConfigEntity, data: &[u8]) -
     let (settings, problem) = unreadable_settings::usable(image, entity, data);
     if let Some(problem) = problem {
         tracing::error!(
-            znode = %Znode::Config(entity.clone()),
+            znode = %ZnodePath::Config(entity.clone()),
             problem,
             "settings in ZooKeeper are not valid: set them again. Until then the limits of retention that \
              they may have had are taken as unlimited"
@@ -289,7 +298,7 @@ mod tests {
     use super::super::zookeeper::{ZkWriteOp, ZnodeCreateMode};
     use super::*;
 
-    async fn create(zookeeper: &InMemoryZooKeeper, znode: Znode, data: Vec<u8>) {
+    async fn create(zookeeper: &InMemoryZooKeeper, znode: ZnodePath, data: Vec<u8>) {
         let lifetime = ZnodeCreateMode::Persistent;
         let step = ZkWriteOp::Create {
             znode,
@@ -319,7 +328,7 @@ mod tests {
             };
             create(
                 &zookeeper,
-                Znode::Broker(BrokerId(1)),
+                ZnodePath::Broker(BrokerId(1)),
                 registration.to_bytes(),
             )
             .await;
@@ -332,13 +341,13 @@ mod tests {
                     topic_id: Some(Uuid([name.as_bytes()[0]; 16])),
                     partitions: vec![(PartitionIndex(0), replicas)],
                 };
-                create(&zookeeper, Znode::Topic(name.into()), topic.to_bytes()).await;
+                create(&zookeeper, ZnodePath::Topic(name.into()), topic.to_bytes()).await;
             }
             let block = ProducerIdBlock {
                 broker: BrokerId(1),
                 ids: 0..1000,
             };
-            create(&zookeeper, Znode::ProducerIds, block.to_bytes()).await;
+            create(&zookeeper, ZnodePath::ProducerIds, block.to_bytes()).await;
             let topic = ConfigEntity::Topic("a".into());
             let client = ConfigEntity::UserClient(Some("u".into()), None);
             let user = ConfigEntity::User(Some("u".into()));
@@ -347,7 +356,7 @@ mod tests {
                 (&user, Vec::new()),
                 (&client, settings("request_percentage", "5")),
             ] {
-                create(&zookeeper, Znode::Config(entity.clone()), data).await;
+                create(&zookeeper, ZnodePath::Config(entity.clone()), data).await;
             }
 
             let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
@@ -368,9 +377,19 @@ mod tests {
             assert_eq!(image.next_producer_id(), ProducerId(1000));
             assert_eq!(image.quotas().count(), 1);
 
-            create(&zookeeper, Znode::Topic("damaged".into()), b"x".to_vec()).await;
-            let original = zookeeper.read(&Znode::Topic("a".into())).await.unwrap();
-            create(&zookeeper, Znode::Topic("A".into()), original.unwrap().data).await;
+            create(
+                &zookeeper,
+                ZnodePath::Topic("damaged".into()),
+                b"x".to_vec(),
+            )
+            .await;
+            let original = zookeeper.read(&ZnodePath::Topic("a".into())).await.unwrap();
+            create(
+                &zookeeper,
+                ZnodePath::Topic("A".into()),
+                original.unwrap().data,
+            )
+            .await;
             reader.read_all().await.unwrap();
             assert_eq!(live.newest().topics().len(), 2);
             for (name, expected) in [("damaged", "a JSON object"), ("A", "id of the topic a")] {
@@ -379,7 +398,7 @@ mod tests {
                 assert!(rejected.contains(expected), "{rejected}");
             }
 
-            for znode in [Znode::Config(topic), Znode::Topic("b".into())] {
+            for znode in [ZnodePath::Config(topic), ZnodePath::Topic("b".into())] {
                 zookeeper
                     .write(vec![ZkWriteOp::Delete(znode)])
                     .await

@@ -11,7 +11,9 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zookeeper::{ConfigEntity, EntityConfigs, ZkMetadataWrites, Znode, ZnodeContent};
+use controller::zookeeper::{
+    ConfigEntity, EntityConfigs, ZkMetadataWrites, ZnodeContent, ZnodePath,
+};
 use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::log::Log;
 use protocol::error::ErrorCode;
@@ -19,7 +21,9 @@ use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{RETRY_AFTER, ZkWriteOp, ZooKeeper, ZooKeeperError, retry_until_response};
+use super::zookeeper::{
+    RETRY_AFTER, ZkWriteOp, ZooKeeperClient, ZooKeeperError, retry_until_response,
+};
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
 use plan::plan_writes;
 use write_tokens::token_changes;
@@ -30,21 +34,21 @@ const WITHIN: Duration = Duration::from_secs(15);
 const REFRESHED_TOGETHER_MAX: usize = 500;
 
 /// Writes decisions to ZooKeeper.
-pub struct ZooKeeperStore {
-    zookeeper: Arc<dyn ZooKeeper>,
+pub struct ZkMetadataStore {
+    zookeeper: Arc<dyn ZooKeeperClient>,
     live: Arc<LiveMetadataImage>,
     requests_max: usize,
     closed: Cell<bool>,
 }
 
-impl ZooKeeperStore {
+impl ZkMetadataStore {
     /// A store for the metadata in `live`, with up to `requests_max` requests at the same time.
     pub fn new(
-        zookeeper: Arc<dyn ZooKeeper>,
+        zookeeper: Arc<dyn ZooKeeperClient>,
         live: Arc<LiveMetadataImage>,
         requests_max: usize,
     ) -> Self {
-        ZooKeeperStore {
+        ZkMetadataStore {
             zookeeper,
             live,
             requests_max,
@@ -126,7 +130,7 @@ impl ZooKeeperStore {
     }
 
     /// ZooKeeper rejects it if the znode has children. An empty znode that stays has no effect.
-    async fn remove_if_empty(&self, znode: Znode) {
+    async fn remove_if_empty(&self, znode: ZnodePath) {
         if let Ok(Some(found)) = self.zookeeper.read(&znode).await
             && EntityConfigs::parse(&found.data).is_ok_and(|settings| settings.0.is_empty())
         {
@@ -152,7 +156,7 @@ impl ZooKeeperStore {
     }
 }
 
-impl MetadataStore for ZooKeeperStore {
+impl MetadataStore for ZkMetadataStore {
     fn image(&self) -> Arc<MetadataImage> {
         self.live.newest()
     }
@@ -215,7 +219,7 @@ impl MetadataStore for ZooKeeperStore {
 
 /// Retries a request without a response for as long as a client waits.
 pub(super) async fn with_retries<T>(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     attempt: impl AsyncFn() -> Result<T, ApiError>,
 ) -> Result<T, ApiError> {
     let repeating = async {
@@ -259,10 +263,10 @@ mod tests {
     use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
-    fn store() -> (InMemoryZooKeeper, ZooKeeperStore) {
+    fn store() -> (InMemoryZooKeeper, ZkMetadataStore) {
         let zookeeper = InMemoryZooKeeper::new();
         let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("cluster")));
-        let store = ZooKeeperStore::new(Arc::new(zookeeper.clone()), live, 10);
+        let store = ZkMetadataStore::new(Arc::new(zookeeper.clone()), live, 10);
         (zookeeper, store)
     }
 
@@ -351,7 +355,7 @@ mod tests {
             );
             let other = EntityConfigs(vec![("retention.ms".into(), "5".into())]);
             let theirs = ZkWriteOp::put(
-                Znode::Config(ConfigEntity::Topic("t".into())),
+                ZnodePath::Config(ConfigEntity::Topic("t".into())),
                 other.to_bytes(),
                 Some(0),
             );
@@ -373,7 +377,7 @@ mod tests {
                 assert_eq!(store.write(records).await, Ok(MetadataWriteOutcome::Stored));
             }
             assert_eq!(store.image().topic_overrides("t")["retention.ms"], "2");
-            let znode = Znode::Config(ConfigEntity::Topic("t".into()));
+            let znode = ZnodePath::Config(ConfigEntity::Topic("t".into()));
             let lost = ZkWriteOp::put(znode, Vec::new(), Some(0));
             assert!(!store.is_written(&[lost]).await, "another write was first");
         });
@@ -389,7 +393,8 @@ mod tests {
             );
             let topic = ConfigEntity::Topic("t".into());
             let other = EntityConfigs(vec![("retention.ms".into(), "5".into())]);
-            let theirs = ZkWriteOp::put(Znode::Config(topic.clone()), other.to_bytes(), Some(0));
+            let theirs =
+                ZkWriteOp::put(ZnodePath::Config(topic.clone()), other.to_bytes(), Some(0));
             zookeeper.write(vec![theirs]).await.unwrap();
             assert_eq!(store.refresh(&[topic]).await, Ok(()));
             assert_eq!(store.image().topic_overrides("t")["retention.ms"], "5");
@@ -481,7 +486,7 @@ mod tests {
             let stopped = standalone_bootstrap::advance(
                 BrokerId(1),
                 BrokerEpoch(1),
-                standalone_bootstrap::NodeLifecycleStage::Stopped,
+                standalone_bootstrap::RegisteredBrokerState::Stopped,
             );
             assert_eq!(
                 store.write(&[stopped]).await,

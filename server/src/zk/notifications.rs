@@ -4,10 +4,12 @@
 //! notification that was deleted unread is detected, also if it was the last one. The caller then reads everything,
 //! where Kafka keeps what is outdated.
 
-use controller::zookeeper::Znode;
+use controller::zookeeper::ZnodePath;
 use protocol::ids::TimestampMs;
 
-use super::zookeeper::{VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZooKeeper, read_all};
+use super::zookeeper::{
+    VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZooKeeperClient, read_all,
+};
 use crate::clock;
 use crate::logging::repeated;
 
@@ -18,7 +20,7 @@ const DELETED_TOGETHER_MAX: usize = 250;
 
 /// The position of a parent's notifications when they were listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NotificationPosition {
+pub struct ZkChangeNotificationCursor {
     pub session: ZkSessionId,
     /// The transaction that created the parent; 0 if it does not exist.
     pub parent_created_by: i64,
@@ -28,34 +30,34 @@ pub struct NotificationPosition {
 
 /// The notifications of one parent at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NotificationList {
-    pub parent: Znode,
+pub struct ZkChangeNotificationList {
+    pub parent: ZnodePath,
     /// Those that exist, in any order.
-    pub existing: Vec<Znode>,
-    pub position: NotificationPosition,
+    pub existing: Vec<ZnodePath>,
+    pub position: ZkChangeNotificationCursor,
 }
 
-impl NotificationPosition {
+impl ZkChangeNotificationCursor {
     /// The position after `listed` was read too. A list may be older than one that was read before it.
-    pub fn advanced_to(self, listed: NotificationPosition) -> NotificationPosition {
+    pub fn advanced_to(self, listed: ZkChangeNotificationCursor) -> ZkChangeNotificationCursor {
         match self.is_comparable(listed) && self.next > listed.next {
             true => self,
             false => listed,
         }
     }
 
-    fn is_comparable(self, other: NotificationPosition) -> bool {
+    fn is_comparable(self, other: ZkChangeNotificationCursor) -> bool {
         (self.session, self.parent_created_by) == (other.session, other.parent_created_by)
     }
 }
 
-impl NotificationList {
+impl ZkChangeNotificationList {
     /// Reads the notifications that were created since `seen`. Returns `None` if anything may have changed: in another
     /// session, or if one of them is gone or `parse` rejects it.
     pub async fn read_since<T>(
         &self,
-        seen: NotificationPosition,
-        zookeeper: &dyn ZooKeeper,
+        seen: ZkChangeNotificationCursor,
+        zookeeper: &dyn ZooKeeperClient,
         requests_max: usize,
         parse: impl Fn(&[u8]) -> Option<T>,
     ) -> ZkResult<Option<Vec<T>>> {
@@ -63,10 +65,10 @@ impl NotificationList {
             return Ok(None);
         }
         let created = seen.next..self.position.next;
-        let is_unseen = |znode: &&Znode| number(znode).is_some_and(|it| created.contains(&it));
+        let is_unseen = |znode: &&ZnodePath| number(znode).is_some_and(|it| created.contains(&it));
         let unseen = self.existing.iter().filter(is_unseen).cloned().collect();
         let mut changes = Vec::new();
-        let take = |_: &Znode, stored: VersionedZnode| changes.extend(parse(&stored.data));
+        let take = |_: &ZnodePath, stored: VersionedZnode| changes.extend(parse(&stored.data));
         read_all(zookeeper, requests_max, unseen, take).await?;
         if changes.len() == created.len() {
             return Ok(Some(changes));
@@ -82,7 +84,11 @@ impl NotificationList {
     }
 
     /// Deletes some of the oldest notifications if they have expired. That ends the caller's watch, so the others follow.
-    pub async fn delete_old(self, zookeeper: &dyn ZooKeeper, requests_max: usize) -> ZkResult<()> {
+    pub async fn delete_old(
+        self,
+        zookeeper: &dyn ZooKeeperClient,
+        requests_max: usize,
+    ) -> ZkResult<()> {
         let mut oldest = self.existing;
         oldest.sort_unstable_by_key(number);
         oldest.truncate(DELETED_TOGETHER_MAX);
@@ -95,7 +101,7 @@ impl NotificationList {
             return Ok(());
         }
         let mut steps = Vec::new();
-        let take = |znode: &Znode, stored: VersionedZnode| {
+        let take = |znode: &ZnodePath, stored: VersionedZnode| {
             if is_old(&stored, now) {
                 steps.push(ZkWriteOp::Delete(znode.clone()));
             }
@@ -113,21 +119,21 @@ fn is_old(notification: &VersionedZnode, now: TimestampMs) -> bool {
     now.0 - notification.created_at.0 > AGE_MAX_MS
 }
 
-fn number(notification: &Znode) -> Option<i32> {
+fn number(notification: &ZnodePath) -> Option<i32> {
     match notification {
-        Znode::Notification(_, number) => Some(*number),
+        ZnodePath::Notification(_, number) => Some(*number),
         _ => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use controller::zookeeper::NotificationKind;
+    use controller::zookeeper::ZkNotificationKind;
 
     use super::*;
     use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
-    const KIND: NotificationKind = NotificationKind::ConfigChanges;
+    const KIND: ZkNotificationKind = ZkNotificationKind::ConfigChanges;
 
     #[test]
     fn any_notification_that_cannot_be_read_is_detected() {
@@ -142,16 +148,17 @@ mod tests {
                 ("", &[], None),
             ] {
                 let zookeeper = InMemoryZooKeeper::new();
-                let parent = Znode::Notifications(KIND);
+                let parent = ZnodePath::Notifications(KIND);
                 let notify = |text: &str| ZkWriteOp::Notify(KIND, text.into());
                 zookeeper.write(vec![notify("a")]).await.unwrap();
                 let before = zookeeper.notifications(&parent).await.unwrap();
-                let delete = |number: &i32| ZkWriteOp::Delete(Znode::Notification(KIND, *number));
+                let delete =
+                    |number: &i32| ZkWriteOp::Delete(ZnodePath::Notification(KIND, *number));
                 let mut steps = vec![notify("b"), notify(last)];
                 steps.extend(deleted.iter().map(delete));
                 zookeeper.write(steps).await.unwrap();
                 let after = zookeeper.notifications(&parent).await.unwrap();
-                let read = async |list: &NotificationList, seen| {
+                let read = async |list: &ZkChangeNotificationList, seen| {
                     let read = list.read_since(seen, &zookeeper, 2, |data| data.first().copied());
                     read.await.unwrap()
                 };

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zookeeper::{LogDirFailureNotification, NotificationKind, ZnodeContent};
+use controller::zookeeper::{LogDirFailureNotification, ZkNotificationKind, ZnodeContent};
 use protocol::ids::BrokerId;
 
-use super::zookeeper::{ZkWriteOp, ZooKeeper};
+use super::zookeeper::{ZkWriteOp, ZooKeeperClient};
 use crate::partition::offline::OfflinePartitions;
 use crate::shard::Shard;
 
@@ -17,7 +17,7 @@ use crate::shard::Shard;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Notifies the controller until the node stops.
-pub async fn report_forever(shard: Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>) {
+pub async fn report_forever(shard: Rc<Shard>, zookeeper: Arc<dyn ZooKeeperClient>) {
     let mut reported = 0;
     while !shard.is_stopping() {
         ring::timer::sleep(INTERVAL).await;
@@ -31,7 +31,7 @@ pub async fn report_forever(shard: Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>) {
 async fn report(
     me: BrokerId,
     offline: &OfflinePartitions,
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     reported: &mut u64,
 ) {
     let changes = offline.changes();
@@ -39,7 +39,7 @@ async fn report(
         return;
     }
     let notification = LogDirFailureNotification(me).to_bytes();
-    let step = ZkWriteOp::Notify(NotificationKind::LogDirFailures, notification);
+    let step = ZkWriteOp::Notify(ZkNotificationKind::LogDirFailures, notification);
     match zookeeper.write(vec![step]).await {
         Ok(_) => {
             tracing::info!(
@@ -60,7 +60,7 @@ mod tests {
     use protocol::ids::{PartitionIndex, Uuid};
 
     use super::*;
-    use crate::partition::PartitionKey;
+    use crate::partition::TopicIdAndPartitionIndex;
     use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
     #[test]
@@ -68,7 +68,7 @@ mod tests {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
             let (offline, zookeeper) = (OfflinePartitions::default(), InMemoryZooKeeper::new());
-            let key = PartitionKey {
+            let key = TopicIdAndPartitionIndex {
                 topic_id: Uuid([7; 16]),
                 partition: PartitionIndex(0),
             };

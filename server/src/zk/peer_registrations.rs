@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use controller::zookeeper::{LogConditions, ZkBrokerRegistration, Znode, read};
+use controller::zookeeper::{BrokerLogDataLossStatuses, ZkBrokerRegistration, ZnodePath, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::metadata_reader::ZkMetadataReader;
@@ -16,13 +16,13 @@ pub async fn take(
     reader: &ZkMetadataReader<'_>,
     me: BrokerId,
     rack: Option<&str>,
-    logs: LogConditions,
-    znodes: Vec<Znode>,
+    logs: BrokerLogDataLossStatuses,
+    znodes: Vec<ZnodePath>,
 ) -> ZkResult<Option<BrokerEpoch>> {
     let mut registered = BTreeMap::new();
     let mut epochs = BTreeMap::new();
-    let take = |znode: &Znode, stored: VersionedZnode| {
-        let Znode::Broker(id) = znode else { return };
+    let take = |znode: &ZnodePath, stored: VersionedZnode| {
+        let ZnodePath::Broker(id) = znode else { return };
         epochs.insert(*id, BrokerEpoch(stored.created_by));
         // One that cannot be read is the problem of its broker.
         if let Ok(registration) = read::<ZkBrokerRegistration>(znode, &stored.data) {
@@ -58,7 +58,7 @@ mod tests {
 
     use super::super::live_image::LiveMetadataImage;
     use super::super::zookeeper::in_memory::InMemoryZooKeeper;
-    use super::super::zookeeper::{ZkWriteOp, ZooKeeper};
+    use super::super::zookeeper::{ZkWriteOp, ZooKeeperClient};
     use super::*;
 
     const ME: BrokerId = BrokerId(1);
@@ -89,7 +89,7 @@ mod tests {
             };
             let registration_timeout = std::time::Duration::ZERO;
             let register = async |id, rack| {
-                let znode = Znode::Broker(id);
+                let znode = ZnodePath::Broker(id);
                 let _ = zookeeper.write(vec![ZkWriteOp::Delete(znode)]).await;
                 let registration = with_rack(rack);
                 super::super::registration::register(
@@ -103,11 +103,15 @@ mod tests {
                 .unwrap()
             };
             let take = async || {
-                let znodes = zookeeper.children(&Znode::Brokers).await.unwrap();
+                let znodes = zookeeper.children(&ZnodePath::Brokers).await.unwrap();
                 let epoch = take(&reader, ME, Some("a"), Default::default(), znodes)
                     .await
                     .unwrap();
-                let stored = zookeeper.read(&Znode::Broker(ME)).await.unwrap().unwrap();
+                let stored = zookeeper
+                    .read(&ZnodePath::Broker(ME))
+                    .await
+                    .unwrap()
+                    .unwrap();
                 assert_eq!(epoch, Some(BrokerEpoch(stored.created_by)));
                 (
                     ZkBrokerRegistration::parse(&stored.data).unwrap().rack,

@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use controller::image::AdvertisedEndpoint;
-use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent};
+use controller::zookeeper::{ZkBrokerRegistration, ZnodeContent, ZnodePath};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::zookeeper::{
     RETRY_AFTER, VersionedZnode, ZkRejectionReason, ZkResult, ZkSessionId, ZkWriteOp,
-    ZnodeCreateMode, ZooKeeper, ZooKeeperError, read_all,
+    ZnodeCreateMode, ZooKeeperClient, ZooKeeperError, read_all,
 };
 
 /// Why the node is not registered.
@@ -61,17 +61,19 @@ pub enum BrokerRegistrationError {
 /// have: Kafka creates no topics while only some brokers have a rack. `listener` is the name of the
 /// listener that the brokers use among themselves.
 pub async fn fit(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
     listener: &str,
     registration: &mut ZkBrokerRegistration,
 ) -> Result<(), BrokerRegistrationError> {
     let mut others = Vec::new();
-    let mut znodes = zookeeper.children(&Znode::Brokers).await?;
-    znodes.retain(|znode| *znode != Znode::Broker(id));
+    let mut znodes = zookeeper.children(&ZnodePath::Brokers).await?;
+    znodes.retain(|znode| *znode != ZnodePath::Broker(id));
     read_all(zookeeper, 1, znodes, |znode, stored| {
         // One that cannot be read is the problem of its broker.
-        if let (Znode::Broker(id), Ok(other)) = (znode, ZkBrokerRegistration::parse(&stored.data)) {
+        if let (ZnodePath::Broker(id), Ok(other)) =
+            (znode, ZkBrokerRegistration::parse(&stored.data))
+        {
             others.push((*id, other));
         }
     })
@@ -131,11 +133,11 @@ pub fn fitting_rack<'a>(
 /// Replaces this broker's registration by one with a new epoch: the controller takes a changed rack only from
 /// a broker that has just registered.
 pub async fn replace(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
     registration: &ZkBrokerRegistration,
 ) -> ZkResult<BrokerEpoch> {
-    let mut steps = vec![ZkWriteOp::Delete(Znode::Broker(id))];
+    let mut steps = vec![ZkWriteOp::Delete(ZnodePath::Broker(id))];
     steps.extend(creation(id, registration));
     let replaced = zookeeper.write(steps).await?;
     Ok(BrokerEpoch(replaced[0].created_by))
@@ -143,7 +145,7 @@ pub async fn replace(
 
 /// Creating a znode does not always return the transaction, but replacing it does.
 fn creation(id: BrokerId, registration: &ZkBrokerRegistration) -> [ZkWriteOp; 2] {
-    let znode = Znode::Broker(id);
+    let znode = ZnodePath::Broker(id);
     let create = ZkWriteOp::Create {
         znode: znode.clone(),
         data: Vec::new(),
@@ -167,13 +169,13 @@ fn common_listeners(brokers: &[(BrokerId, ZkBrokerRegistration)]) -> impl Iterat
 /// Registers the node, and returns its epoch. `former` is the session with which this process was
 /// registered before. Waits up to `registration_timeout` for the registration of an earlier process to end.
 pub async fn register(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
     registration: &ZkBrokerRegistration,
     former: Option<ZkSessionId>,
     registration_timeout: Duration,
 ) -> Result<BrokerEpoch, BrokerRegistrationError> {
-    let znode = Znode::Broker(id);
+    let znode = ZnodePath::Broker(id);
     let began = ring::timer::now();
     let mut has_waited = false;
     loop {
@@ -223,12 +225,12 @@ pub async fn register(
 
 /// Waits up to `registration_timeout` until no process is registered with the id.
 pub async fn wait_until_free(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
     registration_timeout: Duration,
 ) -> Result<(), BrokerRegistrationError> {
     let began = ring::timer::now();
-    while let (Some(found), changed) = zookeeper.watch(&Znode::Broker(id)).await? {
+    while let (Some(found), changed) = zookeeper.watch(&ZnodePath::Broker(id)).await? {
         tracing::info!(
             broker = id.0,
             registered = addresses(&found),
@@ -324,7 +326,11 @@ mod tests {
                 .await
                 .unwrap();
             assert!(next > first);
-            let stored = zookeeper.read(&Znode::Broker(ID)).await.unwrap().unwrap();
+            let stored = zookeeper
+                .read(&ZnodePath::Broker(ID))
+                .await
+                .unwrap()
+                .unwrap();
             assert_eq!(
                 ZkBrokerRegistration::parse(&stored.data),
                 Ok(registration(1, None))

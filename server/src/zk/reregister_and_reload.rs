@@ -11,23 +11,23 @@ use std::time::Duration;
 
 use controller::MetadataImage;
 use controller::zookeeper::{
-    ConfigChangeNotification, ConfigEntity, LogCondition, LogConditions, NotificationKind,
-    ZkBrokerRegistration, Znode, ZnodeContent,
+    BrokerLogDataLossStatuses, ConfigChangeNotification, ConfigEntity, ReplicaLogDataLossStatus,
+    ZkBrokerRegistration, ZkNotificationKind, ZnodeContent, ZnodePath,
 };
-use ring::event::{FirstFinished, first_of};
+use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use super::change_count::{count_forever, follow_producer_ids};
 use super::control_requests::ControlRequestQueue;
 use super::controller::report_no_controller;
 use super::detect_wrong_zookeeper::watch_cluster_id;
-use super::join_cluster::{RegisteredZkBroker, registration_timeout};
+use super::join_cluster::{OwnZkSessionAndRegistration, registration_timeout};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::notifications::{NotificationList, NotificationPosition};
+use super::notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
 use super::registration::{BrokerRegistrationError, register, replace};
 use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeper};
-use super::{PAUSE_AFTER_ERROR, ZkServices, offline_replicas, peer_registrations};
+use super::zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeperClient};
+use super::{PAUSE_AFTER_ERROR, ZkModeBrokerComponents, offline_replicas, peer_registrations};
 use crate::clock;
 use crate::config::ZooKeeperSettings;
 use crate::metadata::publish::publish;
@@ -39,24 +39,24 @@ use crate::shard::Shard;
 const KNOWN_WITHIN: Duration = Duration::from_secs(30);
 
 /// Keeps this broker registered and follows changes in ZooKeeper, on the metadata shard.
-pub struct ZkClusterWatcher {
+pub struct ZkReregisterAndReloadTask {
     session: Arc<ZkSession>,
     registration: ZkBrokerRegistration,
     live: Arc<LiveMetadataImage>,
     settings: ZooKeeperSettings,
-    broker: Rc<ZkServices>,
+    broker: Rc<ZkModeBrokerComponents>,
 }
 
 /// Stays in the cluster until the node stops.
-pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
-    let broker = shard.metadata_service::<Rc<ZkServices>>();
+pub async fn watch_cluster(shard: Rc<Shard>, joined: OwnZkSessionAndRegistration) {
+    let broker = shard.metadata_service::<Rc<ZkModeBrokerComponents>>();
     let mut registered_in = joined.registered_in;
     let of_reports = joined.session.clone();
     ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
     ring::spawn(report_no_controller::warn_forever(joined.session.clone()));
     super::internal_partition_count::follow(&shard, joined.session.clone(), &joined.live);
     super::acl_store::follow_acls(&shard);
-    let watcher = Rc::new(ZkClusterWatcher {
+    let watcher = Rc::new(ZkReregisterAndReloadTask {
         session: joined.session,
         registration: joined.registration,
         live: joined.live,
@@ -96,7 +96,7 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
     }
 }
 
-impl ZkClusterWatcher {
+impl ZkReregisterAndReloadTask {
     async fn register_again(
         &self,
         shard: &Shard,
@@ -104,7 +104,9 @@ impl ZkClusterWatcher {
     ) -> Result<(), BrokerRegistrationError> {
         let member = member_of(shard);
         if self.broker.stored_count.is_resumed_copy().await? {
-            member.on_logs_assessed(LogConditions::all(LogCondition::Incomplete));
+            member.on_logs_assessed(BrokerLogDataLossStatuses::all(
+                ReplicaLogDataLossStatus::Incomplete,
+            ));
         }
         let registration = renewed(member, self.registration.clone());
         let id = shard.node.broker_id;
@@ -124,7 +126,7 @@ impl ZkClusterWatcher {
             let revoked = member.epoch();
             while member.epoch() == revoked {
                 // If the session has expired, `watcher` registers the broker.
-                if let Ok(Some(found)) = self.session.read(&Znode::Broker(id)).await
+                if let Ok(Some(found)) = self.session.read(&ZnodePath::Broker(id)).await
                     && found.owner == Some(self.session.session())
                     && found.created_by == revoked.0
                     && let Ok(registered) = ZkBrokerRegistration::parse(&found.data)
@@ -148,7 +150,7 @@ impl ZkClusterWatcher {
         before: &MetadataImage,
     ) -> ZkResult<()> {
         let mut registrations = self.take_registrations(shard).await?;
-        let notifications = Znode::Notifications(NotificationKind::ConfigChanges);
+        let notifications = ZnodePath::Notifications(ZkNotificationKind::ConfigChanges);
         let (found, mut changed) = self.session.watch_notifications(&notifications).await?;
         let mut seen = found.position;
         // What was changed before the watch was set does not end it.
@@ -165,10 +167,10 @@ impl ZkClusterWatcher {
             let watched = first_of(&mut changed, &mut registrations);
             let next = first_of(watched, self.live.new_topics());
             match ring::timer::timeout(wait, next).await {
-                Ok(FirstFinished::A(FirstFinished::B(()))) => {
+                Ok(FirstFinishedFutureOutput::A(FirstFinishedFutureOutput::B(()))) => {
                     registrations = self.take_registrations(shard).await?;
                 }
-                Ok(FirstFinished::A(FirstFinished::A(()))) => {
+                Ok(FirstFinishedFutureOutput::A(FirstFinishedFutureOutput::A(()))) => {
                     let (found, next) = self.session.watch_notifications(&notifications).await?;
                     changed = next;
                     self.read_changed_settings(&found, seen).await?;
@@ -178,7 +180,7 @@ impl ZkClusterWatcher {
                         .delete_old(&*self.session, self.settings.requests_max)
                         .await?;
                 }
-                Ok(FirstFinished::B(topics)) => {
+                Ok(FirstFinishedFutureOutput::B(topics)) => {
                     let entities = topics.into_iter().map(ConfigEntity::Topic);
                     self.reader().read_settings(entities.collect()).await?;
                 }
@@ -193,7 +195,7 @@ impl ZkClusterWatcher {
 
     /// Takes the registrations of all brokers. Returns a future that ends when brokers come or go.
     async fn take_registrations(&self, shard: &Shard) -> ZkResult<ZnodeChangeFuture> {
-        let (found, changed) = self.session.watch_children(&Znode::Brokers).await?;
+        let (found, changed) = self.session.watch_children(&ZnodePath::Brokers).await?;
         let (me, rack) = (shard.node.broker_id, shard.config.rack.as_deref());
         let member = member_of(shard);
         let logs = member.unreported_logs();
@@ -210,8 +212,8 @@ impl ZkClusterWatcher {
     /// Reads the settings that the notifications since `seen` name.
     async fn read_changed_settings(
         &self,
-        found: &NotificationList,
-        seen: NotificationPosition,
+        found: &ZkChangeNotificationList,
+        seen: ZkChangeNotificationCursor,
     ) -> ZkResult<()> {
         let parse = |data: &[u8]| Some(ConfigChangeNotification::parse(data).ok()?.0);
         let requests_max = self.settings.requests_max;

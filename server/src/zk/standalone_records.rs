@@ -7,16 +7,16 @@
 
 use std::collections::HashSet;
 
-use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};
+use controller::zookeeper::{PartitionState, ZnodeContent, ZnodePath, read};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, LeaderEpoch};
 
 use super::join_cluster::{JoinClusterError, StartupZkSession};
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 
 /// Whether a log keeps the records that it received on a standalone node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StandaloneRecordsDecision {
+pub enum KeepOrDiscardStandaloneRecords {
     /// It is the partition's now, and this epoch is newer than those of all records anywhere.
     Keep(LeaderEpoch),
     /// Other replicas have the partition's records.
@@ -31,9 +31,9 @@ impl StartupZkSession {
         &self,
         me: BrokerId,
         logs: Vec<(TopicPartition, LeaderEpoch)>,
-    ) -> Result<Vec<StandaloneRecordsDecision>, JoinClusterError> {
+    ) -> Result<Vec<KeepOrDiscardStandaloneRecords>, JoinClusterError> {
         self.with_zookeeper(async move |zookeeper| {
-            let brokers = zookeeper.children(&Znode::Brokers).await?;
+            let brokers = zookeeper.children(&ZnodePath::Brokers).await?;
             let brokers = brokers.into_iter().collect();
             let mut verdicts = Vec::new();
             for (partition, latest) in &logs {
@@ -45,21 +45,21 @@ impl StartupZkSession {
 }
 
 async fn decide(
-    zookeeper: &dyn ZooKeeper,
-    brokers: &HashSet<Znode>,
+    zookeeper: &dyn ZooKeeperClient,
+    brokers: &HashSet<ZnodePath>,
     me: BrokerId,
     partition: &TopicPartition,
     latest: LeaderEpoch,
-) -> ZkResult<StandaloneRecordsDecision> {
-    let znode = Znode::PartitionState(partition.topic.to_string(), partition.partition);
+) -> ZkResult<KeepOrDiscardStandaloneRecords> {
+    let znode = ZnodePath::PartitionState(partition.topic.to_string(), partition.partition);
     loop {
         let Some(stored) = zookeeper.read(&znode).await? else {
-            return Ok(StandaloneRecordsDecision::Unknown);
+            return Ok(KeepOrDiscardStandaloneRecords::Unknown);
         };
         let state = read::<PartitionState>(&znode, &stored.data)?;
-        let is_registered = |id| brokers.contains(&Znode::Broker(id));
+        let is_registered = |id| brokers.contains(&ZnodePath::Broker(id));
         let Some((verdict, next)) = next_state(&state, me, latest, is_registered) else {
-            return Ok(StandaloneRecordsDecision::Discard);
+            return Ok(KeepOrDiscardStandaloneRecords::Discard);
         };
         let step = ZkWriteOp::put(znode.clone(), next.to_bytes(), Some(stored.version));
         match zookeeper.write(vec![step]).await {
@@ -76,7 +76,7 @@ fn next_state(
     me: BrokerId,
     latest: LeaderEpoch,
     is_registered: impl Fn(BrokerId) -> bool,
-) -> Option<(StandaloneRecordsDecision, PartitionState)> {
+) -> Option<(KeepOrDiscardStandaloneRecords, PartitionState)> {
     if !now.isr.contains(&me) {
         return None;
     }
@@ -86,7 +86,7 @@ fn next_state(
     if next.isr.iter().any(|id| is_registered(*id)) {
         next.leader = now.leader.filter(|leader| *leader != me);
         next.leader_epoch = now.leader_epoch.next();
-        return Some((StandaloneRecordsDecision::Discard, next));
+        return Some((KeepOrDiscardStandaloneRecords::Discard, next));
     }
     let next = PartitionState {
         leader: None,
@@ -96,7 +96,10 @@ fn next_state(
         unclean: Vec::new(),
         ..next
     };
-    Some((StandaloneRecordsDecision::Keep(next.leader_epoch), next))
+    Some((
+        KeepOrDiscardStandaloneRecords::Keep(next.leader_epoch),
+        next,
+    ))
 }
 
 #[cfg(test)]
@@ -111,10 +114,10 @@ mod tests {
             );
             PartitionState::parse(json.as_bytes()).unwrap()
         };
-        let give_up = StandaloneRecordsDecision::Discard;
+        let give_up = KeepOrDiscardStandaloneRecords::Discard;
         let keep = |epoch| {
             Some((
-                StandaloneRecordsDecision::Keep(LeaderEpoch(epoch)),
+                KeepOrDiscardStandaloneRecords::Keep(LeaderEpoch(epoch)),
                 state(-1, epoch, "[1]"),
             ))
         };

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use controller::image::AdvertisedEndpoint;
-use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent, read};
+use controller::zookeeper::{ZkBrokerRegistration, ZnodeContent, ZnodePath, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use super::ZkServices;
-use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
+use super::ZkModeBrokerComponents;
+use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -16,15 +16,15 @@ use crate::shard::Shard;
 const WITHIN: Duration = Duration::from_secs(5);
 
 /// The endpoints of a broker that differ from those of its start.
-pub struct ChangedEndpoints {
+pub struct ReconfiguredAdvertisedEndpoints {
     endpoints: Vec<AdvertisedEndpoint>,
     /// The registration that has them.
     registered_in: Option<BrokerEpoch>,
 }
 
-impl ChangedEndpoints {
-    pub fn new(endpoints: Vec<AdvertisedEndpoint>) -> ChangedEndpoints {
-        ChangedEndpoints {
+impl ReconfiguredAdvertisedEndpoints {
+    pub fn new(endpoints: Vec<AdvertisedEndpoint>) -> ReconfiguredAdvertisedEndpoints {
+        ReconfiguredAdvertisedEndpoints {
             endpoints,
             registered_in: None,
         }
@@ -37,7 +37,7 @@ impl ChangedEndpoints {
         if self.registered_in == Some(epoch) {
             return;
         }
-        let Some(broker) = ZkServices::of(shard) else {
+        let Some(broker) = ZkModeBrokerComponents::of(shard) else {
             return;
         };
         let replaced = replace(&*broker.session, shard.node.broker_id, &self.endpoints);
@@ -62,11 +62,11 @@ impl ChangedEndpoints {
 
 /// Returns the epoch of the registration; `None` if this session has none.
 async fn replace(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     id: BrokerId,
     endpoints: &[AdvertisedEndpoint],
 ) -> ZkResult<Option<BrokerEpoch>> {
-    let znode = Znode::Broker(id);
+    let znode = ZnodePath::Broker(id);
     let stored = zookeeper.read(&znode).await?;
     let Some(stored) = stored.filter(|it| it.owner == Some(zookeeper.session())) else {
         return Ok(None);

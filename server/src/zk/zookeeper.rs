@@ -1,4 +1,4 @@
-//! ZooKeeper as the node uses it: [`ZooKeeper`] has the operations, [`session`] carries them out,
+//! ZooKeeper as the node uses it: [`ZooKeeperClient`] has the operations, [`session`] carries them out,
 //! `security` has what encryption and access need, and tests have a server in memory.
 //!
 //! A session has one `connection` at a time, which `address_selection` finds among the addresses of the
@@ -25,10 +25,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use controller::zookeeper::{InvalidZnode, NotificationKind, Znode, ZnodeContent};
+use controller::zookeeper::{InvalidZnodeError, ZkNotificationKind, ZnodeContent, ZnodePath};
 use protocol::ids::TimestampMs;
 
-use super::notifications::NotificationList;
+use super::notifications::ZkChangeNotificationList;
 
 /// The largest size of a write. ZooKeeper closes the connection on requests of 1 MiB.
 pub const WRITE_BYTES_MAX: usize = 1_000_000;
@@ -58,7 +58,7 @@ pub enum ZooKeeperError {
     Unknown(String),
     /// The content of a znode cannot be understood.
     #[error(transparent)]
-    Invalid(#[from] InvalidZnode),
+    Invalid(#[from] InvalidZnodeError),
 }
 
 /// Why ZooKeeper rejected an operation.
@@ -106,27 +106,27 @@ pub struct VersionedZnode {
 pub enum ZkWriteOp {
     /// Creates a znode. Its parent must exist.
     Create {
-        znode: Znode,
+        znode: ZnodePath,
         data: Vec<u8>,
         lifetime: ZnodeCreateMode,
     },
     Replace {
-        znode: Znode,
+        znode: ZnodePath,
         data: Vec<u8>,
         /// The version that is replaced; `None` is any.
         version: Option<i32>,
     },
     /// Deletes a znode without children.
-    Delete(Znode),
+    Delete(ZnodePath),
     /// Changes nothing, and is rejected unless the znode has this version.
-    Check(Znode, i32),
+    Check(ZnodePath, i32),
     /// Creates a notification, whose number ZooKeeper chooses.
-    Notify(NotificationKind, Vec<u8>),
+    Notify(ZkNotificationKind, Vec<u8>),
 }
 
 impl ZkWriteOp {
     /// Replaces this version of a znode, or creates it.
-    pub fn put(znode: Znode, data: Vec<u8>, version: Option<i32>) -> ZkWriteOp {
+    pub fn put(znode: ZnodePath, data: Vec<u8>, version: Option<i32>) -> ZkWriteOp {
         match version {
             Some(_) => ZkWriteOp::Replace {
                 znode,
@@ -142,7 +142,7 @@ impl ZkWriteOp {
     }
 
     /// Replaces any version of a znode.
-    pub fn overwrite(znode: Znode, data: Vec<u8>) -> ZkWriteOp {
+    pub fn overwrite(znode: ZnodePath, data: Vec<u8>) -> ZkWriteOp {
         ZkWriteOp::Replace {
             znode,
             data,
@@ -186,48 +186,53 @@ pub enum ZnodeCreateMode {
 /// The operations of ZooKeeper that the node needs. While ZooKeeper is unavailable they wait until the
 /// connection is back or has been lost for the session's time-out: callers with a waiting client set a time
 /// limit. Reads are repeated on the next connection of the same session, writes are not.
-pub trait ZooKeeper: Send + Sync {
+pub trait ZooKeeperClient: Send + Sync {
     fn session(&self) -> ZkSessionId;
 
     /// How long there has been no connection; zero if there is one.
     fn away_for(&self) -> Duration;
 
     /// Reads a znode; `None` if it does not exist.
-    fn read(&self, znode: &Znode) -> ZkResponseFuture<Option<VersionedZnode>>;
+    fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>>;
 
     /// Reads a znode, and watches whether it is created, replaced or deleted.
-    fn watch(&self, znode: &Znode)
-    -> ZkResponseFuture<(Option<VersionedZnode>, ZnodeChangeFuture)>;
+    fn watch(
+        &self,
+        znode: &ZnodePath,
+    ) -> ZkResponseFuture<(Option<VersionedZnode>, ZnodeChangeFuture)>;
 
     /// Returns the children of a znode; none if it does not exist.
-    fn children(&self, znode: &Znode) -> ZkResponseFuture<Vec<Znode>>;
+    fn children(&self, znode: &ZnodePath) -> ZkResponseFuture<Vec<ZnodePath>>;
 
     /// Returns the children of a znode that exists, and watches which it has.
-    fn watch_children(&self, znode: &Znode) -> ZkResponseFuture<(Vec<Znode>, ZnodeChangeFuture)>;
+    fn watch_children(
+        &self,
+        znode: &ZnodePath,
+    ) -> ZkResponseFuture<(Vec<ZnodePath>, ZnodeChangeFuture)>;
 
     /// Lists the notifications of a parent; none if it does not exist.
-    fn notifications(&self, parent: &Znode) -> ZkResponseFuture<NotificationList>;
+    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList>;
 
     /// Lists the notifications of a parent that exists, and watches whether one is created or deleted.
     fn watch_notifications(
         &self,
-        parent: &Znode,
-    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)>;
+        parent: &ZnodePath,
+    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)>;
 
     /// Carries out all steps or none. Returns the replaced znodes, without their content.
     fn write(&self, steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>>;
 
     /// Creates the parents of a znode, unless they exist.
-    fn create_parents(&self, znode: &Znode) -> ZkResponseFuture<()>;
+    fn create_parents(&self, znode: &ZnodePath) -> ZkResponseFuture<()>;
 }
 
 /// Decides whether a session may go on with the ZooKeeper that a new connection leads to.
-pub trait ZkConnectionCheck: Send + Sync {
+pub trait ZkReconnectValidator: Send + Sync {
     /// Runs on the thread of the session, before any other request. `zookeeper` uses that connection alone.
     /// Unless this returns true it is called again, and the former session is kept for another connection.
     fn admits<'a>(
         &'a self,
-        zookeeper: &'a dyn ZooKeeper,
+        zookeeper: &'a dyn ZooKeeperClient,
     ) -> Pin<Box<dyn Future<Output = ZkResult<bool>> + 'a>>;
 }
 
@@ -261,8 +266,8 @@ pub async fn retry_until_response<T>(
 
 /// Reads the content of a znode; `None` if it does not exist or cannot be parsed.
 pub async fn read_valid<C: ZnodeContent>(
-    zookeeper: &dyn ZooKeeper,
-    znode: &Znode,
+    zookeeper: &dyn ZooKeeperClient,
+    znode: &ZnodePath,
 ) -> ZkResult<Option<C>> {
     let stored = zookeeper.read(znode).await?;
     Ok(stored.and_then(|stored| C::parse(&stored.data).ok()))
@@ -270,12 +275,12 @@ pub async fn read_valid<C: ZnodeContent>(
 
 /// Reads znodes, `at_once` of them at the same time, and passes those that exist to `take`.
 pub async fn read_all(
-    zookeeper: &dyn ZooKeeper,
+    zookeeper: &dyn ZooKeeperClient,
     at_once: usize,
-    znodes: Vec<Znode>,
-    mut take: impl FnMut(&Znode, VersionedZnode),
+    znodes: Vec<ZnodePath>,
+    mut take: impl FnMut(&ZnodePath, VersionedZnode),
 ) -> ZkResult<()> {
-    let existing = |znode: Znode, found| {
+    let existing = |znode: ZnodePath, found| {
         if let Some(stored) = found {
             take(&znode, stored);
         }
@@ -286,9 +291,9 @@ pub async fn read_all(
 /// Sends a request for each znode, `at_once` of them at the same time, and passes the responses to `take`.
 pub async fn request_all<T>(
     at_once: usize,
-    znodes: Vec<Znode>,
-    send_request: impl Fn(&Znode) -> ZkResponseFuture<T>,
-    mut take: impl FnMut(Znode, T),
+    znodes: Vec<ZnodePath>,
+    send_request: impl Fn(&ZnodePath) -> ZkResponseFuture<T>,
+    mut take: impl FnMut(ZnodePath, T),
 ) -> ZkResult<()> {
     let mut pending = VecDeque::new();
     let mut left = znodes.into_iter();

@@ -8,7 +8,7 @@ use controller::acls::{
     PatternTypeFilter, ResourcePattern, ResourcePatternFilter, ResourceType, WILDCARD,
 };
 
-use crate::connection_options::{ConnectionOptions, OutputOptions, given_names};
+use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, given_names};
 use crate::tool_error::{ToolError, ToolResult};
 
 pub type AclEntries = BTreeSet<AccessControlEntry>;
@@ -18,7 +18,7 @@ pub type AclEntries = BTreeSet<AccessControlEntry>;
 #[derive(Args)]
 pub struct AclCommandOptions {
     #[command(flatten)]
-    pub connect: ConnectionOptions,
+    pub connect: ToolConnectionOptions,
     /// Add ACLs.
     #[arg(long)]
     add: bool,
@@ -47,8 +47,8 @@ pub struct AclCommandOptions {
     #[arg(long, value_name = "user-principal")]
     user_principal: Vec<String>,
     /// How the names of resources are meant.
-    #[arg(long, value_enum, ignore_case = true, default_value_t = PatternTypeOption::Literal)]
-    resource_pattern_type: PatternTypeOption,
+    #[arg(long, value_enum, ignore_case = true, default_value_t = AclPatternTypeOption::Literal)]
+    resource_pattern_type: AclPatternTypeOption,
     /// The operation: Read, Write, Create, Delete, Alter, Describe, ClusterAction, DescribeConfigs,
     /// AlterConfigs, IdempotentWrite, CreateTokens, DescribeTokens, or All, which is the default.
     #[arg(long, value_name = "operation")]
@@ -84,11 +84,11 @@ pub struct AclCommandOptions {
     #[arg(long, hide = true, aliases = ["authorizer", "zk-tls-config-file"])]
     authorizer_properties: Vec<String>,
     #[command(flatten)]
-    pub output: OutputOptions,
+    pub output: ToolOutputFormatOptions,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum PatternTypeOption {
+enum AclPatternTypeOption {
     /// The resource of this name.
     Literal,
     /// The resources whose names begin with it.
@@ -246,10 +246,10 @@ impl AclCommandOptions {
 
     fn pattern_type(&self) -> PatternTypeFilter {
         match self.resource_pattern_type {
-            PatternTypeOption::Literal => PatternTypeFilter::Only(PatternType::Literal),
-            PatternTypeOption::Prefixed => PatternTypeFilter::Only(PatternType::Prefixed),
-            PatternTypeOption::Any => PatternTypeFilter::Any,
-            PatternTypeOption::Match => PatternTypeFilter::Match,
+            AclPatternTypeOption::Literal => PatternTypeFilter::Only(PatternType::Literal),
+            AclPatternTypeOption::Prefixed => PatternTypeFilter::Only(PatternType::Prefixed),
+            AclPatternTypeOption::Any => PatternTypeFilter::Any,
+            AclPatternTypeOption::Match => PatternTypeFilter::Match,
         }
     }
 

@@ -1,19 +1,20 @@
 //! Parses `bootstrap.servers` as Kafka's clients do: `[protocol://]host:port`, separated by commas.
 //! The host may be in brackets.
 
-use super::{ClientError, ClientResult};
+use super::{ClientResult, ToolClientError};
 
 /// Returns each address as `host:port`.
 pub fn parse(list: &str) -> ClientResult<Vec<String>> {
     let names = list.split(',').map(str::trim);
     let names = names.filter(|name| !name.is_empty());
     let addresses = names.map(|name| {
-        let wrong = || ClientError::Settings(format!("Invalid url in bootstrap.servers: {name}"));
+        let wrong =
+            || ToolClientError::Settings(format!("Invalid url in bootstrap.servers: {name}"));
         address(name).ok_or_else(wrong)
     });
     let addresses = addresses.collect::<ClientResult<Vec<String>>>()?;
     match addresses.is_empty() {
-        true => Err(ClientError::Settings(
+        true => Err(ToolClientError::Settings(
             "No resolvable bootstrap urls given in bootstrap.servers".to_owned(),
         )),
         false => Ok(addresses),

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::config::ClientSettings;
+use super::config::ToolClientSettings;
 use crate::interrupt::{self, CHECK_INTERVAL};
 
 pub struct ExponentialBackoff {
@@ -12,7 +12,7 @@ pub struct ExponentialBackoff {
 }
 
 impl ExponentialBackoff {
-    pub fn new(settings: &ClientSettings) -> ExponentialBackoff {
+    pub fn new(settings: &ToolClientSettings) -> ExponentialBackoff {
         ExponentialBackoff {
             next: settings.retry_backoff,
             longest: settings.retry_backoff_longest,

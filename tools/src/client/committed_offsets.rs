@@ -8,9 +8,9 @@ use protocol::messages::offset_commit::{
 };
 use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
-use super::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
+use super::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Returns the committed offsets of these partitions, or of all partitions.
     pub fn committed_offsets(
         &mut self,
@@ -32,11 +32,11 @@ impl ClusterClient {
         };
         self.retry(|client| {
             let response = client.send_to_group(group, &request)?;
-            ClientError::check(response.error_code, None)?;
+            ToolClientError::check(response.error_code, None)?;
             let mut committed = BTreeMap::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    ClientError::check(partition.error_code, None)?;
+                    ToolClientError::check(partition.error_code, None)?;
                     if partition.committed_offset >= 0 {
                         let at = ClientTopicPartition::new(&*topic.name, partition.partition_index);
                         committed.insert(at, partition.committed_offset);
@@ -85,5 +85,5 @@ pub fn commit_request<'a>(
 /// Returns the first error of a partition.
 pub fn check_commit(response: &OffsetCommitResponse<'_>) -> ClientResult {
     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    partitions.try_for_each(|partition| ClientError::check(partition.error_code, None))
+    partitions.try_for_each(|partition| ToolClientError::check(partition.error_code, None))
 }

@@ -4,19 +4,19 @@
 use std::time::Duration;
 
 use controller::config_values::ValidatedConfigValues;
-use security::connector::{ClientConnector, is_security_key};
+use security::connector::{ClientSecurityConnector, is_security_key};
 
-use super::{ClientError, ClientResult};
+use super::{ClientResult, ToolClientError};
 
 /// An election takes a fraction of this once the cluster has noticed a failure. A partition that
 /// has no leader for longer waits for a broker to return.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
-pub struct ClientSettings {
+pub struct ToolClientSettings {
     pub client_id: String,
     /// `security.protocol`, `ssl.*` and `sasl.*`.
-    pub connector: ClientConnector,
+    pub connector: ClientSecurityConnector,
     /// `request.timeout.ms`: the timeout of a single request.
     pub request_timeout: Duration,
     /// `default.api.timeout.ms`: the timeout of a call with all its retries.
@@ -31,13 +31,17 @@ pub struct ClientSettings {
     pub retry_backoff_longest: Duration,
 }
 
-impl ClientSettings {
+impl ToolClientSettings {
     /// Reads the settings from `values`, and loads the stores that they name. `client_id` is the default of `client.id`.
-    pub fn new(values: &ValidatedConfigValues, client_id: &str) -> ClientResult<ClientSettings> {
-        let connector = ClientConnector::from_properties(&|key| values.given().get(key).cloned());
-        Ok(ClientSettings {
+    pub fn new(
+        values: &ValidatedConfigValues,
+        client_id: &str,
+    ) -> ClientResult<ToolClientSettings> {
+        let connector =
+            ClientSecurityConnector::from_properties(&|key| values.given().get(key).cloned());
+        Ok(ToolClientSettings {
             client_id: values.text("client.id").unwrap_or(client_id.to_owned()),
-            connector: connector.map_err(|error| ClientError::Settings(error.to_string()))?,
+            connector: connector.map_err(|error| ToolClientError::Settings(error.to_string()))?,
             request_timeout: values.millis("request.timeout.ms"),
             api_timeout: values.millis("default.api.timeout.ms"),
             election_timeout: match values.is_given("default.api.timeout.ms") {
@@ -70,7 +74,7 @@ mod tests {
     #[test]
     fn unusable_security_settings_are_refused() {
         let of = |protocol| {
-            ClientSettings::new(&values(&[("security.protocol", protocol)]).unwrap(), "")
+            ToolClientSettings::new(&values(&[("security.protocol", protocol)]).unwrap(), "")
         };
         let rejection = of("SASL_PLAINTEXT").unwrap_err().to_string();
         assert!(rejection.contains("sasl.mechanism"), "{rejection}");
@@ -91,7 +95,7 @@ mod tests {
             ("ssl.truststore.locaton", "a"),
         ]);
         let given = given.unwrap();
-        let settings = ClientSettings::new(&given, "tool").unwrap();
+        let settings = ToolClientSettings::new(&given, "tool").unwrap();
         assert_eq!(settings.request_timeout, Duration::from_secs(5));
         assert_eq!(settings.api_timeout, Duration::from_secs(60));
         assert_eq!(settings.client_id, "tool");

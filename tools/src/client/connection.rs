@@ -9,10 +9,12 @@ use std::time::{Duration, Instant};
 
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{Decoder, Encoder};
-use security::connector::{AuthenticationError, ClientStream, host_of, is_closed};
+use protocol::wire::{WireDecoder, WireEncoder};
+use security::connector::{
+    BlockingClientStream, ClientSideAuthenticationError, host_of, is_closed,
+};
 
-use super::{ClientError, ClientRequest, ClientResult, ClientSettings};
+use super::{ClientResult, ToolClientError, ToolClientRequest, ToolClientSettings};
 use crate::interrupt::{self, CHECK_INTERVAL};
 
 /// The version of ApiVersions requests. Every broker since 2.4 supports it.
@@ -22,14 +24,14 @@ const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// When a wait for a broker ends.
 #[derive(Clone, Copy, Debug)]
-pub struct ResponseTimeouts {
+pub struct ToolResponseTimeouts {
     /// After this time without data.
     pub timeout: Duration,
     /// This long after a signal.
     pub grace: Duration,
 }
 
-impl ResponseTimeouts {
+impl ToolResponseTimeouts {
     /// Whether to continue after `waited` without data. It is called every [`CHECK_INTERVAL`].
     fn keeps_waiting(self, waited: Duration) -> bool {
         waited < self.timeout && !interrupt::is_due(self.grace)
@@ -38,7 +40,7 @@ impl ResponseTimeouts {
 
 /// A connection to a broker whose supported versions are known.
 pub struct ToolBrokerConnection {
-    stream: ClientStream,
+    stream: BlockingClientStream,
     has_sasl: bool,
     address: String,
     client_id: String,
@@ -53,11 +55,11 @@ impl ToolBrokerConnection {
     /// the connection but does not respond gets no more time than one that does not accept it.
     pub fn open(
         address: &str,
-        settings: &ClientSettings,
+        settings: &ToolClientSettings,
         grace: Duration,
     ) -> ClientResult<ToolBrokerConnection> {
         let timeout = settings.connect_timeout.min(settings.request_timeout);
-        let limits = ResponseTimeouts { timeout, grace };
+        let limits = ToolResponseTimeouts { timeout, grace };
         let stream = connect_unless_interrupted(address, settings, limits);
         let mut connection = ToolBrokerConnection {
             stream: stream.map_err(|error| failed(address, error, grace))?,
@@ -73,13 +75,13 @@ impl ToolBrokerConnection {
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
         let response = connection.send_in_version(limits, &request, API_VERSIONS_VERSION)?;
-        ClientError::check(response.error_code, None)?;
+        ToolClientError::check(response.error_code, None)?;
         connection.versions = response.api_keys;
         Ok(connection)
     }
 
     /// Returns the newest version that both sides support; fails if it is older than `oldest`.
-    pub fn version_of<E: ClientRequest>(&self, oldest: i16) -> ClientResult<i16> {
+    pub fn version_of<E: ToolClientRequest>(&self, oldest: i16) -> ClientResult<i16> {
         let oldest = oldest.max(E::OLDEST);
         let key = E::KEY.code();
         let offered = self.versions.iter().find(|api| api.api_key == key);
@@ -87,7 +89,7 @@ impl ToolBrokerConnection {
             let newest = api.max_version.min(E::NEWEST);
             (newest >= api.min_version.max(oldest)).then_some(newest)
         });
-        agreed.ok_or_else(|| ClientError::Unsupported {
+        agreed.ok_or_else(|| ToolClientError::Unsupported {
             address: self.address.clone(),
             key: E::KEY,
             oldest,
@@ -102,9 +104,9 @@ impl ToolBrokerConnection {
     }
 
     /// Sends a request and waits for its response.
-    pub fn send_within<E: ClientRequest>(
+    pub fn send_within<E: ToolClientRequest>(
         &mut self,
-        limits: ResponseTimeouts,
+        limits: ToolResponseTimeouts,
         request: &E,
         oldest: i16,
     ) -> ClientResult<E::Response> {
@@ -112,9 +114,9 @@ impl ToolBrokerConnection {
         self.send_in_version(limits, request, version)
     }
 
-    fn send_in_version<E: ClientRequest>(
+    fn send_in_version<E: ToolClientRequest>(
         &mut self,
-        limits: ResponseTimeouts,
+        limits: ToolResponseTimeouts,
         request: &E,
         version: i16,
     ) -> ClientResult<E::Response> {
@@ -129,12 +131,12 @@ impl ToolBrokerConnection {
         let response = self.receive(limits);
         let failed = |error| failed(&self.address, error, limits.grace);
         let response = response.map_err(failed)?;
-        let unreadable = |source| ClientError::Decode {
+        let unreadable = |source| ToolClientError::Decode {
             address: self.address.clone(),
             key: E::KEY,
             source,
         };
-        let mut decoder = Decoder::from_peer(&response);
+        let mut decoder = WireDecoder::from_peer(&response);
         let header_version = E::KEY.spec().response_header_version(version);
         let header = ResponseHeader::decode(&mut decoder, header_version).map_err(unreadable)?;
         if header.correlation_id != self.correlation {
@@ -147,9 +149,9 @@ impl ToolBrokerConnection {
         Ok(response)
     }
 
-    fn frame<E: ClientRequest>(&self, request: &E, version: i16) -> ClientResult<Vec<u8>> {
+    fn frame<E: ToolClientRequest>(&self, request: &E, version: i16) -> ClientResult<Vec<u8>> {
         let key = E::KEY;
-        let mut encoder = Encoder::with_capacity(256);
+        let mut encoder = WireEncoder::with_capacity(256);
         encoder.i32(0);
         let header = RequestHeader {
             request_api_key: key.code(),
@@ -160,14 +162,14 @@ impl ToolBrokerConnection {
         let header_version = key.spec().request_header_version(version);
         let encoded = header.encode(&mut encoder, header_version);
         let encoded = encoded.and_then(|()| request.encode(&mut encoder, version));
-        encoded.map_err(|source| ClientError::Encode { key, source })?;
+        encoded.map_err(|source| ToolClientError::Encode { key, source })?;
         let length = encoder.wire_len() - 4;
         encoder.patch_i32(0, length as i32);
         Ok(encoder.finish().bytes)
     }
 
     /// Logs in again if the SASL session is about to end.
-    fn renew_session(&mut self, limits: ResponseTimeouts) -> io::Result<()> {
+    fn renew_session(&mut self, limits: ToolResponseTimeouts) -> io::Result<()> {
         let due = self.stream.reauthenticate_at();
         if due.is_none_or(|due| Instant::now() < due) {
             return Ok(());
@@ -176,7 +178,7 @@ impl ToolBrokerConnection {
             .reauthenticate(&|waited| limits.keeps_waiting(waited))
     }
 
-    fn receive(&mut self, limits: ResponseTimeouts) -> io::Result<Vec<u8>> {
+    fn receive(&mut self, limits: ToolResponseTimeouts) -> io::Result<Vec<u8>> {
         let keeps_waiting = |waited| limits.keeps_waiting(waited);
         match self
             .stream
@@ -193,21 +195,21 @@ impl ToolBrokerConnection {
     }
 }
 
-fn failed(address: &str, source: io::Error, grace: Duration) -> ClientError {
-    if let Some(cause) = AuthenticationError::of(&source) {
-        return ClientError::Authentication {
+fn failed(address: &str, source: io::Error, grace: Duration) -> ToolClientError {
+    if let Some(cause) = ClientSideAuthenticationError::of(&source) {
+        return ToolClientError::Authentication {
             address: address.to_owned(),
             source: cause.clone(),
         };
     }
     let source = match source.kind() {
-        ErrorKind::WouldBlock if interrupt::is_due(grace) => return ClientError::Interrupted,
+        ErrorKind::WouldBlock if interrupt::is_due(grace) => return ToolClientError::Interrupted,
         ErrorKind::WouldBlock => {
             io::Error::new(ErrorKind::TimedOut, "no response within request.timeout.ms")
         }
         _ => source,
     };
-    ClientError::Connection {
+    ToolClientError::Connection {
         address: address.to_owned(),
         source: Arc::new(source),
     }
@@ -216,9 +218,9 @@ fn failed(address: &str, source: io::Error, grace: Duration) -> ClientError {
 /// Connects on another thread, since neither the lookup of a name nor a connect can be interrupted.
 fn connect_unless_interrupted(
     address: &str,
-    settings: &ClientSettings,
-    limits: ResponseTimeouts,
-) -> io::Result<ClientStream> {
+    settings: &ToolClientSettings,
+    limits: ToolResponseTimeouts,
+) -> io::Result<BlockingClientStream> {
     let (address, settings) = (address.to_owned(), settings.clone());
     let (sender, receiver) = channel();
     let establish = move || {
@@ -237,7 +239,7 @@ fn connect_unless_interrupted(
     }
 }
 
-fn connect(address: &str, settings: &ClientSettings) -> io::Result<TcpStream> {
+fn connect(address: &str, settings: &ToolClientSettings) -> io::Result<TcpStream> {
     let mut last = None;
     let mut addresses: Vec<SocketAddr> = address.to_socket_addrs()?.collect();
     // A broker that advertises "localhost" mostly listens on 127.0.0.1.

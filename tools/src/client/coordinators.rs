@@ -3,15 +3,15 @@
 use protocol::error::ErrorCode;
 
 use super::backoff::ExponentialBackoff;
-use super::{ClientError, ClientResult, ClusterClient, CoordinatorType};
+use super::{ClientResult, CoordinatorType, ToolClientError, ToolClusterClient};
 use crate::join::join;
 
 /// What the brokers returned.
-pub struct PartialListing<T> {
+pub struct PartialResultsByBroker<T> {
     /// The results by broker.
     pub found: Vec<(i32, T)>,
     /// Each part of the cluster that is not in the results, with the reason.
-    pub lacking: Vec<(String, ClientError)>,
+    pub lacking: Vec<(String, ToolClientError)>,
 }
 
 impl CoordinatorType {
@@ -23,18 +23,18 @@ impl CoordinatorType {
     }
 }
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Calls `send` for each broker. A broker lists only what is in the partitions that it leads, so
     /// after a failure the request is sent to all again: one of them may have taken over.
     pub(super) fn send_to_coordinators<T>(
         &mut self,
         of: CoordinatorType,
-        mut send: impl FnMut(&mut ClusterClient, i32) -> ClientResult<T>,
-    ) -> ClientResult<PartialListing<T>> {
+        mut send: impl FnMut(&mut ToolClusterClient, i32) -> ClientResult<T>,
+    ) -> ClientResult<PartialResultsByBroker<T>> {
         let deadline = self.deadline();
         let mut backoff = ExponentialBackoff::new(&self.settings);
         loop {
-            let mut listing = PartialListing {
+            let mut listing = PartialResultsByBroker {
                 found: Vec::new(),
                 lacking: self.retry(|client| client.without_coordinator(of))?,
             };
@@ -59,10 +59,10 @@ impl ClusterClient {
     fn without_coordinator(
         &mut self,
         of: CoordinatorType,
-    ) -> ClientResult<Vec<(String, ClientError)>> {
+    ) -> ClientResult<Vec<(String, ToolClientError)>> {
         let topic = match self.topic(of.topic()) {
             // The topic is not created yet, or this client may not describe it.
-            Err(ClientError::Rejected { .. }) => return Ok(Vec::new()),
+            Err(ToolClientError::Rejected { .. }) => return Ok(Vec::new()),
             topic => topic?,
         };
         let offline = topic.partitions.iter().filter(|it| it.leader.is_none());
@@ -71,7 +71,7 @@ impl ClusterClient {
             return Ok(Vec::new());
         }
         let part = format!("partitions {offline} of {}", topic.name);
-        let error = ClientError::of(ErrorCode::CoordinatorNotAvailable);
+        let error = ToolClientError::of(ErrorCode::CoordinatorNotAvailable);
         Ok(vec![(part, error)])
     }
 }

@@ -8,14 +8,14 @@ use std::time::Duration;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, EncodeError};
-use security::connector::AuthenticationError;
-use security::sasl::LoginError;
+use security::connector::ClientSideAuthenticationError;
+use security::sasl::SaslClientLoginError;
 
-pub type ClientResult<T = ()> = Result<T, ClientError>;
+pub type ClientResult<T = ()> = Result<T, ToolClientError>;
 
 /// Why a request failed. An `address` is `host:port`.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum ClientError {
+pub enum ToolClientError {
     /// The settings are invalid.
     #[error("{0}")]
     Settings(String),
@@ -29,7 +29,7 @@ pub enum ClientError {
     #[error("Connection to {address} failed authentication: {source}")]
     Authentication {
         address: String,
-        source: AuthenticationError,
+        source: ClientSideAuthenticationError,
     },
     /// The broker returned an error.
     #[error("{}", message_of(*code, message.as_deref()))]
@@ -69,20 +69,20 @@ pub enum ClientError {
         /// `default.api.timeout.ms`.
         after: Duration,
         /// The error of the last attempt.
-        last: Box<ClientError>,
+        last: Box<ToolClientError>,
     },
 }
 
-impl ClientError {
-    pub fn of(code: ErrorCode) -> ClientError {
-        ClientError::Rejected {
+impl ToolClientError {
+    pub fn of(code: ErrorCode) -> ToolClientError {
+        ToolClientError::Rejected {
             code: code.code(),
             message: None,
         }
     }
 
-    pub fn with_message(code: ErrorCode, message: String) -> ClientError {
-        ClientError::Rejected {
+    pub fn with_message(code: ErrorCode, message: String) -> ToolClientError {
+        ToolClientError::Rejected {
             code: code.code(),
             message: Some(message),
         }
@@ -92,18 +92,18 @@ impl ClientError {
     pub fn check(code: i16, message: Option<Cow<'_, str>>) -> ClientResult {
         match code {
             0 => Ok(()),
-            code => Err(ClientError::Rejected {
+            code => Err(ToolClientError::Rejected {
                 code,
                 message: message.map(Cow::into_owned),
             }),
         }
     }
 
-    /// Like [`ClientError::check`], for one of several items in a response. The outer error means that
+    /// Like [`ToolClientError::check`], for one of several items in a response. The outer error means that
     /// another broker is responsible and the whole request must be repeated; the inner result is
     /// that of the item.
     pub fn check_item(code: i16, message: Option<Cow<'_, str>>) -> ClientResult<ClientResult> {
-        match ClientError::check(code, message) {
+        match ToolClientError::check(code, message) {
             Err(error) if error.is_wrong_broker() => Err(error),
             outcomes => Ok(outcomes),
         }
@@ -112,8 +112,8 @@ impl ClientError {
     /// Returns Kafka's error code, if the broker returned one.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            ClientError::Rejected { code, .. } => ErrorCode::from_code(*code),
-            ClientError::TimedOut { last, .. } => last.code(),
+            ToolClientError::Rejected { code, .. } => ErrorCode::from_code(*code),
+            ToolClientError::TimedOut { last, .. } => last.code(),
             _ => None,
         }
     }
@@ -122,20 +122,20 @@ impl ClientError {
     pub fn is_connection_error(&self) -> bool {
         matches!(
             self,
-            ClientError::Connection { .. }
-                | ClientError::Authentication { .. }
-                | ClientError::Decode { .. }
-                | ClientError::Interrupted
+            ToolClientError::Connection { .. }
+                | ToolClientError::Authentication { .. }
+                | ToolClientError::Decode { .. }
+                | ToolClientError::Interrupted
         )
     }
 
     /// Returns whether the same request may succeed later.
     pub fn is_retriable(&self) -> bool {
         match self {
-            ClientError::Connection { .. }
-            | ClientError::NoController
-            | ClientError::NoSuchBroker(_) => true,
-            ClientError::Rejected { code, .. } => {
+            ToolClientError::Connection { .. }
+            | ToolClientError::NoController
+            | ToolClientError::NoSuchBroker(_) => true,
+            ToolClientError::Rejected { code, .. } => {
                 ErrorCode::from_code(*code).is_some_and(is_retriable_code)
             }
             _ => false,
@@ -144,13 +144,13 @@ impl ClientError {
 
     /// Returns whether the error is retriable, or a timeout after retriable errors.
     pub fn is_temporary(&self) -> bool {
-        self.is_retriable() || matches!(self, ClientError::TimedOut { .. })
+        self.is_retriable() || matches!(self, ToolClientError::TimedOut { .. })
     }
 
     /// Returns whether the request did not reach a broker that could serve it, as opposed to being rejected.
     /// Clients retry an unknown topic too, but that is the cluster's response.
     pub fn is_unavailable(&self) -> bool {
-        matches!(self, ClientError::Authentication { .. })
+        matches!(self, ToolClientError::Authentication { .. })
             || (self.is_temporary() && self.code() != Some(ErrorCode::UnknownTopicOrPartition))
     }
 
@@ -171,13 +171,13 @@ impl ClientError {
     pub fn java_class(&self) -> String {
         let name = match (self.code(), self) {
             (Some(code), _) => &java_name(code),
-            (_, ClientError::TimedOut { .. }) => "Timeout",
-            (_, ClientError::Unsupported { .. } | ClientError::Encode { .. }) => {
+            (_, ToolClientError::TimedOut { .. }) => "Timeout",
+            (_, ToolClientError::Unsupported { .. } | ToolClientError::Encode { .. }) => {
                 "UnsupportedVersion"
             }
-            (_, ClientError::Connection { .. }) => "Disconnect",
-            (_, ClientError::Authentication { source, .. }) => &java_name_of_refusal(source),
-            (_, ClientError::Interrupted) => "Interrupt",
+            (_, ToolClientError::Connection { .. }) => "Disconnect",
+            (_, ToolClientError::Authentication { source, .. }) => &java_name_of_refusal(source),
+            (_, ToolClientError::Interrupted) => "Interrupt",
             _ => return "org.apache.kafka.common.KafkaException".to_owned(),
         };
         format!("org.apache.kafka.common.errors.{name}Exception")
@@ -226,15 +226,15 @@ fn java_name(code: ErrorCode) -> String {
         .collect()
 }
 
-fn java_name_of_refusal(refusal: &AuthenticationError) -> String {
+fn java_name_of_refusal(refusal: &ClientSideAuthenticationError) -> String {
     java_name(match refusal {
-        AuthenticationError::Tls(_) | AuthenticationError::TlsRequired => {
+        ClientSideAuthenticationError::Tls(_) | ClientSideAuthenticationError::TlsRequired => {
             return "SslAuthentication".to_owned();
         }
-        AuthenticationError::Sasl(error) => match error {
-            LoginError::Rejected { error, .. } => *error,
-            LoginError::MechanismNotEnabled { .. } => ErrorCode::UnsupportedSaslMechanism,
-            LoginError::NotASaslListener => ErrorCode::IllegalSaslState,
+        ClientSideAuthenticationError::Sasl(error) => match error {
+            SaslClientLoginError::Rejected { error, .. } => *error,
+            SaslClientLoginError::MechanismNotEnabled { .. } => ErrorCode::UnsupportedSaslMechanism,
+            SaslClientLoginError::NotASaslListener => ErrorCode::IllegalSaslState,
             _ => ErrorCode::SaslAuthenticationFailed,
         },
     })
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn exception_classes_match_kafka() {
-        let class = |code| ClientError::of(code).java_class();
+        let class = |code| ToolClientError::of(code).java_class();
         let start = "org.apache.kafka.common.errors.";
         for (code, name) in [
             (
@@ -293,13 +293,13 @@ mod tests {
 
     #[test]
     fn the_brokers_message_takes_precedence() {
-        let given = ClientError::check(3, Some("no such thing".into())).unwrap_err();
+        let given = ToolClientError::check(3, Some("no such thing".into())).unwrap_err();
         assert_eq!(given.to_string(), "no such thing");
-        let silent = ClientError::check(3, None).unwrap_err().to_string();
+        let silent = ToolClientError::check(3, None).unwrap_err().to_string();
         assert!(
             silent.starts_with(|first: char| first.is_uppercase()),
             "{silent}"
         );
-        assert!(ClientError::check(0, None).is_ok());
+        assert!(ToolClientError::check(0, None).is_ok());
     }
 }

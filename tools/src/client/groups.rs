@@ -11,11 +11,11 @@ use protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use protocol::records::consumer_protocol::ConsumerProtocolAssignment;
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
 use super::{
-    ClientError, ClientRequest, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorType,
-    ResultsByPartition,
+    ClientResult, ClientTopicPartition, CoordinatorType, ResultsByPartition, ToolClientError,
+    ToolClientRequest, ToolClusterClient,
 };
 
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ pub struct GroupMemberDescription {
     pub assignment: Vec<ClientTopicPartition>,
 }
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Returns all consumer groups of the cluster, or only those with these states and types. Warns
     /// about coordinators that are not available.
     pub fn list_groups(
@@ -55,7 +55,7 @@ impl ClusterClient {
         };
         let listing = self.send_to_coordinators(CoordinatorType::Group, |client, broker| {
             let response = client.send_to_broker(broker, &request)?;
-            ClientError::check(response.error_code, None)?;
+            ToolClientError::check(response.error_code, None)?;
             Ok(response.groups)
         })?;
         for (part, error) in &listing.lacking {
@@ -79,9 +79,9 @@ impl ClusterClient {
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Group, id)?;
             let response = client.send_to_broker(coordinator, &request)?;
-            let unknown = || ClientError::of(ErrorCode::GroupIdNotFound);
+            let unknown = || ToolClientError::of(ErrorCode::GroupIdNotFound);
             let group = response.groups.into_iter().next().ok_or_else(unknown)?;
-            ClientError::check(group.error_code, None)?;
+            ToolClientError::check(group.error_code, None)?;
             let address = client.brokers[&coordinator].clone();
             ConsumerGroupDescription::of(group, (coordinator, address))
         })
@@ -95,7 +95,7 @@ impl ClusterClient {
         self.retry(|client| {
             let response = client.send_to_group(id, &request)?;
             let mut results = response.results.iter();
-            results.try_for_each(|result| ClientError::check(result.error_code, None))
+            results.try_for_each(|result| ToolClientError::check(result.error_code, None))
         })
     }
 
@@ -117,13 +117,13 @@ impl ClusterClient {
         };
         self.retry(|client| {
             let response = client.send_to_group(group, &request)?;
-            ClientError::check(response.error_code, None)?;
+            ToolClientError::check(response.error_code, None)?;
             let mut deleted = ResultsByPartition::new();
             for topic in response.topics {
                 for partition in topic.partitions {
                     let at =
                         ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
-                    deleted.insert(at, ClientError::check(partition.error_code, None));
+                    deleted.insert(at, ToolClientError::check(partition.error_code, None));
                 }
             }
             Ok(deleted)
@@ -131,7 +131,7 @@ impl ClusterClient {
     }
 
     /// Sends a request to the coordinator of a group, which it looks up first.
-    pub(super) fn send_to_group<E: ClientRequest>(
+    pub(super) fn send_to_group<E: ToolClientRequest>(
         &mut self,
         group: &str,
         request: &E,
@@ -151,7 +151,7 @@ impl ConsumerGroupDescription {
         coordinator: (i32, String),
     ) -> ClientResult<ConsumerGroupDescription> {
         if !is_of_consumers(&group.protocol_type) {
-            return Err(ClientError::Settings(format!(
+            return Err(ToolClientError::Settings(format!(
                 "GroupId {} is not a consumer group ({}).",
                 group.group_id, group.protocol_type
             )));
@@ -176,7 +176,7 @@ impl ConsumerGroupDescription {
 
 /// Decodes the partitions of an assignment. Returns none if the assignment is malformed.
 pub fn assigned_partitions(assignment: &[u8]) -> Vec<ClientTopicPartition> {
-    let mut decoder = Decoder::from_peer(assignment);
+    let mut decoder = WireDecoder::from_peer(assignment);
     let version = decoder
         .i16()
         .clamp(0, ConsumerProtocolAssignment::VERSION_MAX);

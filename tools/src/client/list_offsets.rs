@@ -6,7 +6,9 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 
-use super::{ClientError, ClientResult, ClientTopicPartition, ClusterClient, ResultsByPartition};
+use super::{
+    ClientResult, ClientTopicPartition, ResultsByPartition, ToolClientError, ToolClusterClient,
+};
 
 /// The id in place of a broker's in requests of consumers.
 const CONSUMER: i32 = -1;
@@ -63,7 +65,7 @@ pub enum ClientIsolationLevel {
     ReadCommitted = 1,
 }
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Looks up offsets of partitions at their leaders. An offset is -1 if there is none.
     pub fn list_offsets(
         &mut self,
@@ -76,7 +78,7 @@ impl ClusterClient {
         })
     }
 
-    /// Like [`ClusterClient::list_offsets`], without retrying.
+    /// Like [`ToolClusterClient::list_offsets`], without retrying.
     pub fn list_offsets_once(
         &mut self,
         wanted: &BTreeMap<ClientTopicPartition, OffsetSpec>,
@@ -146,7 +148,7 @@ fn found(response: ListOffsetsResponse<'_>) -> ResultsByPartition<i64> {
     for topic in response.topics {
         for partition in topic.partitions {
             let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
-            let checked = ClientError::check(partition.error_code, None);
+            let checked = ToolClientError::check(partition.error_code, None);
             found.insert(at, checked.map(|()| partition.offset));
         }
     }

@@ -9,7 +9,7 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
 
-use super::{ClientError, ClientResult, ClusterClient, host_and_port};
+use super::{ClientResult, ToolClientError, ToolClusterClient, host_and_port};
 
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -73,7 +73,7 @@ pub struct ClientPartitionMetadata {
     pub last_known_eligible: Option<Vec<i32>>,
 }
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Returns all topics, sorted by name.
     pub fn all_topics(&mut self) -> ClientResult<Vec<ClientTopicMetadata>> {
         let request = MetadataRequest {
@@ -112,9 +112,9 @@ impl ClusterClient {
         };
         let response = self.send_to_any(&request)?;
         self.update_cluster(&response);
-        let unknown = || ClientError::of(ErrorCode::UnknownTopicOrPartition);
+        let unknown = || ToolClientError::of(ErrorCode::UnknownTopicOrPartition);
         let topic = response.topics.into_iter().next().ok_or_else(unknown)?;
-        ClientError::check(topic.error_code, None)?;
+        ToolClientError::check(topic.error_code, None)?;
         Ok(ClientTopicMetadata::of(topic))
     }
 

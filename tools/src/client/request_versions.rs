@@ -3,10 +3,10 @@
 
 use protocol::api::ApiKey;
 use protocol::messages as m;
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 
 /// A request with its response type and supported versions.
-pub trait ClientRequest {
+pub trait ToolClientRequest {
     const KEY: ApiKey;
     /// The oldest version with all required fields.
     const OLDEST: i16;
@@ -14,9 +14,9 @@ pub trait ClientRequest {
     const NEWEST: i16;
     type Response: Default;
     /// Encodes the body of the request.
-    fn encode(&self, encoder: &mut Encoder, version: i16) -> Result<(), EncodeError>;
+    fn encode(&self, encoder: &mut WireEncoder, version: i16) -> Result<(), EncodeError>;
     /// Decodes the body of the response.
-    fn decode(decoder: &mut Decoder<'_>, version: i16) -> Result<Self::Response, DecodeError>;
+    fn decode(decoder: &mut WireDecoder<'_>, version: i16) -> Result<Self::Response, DecodeError>;
     /// Returns whether the broker sends a response.
     fn expects_response(&self) -> bool {
         true
@@ -32,17 +32,17 @@ macro_rules! exchanges {
     ($($module:ident::$request:ident$(<$life:lifetime>)? => $response:ident$(<$response_life:lifetime>)?,
        $key:ident, $oldest:literal..=$newest:literal $(, has_response $has_response:expr)?
        $(, throttled_by $throttle:ident)?;)*) => {
-        $(impl ClientRequest for m::$module::$request$(<$life>)? {
+        $(impl ToolClientRequest for m::$module::$request$(<$life>)? {
             const KEY: ApiKey = ApiKey::$key;
             const OLDEST: i16 = $oldest;
             const NEWEST: i16 = $newest;
             type Response = m::$module::$response$(<$response_life>)?;
 
-            fn encode(&self, encoder: &mut Encoder, version: i16) -> Result<(), EncodeError> {
+            fn encode(&self, encoder: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
                 self.encode(encoder, version)
             }
 
-            fn decode(decoder: &mut Decoder<'_>, version: i16) -> Result<Self::Response, DecodeError> {
+            fn decode(decoder: &mut WireDecoder<'_>, version: i16) -> Result<Self::Response, DecodeError> {
                 exchanges!(@decode m::$module::$response, decoder, version $(, $response_life)?)
             }
 

@@ -8,8 +8,8 @@ use protocol::error::ErrorCode;
 
 use super::backoff::ExponentialBackoff;
 use super::{
-    ClientError, ClientResult, ClientTopicMetadata, ClientTopicPartition, ClusterClient,
-    RETRIES_REPORTED_AFTER,
+    ClientResult, ClientTopicMetadata, ClientTopicPartition, RETRIES_REPORTED_AFTER,
+    ToolClientError, ToolClusterClient,
 };
 use crate::note::note;
 
@@ -19,7 +19,7 @@ pub type ResultsByPartition<T> = BTreeMap<ClientTopicPartition, ClientResult<T>>
 /// The results of the partitions in a request, unless the whole request failed.
 type LeaderPartitionResults<T> = ClientResult<ResultsByPartition<T>>;
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Calls `send` for each leader with its partitions, and collects the results of the
     /// partitions. The returned map contains every partition. Partitions without a leader are waited
     /// for only as long as an election takes; a leader that does not respond may still be replaced.
@@ -42,7 +42,7 @@ impl ClusterClient {
             }
             let has_no_leader = |at: &ClientTopicPartition| {
                 let error = responses[at].as_ref().err();
-                error.and_then(ClientError::code) == Some(ErrorCode::LeaderNotAvailable)
+                error.and_then(ToolClientError::code) == Some(ErrorCode::LeaderNotAvailable)
             };
             if left.iter().all(has_no_leader) && !self.may_wait_for_election() {
                 return Ok(responses);
@@ -61,7 +61,7 @@ impl ClusterClient {
                     if let Some(Err(last)) = responses.remove(&at) {
                         let after = deadline - begin;
                         let last = Box::new(last);
-                        responses.insert(at, Err(ClientError::TimedOut { after, last }));
+                        responses.insert(at, Err(ToolClientError::TimedOut { after, last }));
                     }
                 }
                 return Ok(responses);
@@ -69,19 +69,22 @@ impl ClusterClient {
         }
     }
 
-    /// Like [`ClusterClient::send_to_leaders`], without retrying.
+    /// Like [`ToolClusterClient::send_to_leaders`], without retrying.
     pub fn send_to_leaders_once<T>(
         &mut self,
         partitions: &[ClientTopicPartition],
         mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderPartitionResults<T>,
     ) -> ClientResult<ResultsByPartition<T>> {
-        let failed = |partitions: &[ClientTopicPartition], error: &ClientError| {
+        let failed = |partitions: &[ClientTopicPartition], error: &ToolClientError| {
             let partitions = partitions.iter().cloned();
             let failed = partitions.map(|at| (at, Err(error.clone())));
             failed.collect::<ResultsByPartition<T>>()
         };
         // Partitions without a result are retried.
-        let mut responses = failed(partitions, &ClientError::of(ErrorCode::NetworkException));
+        let mut responses = failed(
+            partitions,
+            &ToolClientError::of(ErrorCode::NetworkException),
+        );
         let (leaders, without) = match self.leaders(partitions) {
             Err(error) if error.is_retriable() => return Ok(failed(partitions, &error)),
             found => found?,
@@ -120,7 +123,7 @@ impl ClusterClient {
             });
             match leader {
                 Ok(leader) => leaders.entry(leader).or_default().push(at.clone()),
-                Err(code) => without.push((at.clone(), ClientError::of(code))),
+                Err(code) => without.push((at.clone(), ToolClientError::of(code))),
             }
         }
         Ok((leaders, without))
@@ -129,5 +132,5 @@ impl ClusterClient {
 
 type PartitionsByLeader = (
     BTreeMap<i32, Vec<ClientTopicPartition>>,
-    Vec<(ClientTopicPartition, ClientError)>,
+    Vec<(ClientTopicPartition, ToolClientError)>,
 );

@@ -11,8 +11,8 @@ use protocol::messages::write_txn_markers::{
 };
 
 use super::{
-    ClientError, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorType,
-    PartialListing, ResultsByPartition,
+    ClientResult, ClientTopicPartition, CoordinatorType, PartialResultsByBroker,
+    ResultsByPartition, ToolClientError, ToolClusterClient,
 };
 
 /// The transaction to abort.
@@ -24,7 +24,7 @@ pub struct AbortTransactionSpec {
     pub coordinator_epoch: i32,
 }
 
-impl ClusterClient {
+impl ToolClusterClient {
     /// Returns all transactional ids with their coordinators. `producers` filters by producer id
     /// unless it is empty; `duration_millis` is the minimum age of the transaction unless it is
     /// negative.
@@ -32,7 +32,8 @@ impl ClusterClient {
         &mut self,
         producers: &[i64],
         duration_millis: i64,
-    ) -> ClientResult<PartialListing<Vec<list_transactions::TransactionState<'static>>>> {
+    ) -> ClientResult<PartialResultsByBroker<Vec<list_transactions::TransactionState<'static>>>>
+    {
         let request = ListTransactionsRequest {
             producer_id_filters: producers.to_vec(),
             duration_filter: duration_millis,
@@ -40,7 +41,7 @@ impl ClusterClient {
         };
         self.send_to_coordinators(CoordinatorType::Transaction, |client, broker| {
             let response = client.send_to_broker(broker, &request)?;
-            ClientError::check(response.error_code, None)?;
+            ToolClientError::check(response.error_code, None)?;
             Ok(response.transaction_states)
         })
     }
@@ -56,10 +57,10 @@ impl ClusterClient {
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Transaction, id)?;
             let response = client.send_to_broker(coordinator, &request)?;
-            let unknown = || ClientError::of(ErrorCode::TransactionalIdNotFound);
+            let unknown = || ToolClientError::of(ErrorCode::TransactionalIdNotFound);
             let states = response.transaction_states.into_iter();
             let state = states.last().ok_or_else(unknown)?;
-            ClientError::check(state.error_code, None)?;
+            ToolClientError::check(state.error_code, None)?;
             Ok((coordinator, state))
         })
     }
@@ -96,7 +97,7 @@ impl ClusterClient {
         for topic in response.topics {
             for partition in topic.partitions {
                 let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
-                let checked = ClientError::check(partition.error_code, partition.error_message);
+                let checked = ToolClientError::check(partition.error_code, partition.error_message);
                 producers.insert(at, checked.map(|()| partition.active_producers));
             }
         }
@@ -125,8 +126,12 @@ impl ClusterClient {
             let response = client.send_to_broker(leader, &request)?;
             let topics = response.markers.into_iter().flat_map(|it| it.topics);
             let partitions = topics.flat_map(|topic| topic.partitions);
-            let responses = partitions
-                .map(|partition| (at.clone(), ClientError::check(partition.error_code, None)));
+            let responses = partitions.map(|partition| {
+                (
+                    at.clone(),
+                    ToolClientError::check(partition.error_code, None),
+                )
+            });
             Ok(responses.collect())
         })?;
         responses.into_values().collect()

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 
-use super::{BrokerOverview, ClusterReplicationStatus, PartitionOverview};
+use super::{ClusterReplicationStatus, ClusterStatusBrokerEntry, PartitionReplicationStatus};
 use crate::join::join;
 use crate::table::{NOTHING, TextTable, or_nothing};
 
@@ -40,12 +40,12 @@ impl ClusterReplicationStatus {
         counts
     }
 
-    fn under_replicated(&self) -> impl Iterator<Item = &PartitionOverview> {
+    fn under_replicated(&self) -> impl Iterator<Item = &PartitionReplicationStatus> {
         let partitions = self.partitions.iter();
         partitions.filter(|partition| partition.is_under_replicated())
     }
 
-    fn offline(&self) -> impl Iterator<Item = &PartitionOverview> {
+    fn offline(&self) -> impl Iterator<Item = &PartitionReplicationStatus> {
         let partitions = self.partitions.iter();
         partitions.filter(|partition| partition.leader.is_none())
     }
@@ -65,7 +65,7 @@ impl ClusterReplicationStatus {
         )?;
         writeln!(out)?;
         self.print_brokers(out)?;
-        let lacking = |partition: &&PartitionOverview| {
+        let lacking = |partition: &&PartitionReplicationStatus| {
             partition.leader.is_none() || partition.is_under_replicated()
         };
         let mut table = TextTable::new(&["Topic", "Partition", "Leader", "Replicas", "Isr"]);
@@ -108,7 +108,7 @@ impl ClusterReplicationStatus {
             "OutOfSync",
             "Lag",
         ]);
-        for BrokerOverview { id, address } in &self.brokers {
+        for ClusterStatusBrokerEntry { id, address } in &self.brokers {
             let counts = self.replica_counts_of(*id);
             let (address, rack) = match address {
                 Some((address, rack)) => (address.as_str(), rack.as_deref()),
@@ -130,20 +130,23 @@ impl ClusterReplicationStatus {
 
     /// Returns the same as an object.
     pub(super) fn json(&self) -> Value {
-        let brokers = self.brokers.iter().map(|BrokerOverview { id, address }| {
-            let counts = self.replica_counts_of(*id);
-            json!({
-                "broker": id,
-                "address": address.as_ref().map(|(address, _)| address),
-                "rack": address.as_ref().and_then(|(_, rack)| rack.as_ref()),
-                "leads": counts.leads,
-                "preferred": counts.preferred,
-                "replicas": counts.replicas,
-                "outOfSync": counts.out_of_sync,
-                "lag": counts.lag,
-            })
-        });
-        let partition = |partition: &PartitionOverview| {
+        let brokers = self
+            .brokers
+            .iter()
+            .map(|ClusterStatusBrokerEntry { id, address }| {
+                let counts = self.replica_counts_of(*id);
+                json!({
+                    "broker": id,
+                    "address": address.as_ref().map(|(address, _)| address),
+                    "rack": address.as_ref().and_then(|(_, rack)| rack.as_ref()),
+                    "leads": counts.leads,
+                    "preferred": counts.preferred,
+                    "replicas": counts.replicas,
+                    "outOfSync": counts.out_of_sync,
+                    "lag": counts.lag,
+                })
+            });
+        let partition = |partition: &PartitionReplicationStatus| {
             json!({
                 "topic": partition.at.topic,
                 "partition": partition.at.partition,
@@ -194,9 +197,9 @@ mod tests {
         leader: Option<i32>,
         isr: &[i32],
         lag: Option<i64>,
-    ) -> PartitionOverview {
+    ) -> PartitionReplicationStatus {
         let lags = [1, 2].into_iter().filter(|id| Some(*id) != leader);
-        PartitionOverview {
+        PartitionReplicationStatus {
             at: ClientTopicPartition::new("t", index),
             leader,
             replicas: vec![1, 2],
@@ -210,8 +213,8 @@ mod tests {
         ClusterReplicationStatus {
             controller: Some(1),
             brokers: vec![
-                BrokerOverview { id: 1, address },
-                BrokerOverview {
+                ClusterStatusBrokerEntry { id: 1, address },
+                ClusterStatusBrokerEntry {
                     id: 2,
                     address: None,
                 },

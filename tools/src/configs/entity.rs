@@ -27,7 +27,7 @@ pub struct ConfigEntitySelector {
 }
 
 /// The values of `--entity-name`, and an empty name for each `--entity-default`, in order.
-pub struct ConfigEntityNames(pub Vec<String>);
+pub struct ConfigEntityNameArgs(pub Vec<String>);
 
 impl ConfigEntityType {
     const ALL: [ConfigEntityType; 7] = [
@@ -101,7 +101,7 @@ impl ConfigEntitySelector {
     }
 }
 
-impl FromArgMatches for ConfigEntityNames {
+impl FromArgMatches for ConfigEntityNameArgs {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, ClapError> {
         let mut names: Vec<(usize, String)> = Vec::new();
         for id in ["entity-name", "entity-default"] {
@@ -111,16 +111,16 @@ impl FromArgMatches for ConfigEntityNames {
         }
         names.sort();
         let names = names.into_iter().map(|(_, name)| name);
-        Ok(ConfigEntityNames(names.collect()))
+        Ok(ConfigEntityNameArgs(names.collect()))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), ClapError> {
-        *self = ConfigEntityNames::from_arg_matches(matches)?;
+        *self = ConfigEntityNameArgs::from_arg_matches(matches)?;
         Ok(())
     }
 }
 
-impl Args for ConfigEntityNames {
+impl Args for ConfigEntityNameArgs {
     fn augment_args(command: Command) -> Command {
         let name = Arg::new("entity-name")
             .long("entity-name")

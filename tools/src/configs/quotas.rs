@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::entity::{ConfigEntitySelector, ConfigEntityType};
 use super::{ConfigCommandOptions, scram};
-use crate::client::{ClientError, ClusterClient};
+use crate::client::{ToolClientError, ToolClusterClient};
 use crate::java_order::{java_hash, sized_map_order};
 use crate::join::join;
 use crate::tool_error::{ToolError, ToolResult};
@@ -37,7 +37,7 @@ const IP_QUOTAS: [&str; 1] = ["connection_creation_rate"];
 
 /// Prints quotas, and for users without a client also their credentials.
 pub fn describe(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     entities: &[ConfigEntitySelector],
     options: &ConfigCommandOptions,
     out: &mut dyn Write,
@@ -89,7 +89,7 @@ enum QuotaOrCredentialKind {
 
 /// Sets and deletes quotas of an entity, or credentials of a user.
 pub fn alter(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
@@ -104,7 +104,7 @@ pub fn alter(
 }
 
 fn alter_quotas(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
@@ -219,7 +219,7 @@ fn kind_of_change(
 
 /// Returns the quotas in the order of Kafka's tool.
 fn quotas(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     entities: &[ConfigEntitySelector],
 ) -> ToolResult<Vec<EntryData<'static>>> {
     let component = |entity: &ConfigEntitySelector| {
@@ -239,7 +239,7 @@ fn quotas(
         strict: true,
     };
     let response = client.retry_at_any(&request)?;
-    ClientError::check(response.error_code, response.error_message)?;
+    ToolClientError::check(response.error_code, response.error_message)?;
     let entries = response.entries.unwrap_or_default();
     Ok(sized_map_order(entries, |entry| {
         let hashes = entry.entity.iter().map(|entity| {

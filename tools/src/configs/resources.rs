@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::ConfigCommandOptions;
 use super::entity::ConfigEntitySelector;
-use crate::client::{ClientError, ClusterClient};
+use crate::client::{ToolClientError, ToolClusterClient};
 use crate::java_order::{java_hash, map_order};
 use crate::join::join;
 use crate::tool_error::{ToolError, ToolResult};
@@ -58,7 +58,7 @@ impl ConfigResourceKind {
 
 /// Prints the settings of a resource, or of all resources of the type.
 pub fn describe(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     resource: ConfigResourceKind,
     entity: &ConfigEntitySelector,
     options: &ConfigCommandOptions,
@@ -117,7 +117,7 @@ pub fn describe(
 
 /// Sets and deletes settings of a resource.
 pub fn alter(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     resource: ConfigResourceKind,
     name: &str,
     additions: &BTreeMap<String, String>,
@@ -168,7 +168,7 @@ pub fn alter(
 
 /// Returns the settings of a resource, sorted by name: all, or only those set with this tool.
 fn settings(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     resource: ConfigResourceKind,
     name: &str,
     all: bool,
@@ -188,7 +188,7 @@ fn settings(
     })?;
     let mut settings = Vec::new();
     for result in response.results {
-        ClientError::check(result.error_code, result.error_message)?;
+        ToolClientError::check(result.error_code, result.error_message)?;
         settings.extend(result.configs);
     }
     if let Some(source) = resource.own_source(name).filter(|_| !all) {
@@ -198,21 +198,21 @@ fn settings(
     Ok(settings)
 }
 
-fn all_of(client: &mut ClusterClient, resource: ConfigResourceKind) -> ToolResult<Vec<String>> {
+fn all_of(client: &mut ToolClusterClient, resource: ConfigResourceKind) -> ToolResult<Vec<String>> {
     Ok(match resource {
         ConfigResourceKind::Topic => {
             let topics = client.all_topics()?.into_iter().map(|topic| topic.name);
             map_order(topics, |name| java_hash(name))
         }
         ConfigResourceKind::Broker | ConfigResourceKind::BrokerLogger => {
-            client.retry(ClusterClient::refresh)?;
+            client.retry(ToolClusterClient::refresh)?;
             let ids = client.broker_ids().into_iter().map(|id| id.to_string());
             ids.chain([String::new()]).collect()
         }
         ConfigResourceKind::ClientMetrics => {
             let request = ListClientMetricsResourcesRequest {};
             let response = client.retry_at_any(&request)?;
-            ClientError::check(response.error_code, None)?;
+            ToolClientError::check(response.error_code, None)?;
             let names = response.client_metrics_resources.into_iter();
             names.map(|resource| resource.name.into_owned()).collect()
         }

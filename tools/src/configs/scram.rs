@@ -14,7 +14,7 @@ use protocol::messages::describe_user_scram_credentials::{
 use protocol::scram_formatter::ScramMechanism;
 use serde_json::{Value, json};
 
-use crate::client::{ClientError, ClusterClient};
+use crate::client::{ToolClientError, ToolClusterClient};
 use crate::join::join;
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -25,7 +25,7 @@ const LETTERS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
 
 /// Sets and deletes credentials of a user.
 pub fn alter(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     user: &str,
     additions: &BTreeMap<String, String>,
     deletions: &[String],
@@ -77,7 +77,7 @@ fn upsertion<'a>(
 
 /// Creates the error with which Kafka's client rejects a credential.
 fn unacceptable(text: &str) -> ToolError {
-    ClientError::with_message(ErrorCode::UnacceptableCredential, text.to_owned()).into()
+    ToolClientError::with_message(ErrorCode::UnacceptableCredential, text.to_owned()).into()
 }
 
 /// Parses `[iterations=<n>,]password=<password>`. Without iterations or with -1, returns the
@@ -140,7 +140,11 @@ fn salt() -> ToolResult<Vec<u8>> {
 }
 
 /// Prints the credentials of one user or of all users.
-pub fn describe(client: &mut ClusterClient, user: Option<&str>, out: &mut dyn Write) -> ToolResult {
+pub fn describe(
+    client: &mut ToolClusterClient,
+    user: Option<&str>,
+    out: &mut dyn Write,
+) -> ToolResult {
     for found in credentials(client, user)? {
         let infos = found.credential_infos.iter();
         let infos = infos.map(|it| format!("{}=iterations={}", name(it.mechanism), it.iterations));
@@ -155,7 +159,7 @@ pub fn describe(client: &mut ClusterClient, user: Option<&str>, out: &mut dyn Wr
 }
 
 /// Returns the credentials as JSON, with one value per user.
-pub fn described(client: &mut ClusterClient, user: Option<&str>) -> ToolResult<Vec<Value>> {
+pub fn described(client: &mut ToolClusterClient, user: Option<&str>) -> ToolResult<Vec<Value>> {
     let found = credentials(client, user)?.into_iter();
     let rows = found.map(|found| {
         let infos = found.credential_infos.iter();
@@ -166,14 +170,14 @@ pub fn described(client: &mut ClusterClient, user: Option<&str>) -> ToolResult<V
 }
 
 fn credentials(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     user: Option<&str>,
 ) -> ToolResult<Vec<DescribeUserScramCredentialsResult<'static>>> {
     let request = DescribeUserScramCredentialsRequest {
         users: user.map(|name| vec![UserName { name: name.into() }]),
     };
     let response = client.retry_at_any(&request)?;
-    ClientError::check(response.error_code, response.error_message)?;
+    ToolClientError::check(response.error_code, response.error_message)?;
     // The result of a user without credentials has an error code.
     let found = response.results.into_iter();
     Ok(found.filter(|result| result.error_code == 0).collect())

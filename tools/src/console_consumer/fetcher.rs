@@ -8,17 +8,19 @@ use std::time::{Duration, Instant};
 
 use protocol::batch::{BatchError, BatchView, TimestampType, control::ControlRecordType};
 use protocol::error::ErrorCode;
-use protocol::legacy_record_set::{self, LegacyEntryIter, LegacyRecord, LegacyRecordError};
+use protocol::legacy_record_set::{
+    self, LegacyRecord, LegacyRecordError, LegacyRecordSetEntryIter,
+};
 use protocol::messages::fetch::{
     AbortedTransaction, FetchPartition, FetchRequest, FetchTopic, PartitionData,
 };
 use protocol::wire::Records;
 
-use super::unavailable_partitions::UnavailablePartitions;
+use super::unavailable_partitions::ConsumerPartitionOutageTracker;
 use crate::client::backoff::pause;
 use crate::client::{
-    ClientError, ClientIsolationLevel, ClientResult, ClientTopicPartition, ClusterClient,
-    OffsetSpec, ResultsByPartition,
+    ClientIsolationLevel, ClientResult, ClientTopicPartition, OffsetSpec, ResultsByPartition,
+    ToolClientError, ToolClusterClient,
 };
 
 /// `fetch.max.bytes`; the default of Kafka's consumer.
@@ -47,7 +49,7 @@ pub struct ConsumerRecord {
 }
 
 /// The assigned partitions and their positions.
-pub struct ConsumerFetcher {
+pub struct ConsoleConsumerFetcher {
     isolation: ClientIsolationLevel,
     /// The new position if an offset is out of range; `None` makes that an error.
     reset: Option<OffsetSpec>,
@@ -55,19 +57,22 @@ pub struct ConsumerFetcher {
     unpositioned: BTreeMap<ClientTopicPartition, OffsetSpec>,
     positions: BTreeMap<ClientTopicPartition, i64>,
     leaders: BTreeMap<ClientTopicPartition, i32>,
-    missing: UnavailablePartitions,
+    missing: ConsumerPartitionOutageTracker,
     ready: VecDeque<ConsumerRecord>,
 }
 
-impl ConsumerFetcher {
-    pub fn new(isolation: ClientIsolationLevel, reset: Option<OffsetSpec>) -> ConsumerFetcher {
-        ConsumerFetcher {
+impl ConsoleConsumerFetcher {
+    pub fn new(
+        isolation: ClientIsolationLevel,
+        reset: Option<OffsetSpec>,
+    ) -> ConsoleConsumerFetcher {
+        ConsoleConsumerFetcher {
             isolation,
             reset,
             unpositioned: BTreeMap::new(),
             positions: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            missing: UnavailablePartitions::new(),
+            missing: ConsumerPartitionOutageTracker::new(),
             ready: VecDeque::new(),
         }
     }
@@ -82,7 +87,7 @@ impl ConsumerFetcher {
         self.positions = positions;
         self.unpositioned = unpositioned;
         self.leaders.clear();
-        self.missing = UnavailablePartitions::new();
+        self.missing = ConsumerPartitionOutageTracker::new();
         self.ready.clear();
     }
 
@@ -102,7 +107,7 @@ impl ConsumerFetcher {
 
     /// Fetches once from each leader, which waits a little for new records. Returns the number of
     /// partitions whose start offset was found.
-    pub fn fetch(&mut self, client: &mut ClusterClient) -> ClientResult<usize> {
+    pub fn fetch(&mut self, client: &mut ToolClusterClient) -> ClientResult<usize> {
         let unpositioned_before = self.unpositioned.len();
         let is_complete = unpositioned_before == 0 && self.leaders.len() == self.positions.len();
         if !is_complete && Instant::now() >= self.missing.next_search() {
@@ -139,7 +144,7 @@ impl ConsumerFetcher {
     }
 
     /// Warns about the partitions that cannot be read, and notes them as lacking.
-    pub fn report_missing(&mut self, client: &mut ClusterClient) {
+    pub fn report_missing(&mut self, client: &mut ToolClusterClient) {
         self.missing.report(Duration::ZERO);
         for error in self.missing.errors() {
             client.note_lacking(error);
@@ -147,7 +152,7 @@ impl ConsumerFetcher {
     }
 
     /// Looks up missing start offsets and leaders, without retrying.
-    fn search(&mut self, client: &mut ClusterClient) -> ClientResult {
+    fn search(&mut self, client: &mut ToolClusterClient) -> ClientResult {
         let mut searched = ResultsByPartition::new();
         if !self.unpositioned.is_empty() {
             for (at, found) in client.list_offsets_once(&self.unpositioned, self.isolation)? {
@@ -177,7 +182,7 @@ impl ConsumerFetcher {
 
     fn fetch_of(
         &mut self,
-        client: &mut ClusterClient,
+        client: &mut ToolClusterClient,
         leader: i32,
         partitions: &[ClientTopicPartition],
         wait: Duration,
@@ -205,7 +210,7 @@ impl ConsumerFetcher {
             ..Default::default()
         };
         let response = client.send_to_broker(leader, &request)?;
-        ClientError::check(response.error_code, None)?;
+        ToolClientError::check(response.error_code, None)?;
         for topic in response.responses {
             for data in topic.partitions {
                 let at = ClientTopicPartition::new(topic.topic.as_ref(), data.partition_index);
@@ -216,7 +221,7 @@ impl ConsumerFetcher {
     }
 
     fn take(&mut self, at: ClientTopicPartition, data: PartitionData<'_>) -> ClientResult {
-        let checked = ClientError::check(data.error_code, None);
+        let checked = ToolClientError::check(data.error_code, None);
         self.missing.on_fetch(at.clone(), checked.clone());
         match checked {
             Ok(()) => {}
@@ -243,7 +248,7 @@ impl ConsumerFetcher {
         // The last batch or message may be incomplete because of the size limit.
         while let Some(magic) = legacy_record_set::magic_of(rest) {
             let taken = if LEGACY_MAGICS.contains(&magic) {
-                let mut entries = LegacyEntryIter::new(rest);
+                let mut entries = LegacyRecordSetEntryIter::new(rest);
                 match entries.next() {
                     None | Some(Err(LegacyRecordError::Truncated)) => break,
                     Some(entry) => entry.map_err(corrupt)?,
@@ -325,8 +330,8 @@ impl ConsumerFetcher {
     }
 }
 
-fn corrupt<E>(_: E) -> ClientError {
-    ClientError::of(ErrorCode::CorruptMessage)
+fn corrupt<E>(_: E) -> ToolClientError {
+    ToolClientError::of(ErrorCode::CorruptMessage)
 }
 
 /// The aborted transactions in a fetch response.

@@ -8,8 +8,8 @@ use protocol::batch::TimestampType;
 use serde_json::{Value, json};
 
 use super::fetcher::ConsumerRecord;
-use super::internal_records::InternalRecordKind;
-use crate::connection_options::OutputOptions;
+use super::internal_records::InternalTopicFormatterKind;
+use crate::connection_options::ToolOutputFormatOptions;
 use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -19,7 +19,7 @@ pub enum MessageFormatter {
     /// Prints all fields as one JSON object per line.
     Json(Box<MessageFormatterSettings>),
     /// Prints records of an internal topic, each followed by this separator.
-    Internal(InternalRecordKind, &'static str),
+    Internal(InternalTopicFormatterKind, &'static str),
     /// Prints nothing.
     NoOp,
 }
@@ -58,9 +58,9 @@ impl MessageFormatter {
     pub fn new(
         class: &str,
         values: &ValidatedConfigValues,
-        output: &OutputOptions,
+        output: &ToolOutputFormatOptions,
     ) -> ToolResult<MessageFormatter> {
-        if let Some(internal) = InternalRecordKind::of_class(class) {
+        if let Some(internal) = InternalTopicFormatterKind::of_class(class) {
             let end = if output.is_json() { "\n" } else { "" };
             return Ok(MessageFormatter::Internal(internal, end));
         }

@@ -6,7 +6,7 @@ use crate::dump_log::layouts;
 
 /// The kind of records to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InternalRecordKind {
+pub enum InternalTopicFormatterKind {
     /// Committed offsets, of `__consumer_offsets`.
     Offsets,
     /// Groups, of `__consumer_offsets`.
@@ -15,13 +15,13 @@ pub enum InternalRecordKind {
     Transactions,
 }
 
-impl InternalRecordKind {
+impl InternalTopicFormatterKind {
     /// Returns the kind of records that the formatter of this Java class prints.
-    pub fn of_class(class: &str) -> Option<InternalRecordKind> {
+    pub fn of_class(class: &str) -> Option<InternalTopicFormatterKind> {
         match class.rsplit(['.', '$']).next().unwrap_or_default() {
-            "OffsetsMessageFormatter" => Some(InternalRecordKind::Offsets),
-            "GroupMetadataMessageFormatter" => Some(InternalRecordKind::Groups),
-            "TransactionLogMessageFormatter" => Some(InternalRecordKind::Transactions),
+            "OffsetsMessageFormatter" => Some(InternalTopicFormatterKind::Offsets),
+            "GroupMetadataMessageFormatter" => Some(InternalTopicFormatterKind::Groups),
+            "TransactionLogMessageFormatter" => Some(InternalTopicFormatterKind::Transactions),
             _ => None,
         }
     }
@@ -45,9 +45,9 @@ impl InternalRecordKind {
 
     fn key(self, bytes: &[u8]) -> Result<Option<OrderedJsonValue>, String> {
         let (own, other) = match self {
-            InternalRecordKind::Offsets => ("OffsetCommitKey", "GroupMetadataKey"),
-            InternalRecordKind::Groups => ("GroupMetadataKey", "OffsetCommitKey"),
-            InternalRecordKind::Transactions => {
+            InternalTopicFormatterKind::Offsets => ("OffsetCommitKey", "GroupMetadataKey"),
+            InternalTopicFormatterKind::Groups => ("GroupMetadataKey", "OffsetCommitKey"),
+            InternalTopicFormatterKind::Transactions => {
                 return Ok(Some(read(&["TransactionLogKey"], bytes)?.1));
             }
         };
@@ -57,9 +57,9 @@ impl InternalRecordKind {
 
     fn value_schema(self) -> &'static str {
         match self {
-            InternalRecordKind::Offsets => "OffsetCommitValue",
-            InternalRecordKind::Groups => "GroupMetadataValue",
-            InternalRecordKind::Transactions => "TransactionLogValue",
+            InternalTopicFormatterKind::Offsets => "OffsetCommitValue",
+            InternalTopicFormatterKind::Groups => "GroupMetadataValue",
+            InternalTopicFormatterKind::Transactions => "TransactionLogValue",
         }
     }
 }

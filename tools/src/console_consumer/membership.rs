@@ -16,13 +16,13 @@ use protocol::records::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolAssignmentTopicPartition,
     ConsumerProtocolSubscription,
 };
-use protocol::wire::{Decoder, EncodeError, Encoder};
+use protocol::wire::{EncodeError, WireDecoder, WireEncoder};
 
-use super::ConsumerSettings;
+use super::ConsoleConsumerSettings;
 use crate::client::backoff::pause;
 use crate::client::{
-    ClientError, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorType,
-    RETRIES_REPORTED_AFTER, assigned_partitions, check_commit, commit_request,
+    ClientResult, ClientTopicPartition, CoordinatorType, RETRIES_REPORTED_AFTER, ToolClientError,
+    ToolClusterClient, assigned_partitions, check_commit, commit_request,
 };
 use crate::note::note;
 
@@ -34,10 +34,10 @@ const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const RANGE: &str = "range";
 
-pub struct ConsoleGroupMember {
-    pub client: ClusterClient,
+pub struct ConsoleConsumerGroupMember {
+    pub client: ToolClusterClient,
     group: String,
-    settings: ConsumerSettings,
+    settings: ConsoleConsumerSettings,
     member_id: String,
     generation: i32,
     coordinator: i32,
@@ -45,21 +45,21 @@ pub struct ConsoleGroupMember {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HeartbeatOutcome {
+pub enum ConsoleConsumerHeartbeatResult {
     /// The member keeps its partitions.
     Stable,
     /// The member must join again.
     MustJoin,
 }
 
-impl ConsoleGroupMember {
+impl ConsoleConsumerGroupMember {
     /// Creates a membership without joining the group.
     pub fn new(
-        client: ClusterClient,
+        client: ToolClusterClient,
         group: &str,
-        settings: ConsumerSettings,
-    ) -> ConsoleGroupMember {
-        ConsoleGroupMember {
+        settings: ConsoleConsumerSettings,
+    ) -> ConsoleConsumerGroupMember {
+        ConsoleConsumerGroupMember {
             client,
             group: group.to_owned(),
             settings,
@@ -127,12 +127,12 @@ impl ConsoleGroupMember {
             reason: None,
         };
         let (timeout, coordinator) = (self.rebalance_timeout(), self.coordinator);
-        let send = |client: &mut ClusterClient| client.send_to_broker(coordinator, &request);
+        let send = |client: &mut ToolClusterClient| client.send_to_broker(coordinator, &request);
         let joined = self.client.with_request_timeout(timeout, send)?;
         if !joined.member_id.is_empty() {
             self.member_id = joined.member_id.clone().into_owned();
         }
-        ClientError::check(joined.error_code, None)?;
+        ToolClientError::check(joined.error_code, None)?;
         self.generation = joined.generation_id;
         self.sync(&joined)
     }
@@ -153,9 +153,9 @@ impl ConsoleGroupMember {
             assignments,
         };
         let (timeout, coordinator) = (self.rebalance_timeout(), self.coordinator);
-        let send = |client: &mut ClusterClient| client.send_to_broker(coordinator, &request);
+        let send = |client: &mut ToolClusterClient| client.send_to_broker(coordinator, &request);
         let response = self.client.with_request_timeout(timeout, send)?;
-        ClientError::check(response.error_code, None)?;
+        ToolClientError::check(response.error_code, None)?;
         Ok(assigned_partitions(&response.assignment))
     }
 
@@ -207,9 +207,9 @@ impl ConsoleGroupMember {
     }
 
     /// Sends a heartbeat if one is due.
-    pub fn heartbeat(&mut self) -> ClientResult<HeartbeatOutcome> {
+    pub fn heartbeat(&mut self) -> ClientResult<ConsoleConsumerHeartbeatResult> {
         if Instant::now() < self.next_heartbeat {
-            return Ok(HeartbeatOutcome::Stable);
+            return Ok(ConsoleConsumerHeartbeatResult::Stable);
         }
         self.next_heartbeat = Instant::now() + self.settings.heartbeat_interval;
         let request = HeartbeatRequest {
@@ -219,11 +219,12 @@ impl ConsoleGroupMember {
             group_instance_id: self.settings.instance_id.as_deref().map(Into::into),
         };
         let response = self.client.send_to_broker(self.coordinator, &request);
-        let checked = response.and_then(|response| ClientError::check(response.error_code, None));
+        let checked =
+            response.and_then(|response| ToolClientError::check(response.error_code, None));
         match checked {
-            Ok(()) => Ok(HeartbeatOutcome::Stable),
+            Ok(()) => Ok(ConsoleConsumerHeartbeatResult::Stable),
             Err(error) if is_of_old_generation(&error) || error.is_retriable() => {
-                Ok(HeartbeatOutcome::MustJoin)
+                Ok(ConsoleConsumerHeartbeatResult::MustJoin)
             }
             Err(error) => Err(error),
         }
@@ -280,7 +281,7 @@ impl ConsoleGroupMember {
 }
 
 /// Returns whether the group has left, or is leaving, the generation of the member.
-fn is_of_old_generation(error: &ClientError) -> bool {
+fn is_of_old_generation(error: &ToolClientError) -> bool {
     use ErrorCode as E;
     matches!(
         error.code(),
@@ -303,15 +304,15 @@ fn range<'m>(members: &[&'m str], partitions: usize) -> Vec<(&'m str, Vec<i32>)>
     members.into_iter().enumerate().map(take).collect()
 }
 
-fn with_version(write: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>) -> Vec<u8> {
-    let mut encoder = Encoder::new();
+fn with_version(write: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>) -> Vec<u8> {
+    let mut encoder = WireEncoder::new();
     encoder.i16(PROTOCOL_VERSION);
     write(&mut encoder).expect("version 1 is supported");
     encoder.finish().bytes
 }
 
 fn subscribed_topics(metadata: &[u8]) -> Vec<String> {
-    let mut decoder = Decoder::from_peer(metadata);
+    let mut decoder = WireDecoder::from_peer(metadata);
     let version = decoder
         .i16()
         .clamp(0, ConsumerProtocolSubscription::VERSION_MAX);

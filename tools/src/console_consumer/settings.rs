@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use controller::config_values::ValidatedConfigValues;
-use security::properties_file::KeyOrigins;
+use security::properties_file::ConfigKeySourceLocations;
 
-use super::{ConsoleConsumerOptions, ConsumerStartOffset};
+use super::{ConsoleConsumerOptions, ConsoleConsumerStartOffset};
 use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
 use crate::connection_options::key_values;
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};
 
 #[derive(Clone, Debug)]
-pub struct ConsumerSettings {
+pub struct ConsoleConsumerSettings {
     /// The group to join.
     pub group: Option<String>,
     /// `group.instance.id`, of a static member.
     pub instance_id: Option<String>,
     /// The start offset in the partition given by `--partition`.
-    pub begin: ConsumerStartOffset,
+    pub begin: ConsoleConsumerStartOffset,
     /// `auto.offset.reset`; `None` means that a missing offset is an error.
     pub reset: Option<OffsetSpec>,
     /// `isolation.level`.
@@ -37,11 +37,15 @@ pub struct ConsumerSettings {
     pub rebalance_timeout: Duration,
 }
 
-impl ConsumerSettings {
+impl ConsoleConsumerSettings {
     /// Returns the settings, the properties that they were read from, and where those are set.
     pub fn new(
         options: &ConsoleConsumerOptions,
-    ) -> ToolResult<(ConsumerSettings, ValidatedConfigValues, KeyOrigins)> {
+    ) -> ToolResult<(
+        ConsoleConsumerSettings,
+        ValidatedConfigValues,
+        ConfigKeySourceLocations,
+    )> {
         let (mut properties, mut origins) =
             input_file::properties_with_origins(options.consumer_config.as_deref())?;
         let in_file = properties.get("group.id").cloned();
@@ -77,7 +81,7 @@ impl ConsumerSettings {
         };
         let reset = values.text("auto.offset.reset");
         let reset = reset.filter(|_| values.is_given("auto.offset.reset"));
-        let settings = ConsumerSettings {
+        let settings = ConsoleConsumerSettings {
             group,
             instance_id: values.text("group.instance.id"),
             begin: begin(options)?,
@@ -111,18 +115,18 @@ pub fn formatter_values(options: &ConsoleConsumerOptions) -> ToolResult<Validate
     )?)
 }
 
-fn begin(options: &ConsoleConsumerOptions) -> ToolResult<ConsumerStartOffset> {
+fn begin(options: &ConsoleConsumerOptions) -> ToolResult<ConsoleConsumerStartOffset> {
     let Some(text) = &options.offset else {
         return Ok(match options.from_beginning {
-            true => ConsumerStartOffset::Earliest,
-            false => ConsumerStartOffset::Latest,
+            true => ConsoleConsumerStartOffset::Earliest,
+            false => ConsoleConsumerStartOffset::Latest,
         });
     };
     match text.to_lowercase().as_str() {
-        "earliest" => Ok(ConsumerStartOffset::Earliest),
-        "latest" => Ok(ConsumerStartOffset::Latest),
+        "earliest" => Ok(ConsoleConsumerStartOffset::Earliest),
+        "latest" => Ok(ConsoleConsumerStartOffset::Latest),
         number => match number.parse::<i64>() {
-            Ok(offset) if offset >= 0 => Ok(ConsumerStartOffset::At(offset)),
+            Ok(offset) if offset >= 0 => Ok(ConsoleConsumerStartOffset::At(offset)),
             _ => Err(ToolError::usage(format!(
                 "The provided offset value '{text}' is incorrect. Valid values are 'earliest', \
                  'latest', or a non-negative long."
@@ -150,7 +154,7 @@ mod tests {
     use super::*;
     use clap::{Args, Command, FromArgMatches};
 
-    fn settings(properties: &[&str]) -> Result<ConsumerSettings, String> {
+    fn settings(properties: &[&str]) -> Result<ConsoleConsumerSettings, String> {
         let words = properties
             .iter()
             .flat_map(|one| ["--consumer-property", one]);
@@ -158,7 +162,7 @@ mod tests {
         let matches = command.get_matches_from(["console-consumer"].into_iter().chain(words));
         let options =
             ConsoleConsumerOptions::from_arg_matches(&matches).expect("the options are known");
-        let settings = ConsumerSettings::new(&options).map(|(settings, ..)| settings);
+        let settings = ConsoleConsumerSettings::new(&options).map(|(settings, ..)| settings);
         settings.map_err(|failure| failure.to_string())
     }
 

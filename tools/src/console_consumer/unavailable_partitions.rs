@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::client::{
-    ClientError, ClientResult, ClientSettings, ClientTopicPartition, ResultsByPartition,
+    ClientResult, ClientTopicPartition, ResultsByPartition, ToolClientError, ToolClientSettings,
 };
 use crate::note::note;
 
@@ -14,15 +14,18 @@ use crate::note::note;
 const REPORTED_AFTER: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-struct PartitionOutage {
+struct ConsumerPartitionOutage {
     since: Instant,
-    error: ClientError,
+    error: ToolClientError,
     is_reported: bool,
 }
 
-impl PartitionOutage {
-    fn after(before: Option<PartitionOutage>, error: ClientError) -> PartitionOutage {
-        PartitionOutage {
+impl ConsumerPartitionOutage {
+    fn after(
+        before: Option<ConsumerPartitionOutage>,
+        error: ToolClientError,
+    ) -> ConsumerPartitionOutage {
+        ConsumerPartitionOutage {
             since: before.as_ref().map_or_else(Instant::now, |it| it.since),
             is_reported: before.is_some_and(|it| it.is_reported),
             error,
@@ -31,17 +34,17 @@ impl PartitionOutage {
 }
 
 /// The partitions that cannot be read.
-pub struct UnavailablePartitions {
-    partitions: BTreeMap<ClientTopicPartition, PartitionOutage>,
+pub struct ConsumerPartitionOutageTracker {
+    partitions: BTreeMap<ClientTopicPartition, ConsumerPartitionOutage>,
     /// Partitions whose last fetch failed. The metadata name a killed leader for some seconds.
-    failing: BTreeMap<ClientTopicPartition, PartitionOutage>,
+    failing: BTreeMap<ClientTopicPartition, ConsumerPartitionOutage>,
     next_search: Instant,
     pause: Duration,
 }
 
-impl UnavailablePartitions {
-    pub fn new() -> UnavailablePartitions {
-        UnavailablePartitions {
+impl ConsumerPartitionOutageTracker {
+    pub fn new() -> ConsumerPartitionOutageTracker {
+        ConsumerPartitionOutageTracker {
             partitions: BTreeMap::new(),
             failing: BTreeMap::new(),
             next_search: Instant::now(),
@@ -61,14 +64,14 @@ impl UnavailablePartitions {
     /// Records the result of a fetch.
     pub fn on_fetch(&mut self, at: ClientTopicPartition, result: ClientResult) {
         let before = self.failing.remove(&at);
-        if let Some(error) = result.err().filter(ClientError::is_retriable) {
+        if let Some(error) = result.err().filter(ToolClientError::is_retriable) {
             self.failing
-                .insert(at, PartitionOutage::after(before, error));
+                .insert(at, ConsumerPartitionOutage::after(before, error));
         }
     }
 
     /// Returns why partitions cannot be read.
-    pub fn errors(&self) -> impl Iterator<Item = &ClientError> {
+    pub fn errors(&self) -> impl Iterator<Item = &ToolClientError> {
         let all = self.partitions.values().chain(self.failing.values());
         all.map(|absence| &absence.error)
     }
@@ -79,7 +82,7 @@ impl UnavailablePartitions {
         &mut self,
         failed: ResultsByPartition<()>,
         wanted: usize,
-        settings: &ClientSettings,
+        settings: &ToolClientSettings,
     ) -> ClientResult {
         let mut before = std::mem::take(&mut self.partitions);
         for (at, found) in failed {
@@ -88,7 +91,7 @@ impl UnavailablePartitions {
                 return Err(error);
             }
             let absence = before.remove(&at).or(self.failing.remove(&at));
-            let absence = PartitionOutage::after(absence, error);
+            let absence = ConsumerPartitionOutage::after(absence, error);
             self.partitions.insert(at, absence);
         }
         self.pause = match self.partitions.is_empty() {
@@ -104,7 +107,7 @@ impl UnavailablePartitions {
         match last_found {
             Some(last) if self.partitions.len() == wanted && last.since.elapsed() >= after => {
                 let last = Box::new(last.error.clone());
-                Err(ClientError::TimedOut { after, last })
+                Err(ToolClientError::TimedOut { after, last })
             }
             _ => Ok(()),
         }

@@ -18,17 +18,17 @@ const RECORD_OVERHEAD_MAX: usize = 21;
 const HEADER_OVERHEAD_MAX: usize = 10;
 
 #[derive(Debug)]
-pub struct QueuedRecord {
+pub struct ConsoleProducerQueuedRecord {
     /// The number of its line in the input, from 1.
     pub line: u64,
     pub record: ProducerRecord,
     timestamp: TimestampMs,
 }
 
-impl QueuedRecord {
+impl ConsoleProducerQueuedRecord {
     /// Creates a record with the current time as its timestamp.
-    pub fn new(line: u64, record: ProducerRecord) -> QueuedRecord {
-        QueuedRecord {
+    pub fn new(line: u64, record: ProducerRecord) -> ConsoleProducerQueuedRecord {
+        ConsoleProducerQueuedRecord {
             line,
             record,
             timestamp: TimestampMs(now_millis()),
@@ -74,7 +74,7 @@ impl ProducerBatchIdentity {
 pub struct ProducerBatch {
     pub partition: i32,
     /// The records, at least one.
-    pub records: Vec<QueuedRecord>,
+    pub records: Vec<ConsoleProducerQueuedRecord>,
     /// When the first record was added.
     pub since: Instant,
     pub retries: u32,
@@ -86,7 +86,7 @@ pub struct ProducerBatch {
 }
 
 impl ProducerBatch {
-    fn new(partition: i32, first: QueuedRecord) -> ProducerBatch {
+    fn new(partition: i32, first: ConsoleProducerQueuedRecord) -> ProducerBatch {
         ProducerBatch {
             partition,
             since: Instant::now(),
@@ -99,11 +99,14 @@ impl ProducerBatch {
     }
 
     /// Creates a batch with some of the records, as if it was never sent.
-    pub fn with(&self, records: Vec<QueuedRecord>) -> ProducerBatch {
+    pub fn with(&self, records: Vec<ConsoleProducerQueuedRecord>) -> ProducerBatch {
         ProducerBatch {
             sent_as: None,
             may_be_stored: false,
-            bytes: records.iter().map(QueuedRecord::bytes_max).sum(),
+            bytes: records
+                .iter()
+                .map(ConsoleProducerQueuedRecord::bytes_max)
+                .sum(),
             records,
             ..*self
         }
@@ -139,7 +142,7 @@ impl ProducerBatch {
 }
 
 #[derive(Default)]
-struct PartitionBatchQueue {
+struct ProducerPartitionBatchQueue {
     batches: VecDeque<ProducerBatch>,
     /// When to retry the first batch, after a temporary error.
     retry_at: Option<Instant>,
@@ -147,7 +150,7 @@ struct PartitionBatchQueue {
 
 /// The queues of a topic.
 pub struct RecordAccumulator {
-    partitions: BTreeMap<i32, PartitionBatchQueue>,
+    partitions: BTreeMap<i32, ProducerPartitionBatchQueue>,
     batch_bytes: usize,
     bytes: usize,
 }
@@ -169,7 +172,7 @@ impl RecordAccumulator {
 
     /// Appends a record to the queue of its partition, in a new batch if it does not fit the last
     /// one.
-    pub fn push(&mut self, partition: i32, queued: QueuedRecord) {
+    pub fn push(&mut self, partition: i32, queued: ConsoleProducerQueuedRecord) {
         let bytes = queued.bytes_max();
         self.bytes += bytes;
         let batches = &mut self.partitions.entry(partition).or_default().batches;
@@ -217,7 +220,7 @@ impl RecordAccumulator {
         taken
     }
 
-    fn ready_at(&self, queue: &PartitionBatchQueue, linger: Duration) -> Option<Instant> {
+    fn ready_at(&self, queue: &ProducerPartitionBatchQueue, linger: Duration) -> Option<Instant> {
         let first = queue.batches.front()?;
         let is_full = queue.batches.len() > 1 || first.bytes >= self.batch_bytes;
         let ready = match is_full || first.sent_as.is_some() {
@@ -235,13 +238,13 @@ mod tests {
     const NOW: Duration = Duration::ZERO;
     const LATER: Duration = Duration::from_secs(3600);
 
-    fn queued(line: u64, bytes: usize) -> QueuedRecord {
+    fn queued(line: u64, bytes: usize) -> ConsoleProducerQueuedRecord {
         let value = Some(vec![b'.'; bytes]);
         let record = ProducerRecord {
             value,
             ..ProducerRecord::default()
         };
-        QueuedRecord::new(line, record)
+        ConsoleProducerQueuedRecord::new(line, record)
     }
 
     fn lines(batches: &[ProducerBatch]) -> Vec<Vec<u64>> {

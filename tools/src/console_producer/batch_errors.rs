@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use protocol::error::ErrorCode;
 use protocol::messages::produce::PartitionProduceResponse;
 
-use crate::client::ClientError;
+use crate::client::ToolClientError;
 
 /// Why a batch was not stored.
 #[derive(Debug)]
-pub struct BatchRejection {
+pub struct ProducerBatchError {
     /// The error of the batch.
-    pub error: ClientError,
+    pub error: ToolClientError,
     /// The errors of single records, by their index in the batch.
-    pub of_records: BTreeMap<usize, ClientError>,
+    pub of_records: BTreeMap<usize, ToolClientError>,
 }
 
 /// How to handle a batch that was not stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BatchErrorHandling {
+pub enum ProducerBatchErrorAction {
     /// Send the batch again.
     Retry,
     /// Send the batch again with a new producer id, because the broker has lost the state of this
@@ -30,30 +30,30 @@ pub enum BatchErrorHandling {
     Fail,
 }
 
-impl BatchRejection {
+impl ProducerBatchError {
     /// Creates an error of the whole batch.
-    pub fn of(error: ClientError) -> BatchRejection {
-        BatchRejection {
+    pub fn of(error: ToolClientError) -> ProducerBatchError {
+        ProducerBatchError {
             error,
             of_records: BTreeMap::new(),
         }
     }
 
     /// Returns the error in a response, if it has one.
-    pub fn check(response: PartitionProduceResponse<'_>) -> Result<(), BatchRejection> {
+    pub fn check(response: PartitionProduceResponse<'_>) -> Result<(), ProducerBatchError> {
         // An earlier attempt was stored, but its response was lost.
         if response.error_code == ErrorCode::DuplicateSequenceNumber.code() {
             return Ok(());
         }
         let code = response.error_code;
-        ClientError::check(code, response.error_message).map_err(|error| {
+        ToolClientError::check(code, response.error_message).map_err(|error| {
             let rejected = response.record_errors.into_iter().map(|rejected| {
                 let message = rejected.batch_index_error_message;
                 let message = message.map(|text| text.into_owned());
-                let error = ClientError::Rejected { code, message };
+                let error = ToolClientError::Rejected { code, message };
                 (rejected.batch_index as usize, error)
             });
-            BatchRejection {
+            ProducerBatchError {
                 error,
                 of_records: rejected.collect(),
             }
@@ -78,17 +78,17 @@ impl BatchRejection {
     }
 
     /// Returns how to handle a batch with this number of records.
-    pub fn handling(&self, records: usize, may_retry: bool) -> BatchErrorHandling {
+    pub fn handling(&self, records: usize, may_retry: bool) -> ProducerBatchErrorAction {
         use ErrorCode as E;
         let has_lost_track = matches!(
             self.error.code(),
             Some(E::OutOfOrderSequenceNumber | E::UnknownProducerId | E::InvalidProducerEpoch)
         );
         match () {
-            () if has_lost_track && may_retry => BatchErrorHandling::RetryAsNewProducer,
-            () if self.error.is_retriable() && may_retry => BatchErrorHandling::Retry,
-            () if self.is_about_records() && records > 1 => BatchErrorHandling::Split,
-            () => BatchErrorHandling::Fail,
+            () if has_lost_track && may_retry => ProducerBatchErrorAction::RetryAsNewProducer,
+            () if self.error.is_retriable() && may_retry => ProducerBatchErrorAction::Retry,
+            () if self.is_about_records() && records > 1 => ProducerBatchErrorAction::Split,
+            () => ProducerBatchErrorAction::Fail,
         }
     }
 }
@@ -138,54 +138,54 @@ mod tests {
         for (code, of_many, of_one, without_retries) in [
             (
                 ErrorCode::MessageTooLarge,
-                BatchErrorHandling::Split,
-                BatchErrorHandling::Fail,
-                BatchErrorHandling::Split,
+                ProducerBatchErrorAction::Split,
+                ProducerBatchErrorAction::Fail,
+                ProducerBatchErrorAction::Split,
             ),
             (
                 ErrorCode::RecordListTooLarge,
-                BatchErrorHandling::Split,
-                BatchErrorHandling::Fail,
-                BatchErrorHandling::Split,
+                ProducerBatchErrorAction::Split,
+                ProducerBatchErrorAction::Fail,
+                ProducerBatchErrorAction::Split,
             ),
             (
                 ErrorCode::InvalidRecord,
-                BatchErrorHandling::Split,
-                BatchErrorHandling::Fail,
-                BatchErrorHandling::Split,
+                ProducerBatchErrorAction::Split,
+                ProducerBatchErrorAction::Fail,
+                ProducerBatchErrorAction::Split,
             ),
             (
                 ErrorCode::InvalidTimestamp,
-                BatchErrorHandling::Split,
-                BatchErrorHandling::Fail,
-                BatchErrorHandling::Split,
+                ProducerBatchErrorAction::Split,
+                ProducerBatchErrorAction::Fail,
+                ProducerBatchErrorAction::Split,
             ),
             (
                 ErrorCode::CorruptMessage,
-                BatchErrorHandling::Retry,
-                BatchErrorHandling::Retry,
-                BatchErrorHandling::Split,
+                ProducerBatchErrorAction::Retry,
+                ProducerBatchErrorAction::Retry,
+                ProducerBatchErrorAction::Split,
             ),
             (
                 ErrorCode::NetworkException,
-                BatchErrorHandling::Retry,
-                BatchErrorHandling::Retry,
-                BatchErrorHandling::Fail,
+                ProducerBatchErrorAction::Retry,
+                ProducerBatchErrorAction::Retry,
+                ProducerBatchErrorAction::Fail,
             ),
             (
                 ErrorCode::UnknownProducerId,
-                BatchErrorHandling::RetryAsNewProducer,
-                BatchErrorHandling::RetryAsNewProducer,
-                BatchErrorHandling::Fail,
+                ProducerBatchErrorAction::RetryAsNewProducer,
+                ProducerBatchErrorAction::RetryAsNewProducer,
+                ProducerBatchErrorAction::Fail,
             ),
             (
                 ErrorCode::TopicAuthorizationFailed,
-                BatchErrorHandling::Fail,
-                BatchErrorHandling::Fail,
-                BatchErrorHandling::Fail,
+                ProducerBatchErrorAction::Fail,
+                ProducerBatchErrorAction::Fail,
+                ProducerBatchErrorAction::Fail,
             ),
         ] {
-            let rejection = BatchRejection::of(ClientError::of(code));
+            let rejection = ProducerBatchError::of(ToolClientError::of(code));
             let handlings = [(2, true), (1, true), (2, false)]
                 .map(|(records, may)| rejection.handling(records, may));
             assert_eq!(handlings, [of_many, of_one, without_retries], "{code:?}");

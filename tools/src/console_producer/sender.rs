@@ -14,25 +14,27 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Records;
 
-use super::ProducerSettings;
-use super::accumulator::{ProducerBatch, ProducerBatchIdentity, QueuedRecord, RecordAccumulator};
-use super::batch_errors::{BatchErrorHandling, BatchRejection, split};
+use super::ConsoleProducerSettings;
+use super::accumulator::{
+    ConsoleProducerQueuedRecord, ProducerBatch, ProducerBatchIdentity, RecordAccumulator,
+};
+use super::batch_errors::{ProducerBatchError, ProducerBatchErrorAction, split};
 use super::parse_line::ProducerRecord;
 use super::partitioner::{StickyPartitioner, of_key};
 use crate::client::backoff::pause;
-use crate::client::{ClientError, ClientResult, ClientTopicMetadata, ClusterClient};
+use crate::client::{ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient};
 use crate::note::note;
 
 /// The length to which keys are truncated in messages.
 const KEY_SHOWN_CHARS: usize = 40;
 
 /// The result of the batch of each partition.
-type BatchResults = BTreeMap<i32, Result<(), BatchRejection>>;
+type BatchResults = BTreeMap<i32, Result<(), ProducerBatchError>>;
 
 /// A producer to one topic.
 pub struct SingleTopicProducer {
-    client: ClusterClient,
-    sending: ProducerSettings,
+    client: ToolClusterClient,
+    sending: ConsoleProducerSettings,
     topic: Option<ClientTopicMetadata>,
     /// Whether the metadata of the topic must be refreshed.
     is_topic_stale: bool,
@@ -43,12 +45,12 @@ pub struct SingleTopicProducer {
     /// Whether a warning about delayed batches was printed.
     has_warned: bool,
     failed_count: u64,
-    last_failure: Option<ClientError>,
+    last_failure: Option<ToolClientError>,
 }
 
 impl SingleTopicProducer {
     /// Creates a producer, without connecting.
-    pub fn new(client: ClusterClient, sending: ProducerSettings) -> SingleTopicProducer {
+    pub fn new(client: ToolClusterClient, sending: ConsoleProducerSettings) -> SingleTopicProducer {
         SingleTopicProducer {
             client,
             topic: None,
@@ -69,18 +71,18 @@ impl SingleTopicProducer {
         if self.topic.is_none() {
             let name = &self.sending.topic;
             match self.client.retry(|client| client.topic_or_create(name)) {
-                Err(error @ ClientError::Interrupted) => {
-                    self.report_failed(&QueuedRecord::new(line, record), &error);
+                Err(error @ ToolClientError::Interrupted) => {
+                    self.report_failed(&ConsoleProducerQueuedRecord::new(line, record), &error);
                     return Ok(());
                 }
                 found => self.topic = Some(found?),
             }
         }
-        let queued = QueuedRecord::new(line, record);
+        let queued = ConsoleProducerQueuedRecord::new(line, record);
         let (bytes, bytes_max) = (queued.bytes_max(), self.sending.record_bytes_max);
         if bytes > bytes_max {
             let text = format!("It takes {bytes} bytes, and max.request.size is {bytes_max}.");
-            let error = ClientError::with_message(ErrorCode::MessageTooLarge, text);
+            let error = ToolClientError::with_message(ErrorCode::MessageTooLarge, text);
             self.report_failed(&queued, &error);
             return Ok(());
         }
@@ -147,9 +149,9 @@ impl SingleTopicProducer {
             }
             let mut outcomes = self.send(leader, &mut batches);
             for batch in batches {
-                let missing = || ClientError::of(ErrorCode::UnknownServerError);
+                let missing = || ToolClientError::of(ErrorCode::UnknownServerError);
                 let outcome = outcomes.remove(&batch.partition);
-                let outcome = outcome.unwrap_or_else(|| Err(BatchRejection::of(missing())));
+                let outcome = outcome.unwrap_or_else(|| Err(ProducerBatchError::of(missing())));
                 self.handle_outcome(batch, outcome);
             }
         }
@@ -167,7 +169,7 @@ impl SingleTopicProducer {
                 transaction_timeout_ms: i32::MAX,
                 ..Default::default()
             })?;
-            ClientError::check(response.error_code, None)?;
+            ToolClientError::check(response.error_code, None)?;
             let epoch = ProducerEpoch(response.producer_epoch);
             self.producer = Some((ProducerId(response.producer_id), epoch));
             self.sequences.clear();
@@ -183,7 +185,7 @@ impl SingleTopicProducer {
         for batch in batches {
             let topic = self.topic.as_ref();
             let Some(leader) = topic.and_then(|it| it.partition(batch.partition)?.leader) else {
-                self.retry_later(batch, ClientError::of(ErrorCode::LeaderNotAvailable));
+                self.retry_later(batch, ToolClientError::of(ErrorCode::LeaderNotAvailable));
                 continue;
             };
             match open.get_mut(&leader) {
@@ -236,19 +238,23 @@ impl SingleTopicProducer {
                 let topics = response.responses.into_iter();
                 let responses = topics.flat_map(|topic| topic.partition_responses);
                 let outcome = |response: PartitionProduceResponse<'_>| {
-                    (response.index, BatchRejection::check(response))
+                    (response.index, ProducerBatchError::check(response))
                 };
                 responses.map(outcome).collect()
             }
             Err(error) => {
                 let partitions = batches.iter().map(|batch| batch.partition);
-                let rejected = |partition| (partition, Err(BatchRejection::of(error.clone())));
+                let rejected = |partition| (partition, Err(ProducerBatchError::of(error.clone())));
                 partitions.map(rejected).collect()
             }
         }
     }
 
-    fn handle_outcome(&mut self, mut batch: ProducerBatch, outcome: Result<(), BatchRejection>) {
+    fn handle_outcome(
+        &mut self,
+        mut batch: ProducerBatch,
+        outcome: Result<(), ProducerBatchError>,
+    ) {
         let Err(rejection) = outcome else {
             self.has_warned = false;
             self.count(&batch);
@@ -258,8 +264,9 @@ impl SingleTopicProducer {
         let is_late = batch.since.elapsed() >= self.sending.delivery_timeout;
         let may_retry = batch.retries < self.sending.retries && !is_late;
         match rejection.handling(batch.records.len(), may_retry) {
-            handling @ (BatchErrorHandling::Retry | BatchErrorHandling::RetryAsNewProducer) => {
-                if handling == BatchErrorHandling::RetryAsNewProducer {
+            handling @ (ProducerBatchErrorAction::Retry
+            | ProducerBatchErrorAction::RetryAsNewProducer) => {
+                if handling == ProducerBatchErrorAction::RetryAsNewProducer {
                     batch.sent_as = None;
                     self.producer = None;
                 }
@@ -271,7 +278,7 @@ impl SingleTopicProducer {
                 self.queues
                     .put_back(vec![batch], Some(Instant::now() + backoff));
             }
-            BatchErrorHandling::Split => {
+            ProducerBatchErrorAction::Split => {
                 self.replace_producer(&batch);
                 let records = std::mem::take(&mut batch.records);
                 let (left, rejected) = split(records, &rejection.of_records);
@@ -281,20 +288,20 @@ impl SingleTopicProducer {
                 let left = left.into_iter().map(|records| batch.with(records));
                 self.queues.put_back(left.collect(), None);
             }
-            BatchErrorHandling::Fail => self.fail(&batch, rejection),
+            ProducerBatchErrorAction::Fail => self.fail(&batch, rejection),
         }
     }
 
     /// Queues a batch that cannot be sent at the moment, until `delivery.timeout.ms` has passed.
-    fn retry_later(&mut self, batch: ProducerBatch, error: ClientError) {
+    fn retry_later(&mut self, batch: ProducerBatch, error: ToolClientError) {
         let after = self.sending.delivery_timeout;
         if !error.is_retriable() {
-            return self.fail(&batch, BatchRejection::of(error));
+            return self.fail(&batch, ProducerBatchError::of(error));
         }
         if batch.since.elapsed() >= after {
             let last = Box::new(error);
-            let error = ClientError::TimedOut { after, last };
-            return self.fail(&batch, BatchRejection::of(error));
+            let error = ToolClientError::TimedOut { after, last };
+            return self.fail(&batch, ProducerBatchError::of(error));
         }
         if !std::mem::replace(&mut self.has_warned, true) {
             let (topic, partition) = (&self.sending.topic, batch.partition);
@@ -308,7 +315,7 @@ impl SingleTopicProducer {
         self.queues.put_back(vec![batch], Some(retry_at));
     }
 
-    fn fail(&mut self, batch: &ProducerBatch, rejection: BatchRejection) {
+    fn fail(&mut self, batch: &ProducerBatch, rejection: ProducerBatchError) {
         self.replace_producer(batch);
         for queued in &batch.records {
             self.report_failed(queued, &rejection.error);
@@ -335,7 +342,7 @@ impl SingleTopicProducer {
         }
     }
 
-    fn report_failed(&mut self, queued: &QueuedRecord, error: &ClientError) {
+    fn report_failed(&mut self, queued: &ConsoleProducerQueuedRecord, error: &ToolClientError) {
         self.failed_count += 1;
         let key = queued.record.key.as_deref().map(|key| {
             let key = String::from_utf8_lossy(key);
@@ -354,7 +361,7 @@ impl SingleTopicProducer {
 
     /// Returns the partition of a record. Records without a key go to a partition with a leader, if
     /// there is one.
-    fn partition_of(&mut self, queued: &QueuedRecord) -> i32 {
+    fn partition_of(&mut self, queued: &ConsoleProducerQueuedRecord) -> i32 {
         let topic = self.topic.as_ref();
         let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
         if let Some(key) = &queued.record.key {

@@ -4,16 +4,16 @@
 use std::io::{self, BufRead, ErrorKind};
 
 /// Reads lines from an input.
-pub struct InputLines<R> {
+pub struct ConsoleProducerLineSplitter<R> {
     input: R,
     /// Whether the last line ended with CR, so that a following LF is skipped. Waiting for the LF
     /// at once would block on a terminal that sends only CR.
     skips_line_feed: bool,
 }
 
-impl<R: BufRead> InputLines<R> {
-    pub fn new(input: R) -> InputLines<R> {
-        InputLines {
+impl<R: BufRead> ConsoleProducerLineSplitter<R> {
+    pub fn new(input: R) -> ConsoleProducerLineSplitter<R> {
+        ConsoleProducerLineSplitter {
             input,
             skips_line_feed: false,
         }
@@ -63,7 +63,7 @@ mod tests {
         ] {
             for read_bytes in 1..6 {
                 let reads = BufReader::with_capacity(read_bytes, input.as_bytes());
-                let mut lines = InputLines::new(reads);
+                let mut lines = ConsoleProducerLineSplitter::new(reads);
                 let next = || lines.next().expect("reading from memory");
                 let read: Vec<Vec<u8>> = std::iter::from_fn(next).collect();
                 let expected: Vec<&[u8]> = expected.iter().map(|line| line.as_bytes()).collect();

@@ -5,14 +5,14 @@ use std::io::Write;
 use protocol::error::ErrorCode;
 use serde_json::{Value, json};
 
-use super::{ConsumerGroupsOptions, chosen_groups, print_error, topics};
-use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
+use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, topics};
+use crate::client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// Deletes groups, and prints the errors.
 pub fn delete_groups(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let mut deleted = Vec::new();
@@ -64,8 +64,8 @@ pub fn delete_groups(
 
 /// Deletes offsets of a group, and prints the result for each partition.
 pub fn delete_offsets(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let [group] = &options.group[..] else {
@@ -99,7 +99,7 @@ pub fn delete_offsets(
         Ok(responses) => results.extend(responses),
         Err(error) => {
             let text = error_text(&error);
-            let rejected = |at| (at, Err(ClientError::Settings(text.clone())));
+            let rejected = |at| (at, Err(ToolClientError::Settings(text.clone())));
             results.extend(partitions.into_iter().map(rejected));
         }
     }
@@ -130,18 +130,18 @@ pub fn delete_offsets(
     Ok(())
 }
 
-/// Formats an error as Java does. The text of [`ClientError::Settings`] is already formatted.
-fn error_text(error: &ClientError) -> String {
+/// Formats an error as Java does. The text of [`ToolClientError::Settings`] is already formatted.
+fn error_text(error: &ToolClientError) -> String {
     match error {
-        ClientError::Settings(text) => text.clone(),
+        ToolClientError::Settings(text) => text.clone(),
         error => format!("{}: {error}", error.java_class()),
     }
 }
 
 fn print_result(
     group: &str,
-    options: &ConsumerGroupsOptions,
-    error: Option<&ClientError>,
+    options: &ConsumerGroupCommandOptions,
+    error: Option<&ToolClientError>,
     out: &mut dyn Write,
 ) -> ToolResult {
     let Some(error) = error else {

@@ -7,10 +7,10 @@ use std::io::Write;
 
 use serde_json::{Value, json};
 
-use super::{ConsumerGroupsOptions, chosen_groups, print_error};
+use super::{ConsumerGroupCommandOptions, chosen_groups, print_error};
 use crate::client::{
-    ClientIsolationLevel, ClientTopicPartition, ClusterClient, ConsumerGroupDescription,
-    GroupMemberDescription, OffsetSpec,
+    ClientIsolationLevel, ClientTopicPartition, ConsumerGroupDescription, GroupMemberDescription,
+    OffsetSpec, ToolClusterClient,
 };
 use crate::java_order::{map_order, partition_hash};
 use crate::join::join;
@@ -19,7 +19,7 @@ use crate::table::{NOTHING, or_nothing};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// A row of the table of offsets.
-struct GroupOffsetRow {
+struct DescribeGroupOffsetsRow {
     at: ClientTopicPartition,
     current: Option<i64>,
     end: Option<i64>,
@@ -29,8 +29,8 @@ struct GroupOffsetRow {
 
 /// Describes the selected groups, sorted by id.
 pub fn describe(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let mut ids = chosen_groups(client, options)?;
@@ -98,9 +98,9 @@ fn has_rows(
 /// Returns the rows of members, those with most partitions first, then those of unassigned
 /// partitions with a committed offset.
 fn rows(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     group: &ConsumerGroupDescription,
-) -> ToolResult<Vec<GroupOffsetRow>> {
+) -> ToolResult<Vec<DescribeGroupOffsetsRow>> {
     let committed = client.committed_offsets(&group.id, None)?;
     let mut members: Vec<&GroupMemberDescription> = group.members.iter().collect();
     members.retain(|member| !member.assignment.is_empty());
@@ -119,11 +119,11 @@ fn rows(
 }
 
 fn rows_of(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     partitions: &[ClientTopicPartition],
     committed: &BTreeMap<ClientTopicPartition, i64>,
     member: &[String; 3],
-) -> ToolResult<Vec<GroupOffsetRow>> {
+) -> ToolResult<Vec<DescribeGroupOffsetsRow>> {
     let mut sorted = partitions.to_vec();
     sorted.sort_by_key(|at| at.partition);
     let wanted = sorted.iter().map(|at| (at.clone(), OffsetSpec::Latest));
@@ -137,7 +137,7 @@ fn rows_of(
             }
             end => end.transpose()?,
         };
-        rows.push(GroupOffsetRow {
+        rows.push(DescribeGroupOffsetsRow {
             current: committed.get(&at).copied(),
             end,
             at,
@@ -147,7 +147,7 @@ fn rows_of(
     Ok(rows)
 }
 
-impl GroupOffsetRow {
+impl DescribeGroupOffsetsRow {
     fn lag(&self) -> Option<i64> {
         Some(self.end? - self.current?)
     }
@@ -155,14 +155,15 @@ impl GroupOffsetRow {
 
 fn print_offsets(
     group: &ConsumerGroupDescription,
-    rows: &[GroupOffsetRow],
+    rows: &[DescribeGroupOffsetsRow],
     out: &mut dyn Write,
 ) -> ToolResult {
     if !has_rows(group, rows.len(), out)? {
         return Ok(());
     }
-    let widest =
-        |text: &dyn Fn(&GroupOffsetRow) -> usize| rows.iter().map(text).max().unwrap_or(0).max(15);
+    let widest = |text: &dyn Fn(&DescribeGroupOffsetsRow) -> usize| {
+        rows.iter().map(text).max().unwrap_or(0).max(15)
+    };
     let group_width = group.id.chars().count().max(15);
     let topic_width = widest(&|row| row.at.topic.chars().count());
     let id_width = widest(&|row| row.member[0].chars().count());
@@ -274,7 +275,7 @@ fn assignment_text(partitions: &[ClientTopicPartition]) -> String {
     texts.join(", ")
 }
 
-fn offsets_json(group: &ConsumerGroupDescription, rows: &[GroupOffsetRow]) -> Value {
+fn offsets_json(group: &ConsumerGroupDescription, rows: &[DescribeGroupOffsetsRow]) -> Value {
     let rows = rows.iter().map(|row| {
         let cells = row.member.each_ref();
         let [member, host, client] = cells.map(|text| (text != NOTHING).then_some(text));

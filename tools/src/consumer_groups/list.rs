@@ -4,8 +4,8 @@ use std::io::Write;
 
 use serde_json::{Value, json};
 
-use super::ConsumerGroupsOptions;
-use crate::client::ClusterClient;
+use super::ConsumerGroupCommandOptions;
+use crate::client::ToolClusterClient;
 use crate::java_order::{java_hash, map_order};
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -21,8 +21,8 @@ const STATES: [&str; 7] = [
 const TYPES: [&str; 2] = ["Consumer", "Classic"];
 
 pub fn list(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let states = names(options.state.as_deref(), &STATES, "state list", "states")?;

@@ -7,8 +7,8 @@ use std::io::Write;
 use serde_json::{Value, json};
 
 use super::reset_plan::{self, OffsetResetPlan};
-use super::{ConsumerGroupsOptions, chosen_groups, print_error, reset_time, topics};
-use crate::client::{ClientIsolationLevel, ClientTopicPartition, ClusterClient, OffsetSpec};
+use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, reset_time, topics};
+use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClusterClient};
 use crate::clock::now_millis;
 use crate::java_order::{map_order, partition_hash};
 use crate::note::note;
@@ -16,8 +16,8 @@ use crate::tool_error::{ToolError, ToolResult};
 
 /// Resets offsets, or only prints the new ones.
 pub fn reset(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let mut plans: Vec<(String, Vec<(ClientTopicPartition, i64)>)> = Vec::new();
@@ -43,8 +43,8 @@ pub fn reset(
 
 /// Resets the offsets of a group, and returns the new ones. Returns none if the group has members.
 fn reset_group(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     id: &str,
     out: &mut dyn Write,
 ) -> ToolResult<Vec<(ClientTopicPartition, i64)>> {
@@ -85,7 +85,7 @@ fn print_json(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
 
 fn print_csv(
     plans: &OffsetResetPlans,
-    options: &ConsumerGroupsOptions,
+    options: &ConsumerGroupCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
     let with_groups = options.group.len() != 1;
@@ -115,8 +115,8 @@ fn print_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
 
 /// Returns the partitions to reset; none with `--from-file`, which lists them.
 fn scope(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     group: &str,
 ) -> ToolResult<BTreeSet<ClientTopicPartition>> {
     if options.all_topics {
@@ -135,8 +135,8 @@ fn scope(
 }
 
 fn plan(
-    client: &mut ClusterClient,
-    options: &ConsumerGroupsOptions,
+    client: &mut ToolClusterClient,
+    options: &ConsumerGroupCommandOptions,
     group: &str,
     partitions: BTreeSet<ClientTopicPartition>,
     out: &mut dyn Write,
@@ -196,7 +196,7 @@ fn plan(
 /// Looks up offsets of partitions. Omits unavailable partitions with a warning, so that the
 /// committed offset of the group does not change there.
 fn offsets(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     partitions: &BTreeSet<ClientTopicPartition>,
     spec: OffsetSpec,
 ) -> ToolResult<OffsetResetPlan> {
@@ -221,7 +221,7 @@ fn offsets(
 /// Returns the first offsets with this timestamp or a later one, and the end offsets of partitions
 /// without such a record.
 fn at_time(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     partitions: &BTreeSet<ClientTopicPartition>,
     timestamp: i64,
     out: &mut dyn Write,
@@ -242,7 +242,10 @@ fn at_time(
 }
 
 /// Limits offsets to those in the logs, with a warning.
-fn within_logs(client: &mut ClusterClient, wanted: OffsetResetPlan) -> ToolResult<OffsetResetPlan> {
+fn within_logs(
+    client: &mut ToolClusterClient,
+    wanted: OffsetResetPlan,
+) -> ToolResult<OffsetResetPlan> {
     let partitions: BTreeSet<ClientTopicPartition> = wanted.keys().cloned().collect();
     let first = offsets(client, &partitions, OffsetSpec::Earliest)?;
     let ends = offsets(client, &first.keys().cloned().collect(), OffsetSpec::Latest)?;

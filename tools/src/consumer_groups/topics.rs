@@ -1,6 +1,6 @@
 //! Parses `--topic`: `topic` selects all partitions, `topic:0,1,2` some of them.
 
-use crate::client::{ClientTopicPartition, ClusterClient};
+use crate::client::{ClientTopicPartition, ToolClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// Returns the listed partitions, and the topics of which all partitions are selected.
@@ -31,7 +31,7 @@ pub fn parse(arguments: &[String]) -> ToolResult<(Vec<ClientTopicPartition>, Vec
 
 /// Returns all selected partitions.
 pub fn partitions(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     arguments: &[String],
 ) -> ToolResult<Vec<ClientTopicPartition>> {
     let (mut partitions, topics) = parse(arguments)?;

@@ -4,9 +4,9 @@ use std::io::Write;
 
 use protocol::batch::{BatchAttributes, BatchHeader, BatchView, TimestampType};
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::legacy_messages;
-use super::segment_file::UndecodedBatch;
+use super::segment_file::DumpLogRawBatch;
 
 /// The magic of record batches; older formats have lower ones.
 const MAGIC_BATCH: i8 = 2;
@@ -15,7 +15,10 @@ const MAGIC_BATCH: i8 = 2;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 /// Prints the line of a batch, and returns the data for the lines of its records.
-pub fn print(batch: &UndecodedBatch, out: &mut dyn Write) -> DumpResult<DumpedBatchFormat> {
+pub fn print(
+    batch: &DumpLogRawBatch,
+    out: &mut dyn Write,
+) -> DumpResult<DumpLogRecordBatchContext> {
     let size = batch.bytes.len();
     if batch.magic < MAGIC_BATCH {
         let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
@@ -32,7 +35,7 @@ pub fn print(batch: &UndecodedBatch, out: &mut dyn Write) -> DumpResult<DumpedBa
             message.crc,
             message.is_valid,
         )?;
-        return Ok(DumpedBatchFormat::Legacy { timestamp_type });
+        return Ok(DumpLogRecordBatchContext::Legacy { timestamp_type });
     }
     let header = header(batch)?;
     let attributes = header.attributes;
@@ -65,14 +68,14 @@ pub fn print(batch: &UndecodedBatch, out: &mut dyn Write) -> DumpResult<DumpedBa
         header.crc,
         computed == header.crc,
     )?;
-    Ok(DumpedBatchFormat::Batch {
+    Ok(DumpLogRecordBatchContext::Batch {
         timestamp_type,
         header: Box::new(header),
     })
 }
 
 /// The data of a batch that the lines of its records need.
-pub enum DumpedBatchFormat {
+pub enum DumpLogRecordBatchContext {
     /// A message of a format before Kafka 0.11.
     Legacy { timestamp_type: &'static str },
     /// A record batch of magic 2.
@@ -82,16 +85,16 @@ pub enum DumpedBatchFormat {
     },
 }
 
-pub fn header(batch: &UndecodedBatch) -> DumpResult<BatchHeader> {
-    BatchHeader::parse(&batch.bytes).map_err(FatalDumpError::corrupt_record)
+pub fn header(batch: &DumpLogRawBatch) -> DumpResult<BatchHeader> {
+    BatchHeader::parse(&batch.bytes).map_err(DumpLogFatalError::corrupt_record)
 }
 
-pub fn view(batch: &UndecodedBatch) -> DumpResult<BatchView<'_>> {
-    BatchView::first_of(&batch.bytes).map_err(FatalDumpError::corrupt_record)
+pub fn view(batch: &DumpLogRawBatch) -> DumpResult<BatchView<'_>> {
+    BatchView::first_of(&batch.bytes).map_err(DumpLogFatalError::corrupt_record)
 }
 
 /// Returns the last offset of a batch of any format.
-pub fn last_offset(batch: &UndecodedBatch) -> DumpResult<i64> {
+pub fn last_offset(batch: &DumpLogRawBatch) -> DumpResult<i64> {
     match batch.magic < MAGIC_BATCH {
         true => Ok(legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?.offset),
         false => Ok(header(batch)?.last_offset().0),
@@ -108,6 +111,7 @@ pub fn timestamp_type_name(kind: TimestampType) -> &'static str {
 
 fn codec_name(attributes: BatchAttributes) -> DumpResult<&'static str> {
     let id = usize::from(attributes.0.unsigned_abs() & 7);
-    let unknown = || FatalDumpError::illegal_argument(format!("Unknown compression type id: {id}"));
+    let unknown =
+        || DumpLogFatalError::illegal_argument(format!("Unknown compression type id: {id}"));
     CODECS.get(id).copied().ok_or_else(unknown)
 }

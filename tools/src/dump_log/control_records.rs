@@ -4,15 +4,15 @@ use std::io::Write;
 
 use protocol::batch::control::{ControlRecordType, EndTransactionMarker, TransactionResult};
 
-use super::decoder::RecordToDecode;
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::decoder::DumpLogDecoderInput;
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::json::message_json;
 
 /// Prints the end of the line of a control record.
-pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
+pub fn print(record: &DumpLogDecoderInput<'_>, out: &mut dyn Write) -> DumpResult {
     let key = record.key.unwrap_or_default();
     let [_, _, high, low, ..] = key else {
-        return Err(FatalDumpError::invalid_record(format!(
+        return Err(DumpLogFatalError::invalid_record(format!(
             "Invalid value size found for end control record key. Must have at least 4 bytes, \
              but found only {}",
             key.len()
@@ -35,14 +35,14 @@ pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
     let value = record.value.unwrap_or_default();
     // All these records start with their version.
     let version = value.first_chunk().map_or(0, |it| i16::from_be_bytes(*it));
-    let json = message_json(schema, value, version).map_err(FatalDumpError::illegal_argument)?;
+    let json = message_json(schema, value, version).map_err(DumpLogFatalError::illegal_argument)?;
     write!(out, " {label} {json}")?;
     Ok(())
 }
 
-fn print_marker(record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
+fn print_marker(record: &DumpLogDecoderInput<'_>, out: &mut dyn Write) -> DumpResult {
     let marker = EndTransactionMarker::parse(record.key.unwrap_or_default(), record.value);
-    let invalid = || FatalDumpError::invalid_record("Invalid end transaction marker");
+    let invalid = || DumpLogFatalError::invalid_record("Invalid end transaction marker");
     let marker = marker.ok_or_else(invalid)?;
     let result = match marker.result {
         TransactionResult::Abort => "ABORT",

@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::{group_decoder, metadata_decoder, transaction_decoder};
 
 /// The fields of a record that decoders need.
-pub struct RecordToDecode<'a> {
+pub struct DumpLogDecoderInput<'a> {
     pub offset: i64,
     pub timestamp: i64,
     pub key: Option<&'a [u8]>,
@@ -15,7 +15,7 @@ pub struct RecordToDecode<'a> {
 
 /// The formatted content of a record.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct DecodedKeyAndPayload {
+pub struct DumpLogDecodedKeyAndPayload {
     /// Printed after `key:`.
     pub key: Option<String>,
     /// Printed after `payload:`.
@@ -23,11 +23,11 @@ pub struct DecodedKeyAndPayload {
 }
 
 /// The decoder of the records of a log.
-pub enum RecordDecoder {
+pub enum DumpLogRecordDecoder {
     /// Separate decoders for keys and values.
     Plain {
-        key: PrimitiveValueDecoder,
-        value: PrimitiveValueDecoder,
+        key: DumpLogPrimitiveDecoder,
+        value: DumpLogPrimitiveDecoder,
     },
     /// The records of `__consumer_offsets`.
     Offsets,
@@ -39,7 +39,7 @@ pub enum RecordDecoder {
 
 /// A decoder that is part of Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PrimitiveValueDecoder {
+pub enum DumpLogPrimitiveDecoder {
     /// UTF-8.
     Text,
     /// Four bytes.
@@ -51,12 +51,12 @@ pub enum PrimitiveValueDecoder {
 }
 
 /// Returns the decoder for a Java class, by its current or deprecated name.
-pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<PrimitiveValueDecoder> {
+pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<DumpLogPrimitiveDecoder> {
     let known = [
-        ("StringDecoder", PrimitiveValueDecoder::Text),
-        ("IntegerDecoder", PrimitiveValueDecoder::Integer),
-        ("LongDecoder", PrimitiveValueDecoder::Long),
-        ("DefaultDecoder", PrimitiveValueDecoder::Bytes),
+        ("StringDecoder", DumpLogPrimitiveDecoder::Text),
+        ("IntegerDecoder", DumpLogPrimitiveDecoder::Integer),
+        ("LongDecoder", DumpLogPrimitiveDecoder::Long),
+        ("DefaultDecoder", DumpLogPrimitiveDecoder::Bytes),
     ];
     for (name, plain) in known {
         if class == format!("kafka.serializer.{name}") {
@@ -71,12 +71,12 @@ pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<PrimitiveValueDe
         }
     }
     let exception = "java.lang.ClassNotFoundException";
-    Err(FatalDumpError::new(exception, class))
+    Err(DumpLogFatalError::new(exception, class))
 }
 
-impl PrimitiveValueDecoder {
+impl DumpLogPrimitiveDecoder {
     fn decode(self, bytes: &[u8]) -> DumpResult<String> {
-        let underflow = FatalDumpError::buffer_underflow;
+        let underflow = DumpLogFatalError::buffer_underflow;
         match self {
             Self::Text => Ok(String::from_utf8_lossy(bytes).into_owned()),
             Self::Integer => {
@@ -92,10 +92,13 @@ impl PrimitiveValueDecoder {
     }
 }
 
-impl RecordDecoder {
-    pub fn decode(&self, record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
+impl DumpLogRecordDecoder {
+    pub fn decode(
+        &self,
+        record: &DumpLogDecoderInput<'_>,
+    ) -> DumpResult<DumpLogDecodedKeyAndPayload> {
         match self {
-            Self::Plain { key, value } => Ok(DecodedKeyAndPayload {
+            Self::Plain { key, value } => Ok(DumpLogDecodedKeyAndPayload {
                 key: record.key.map(|bytes| key.decode(bytes)).transpose()?,
                 payload: record.value.map(|bytes| value.decode(bytes)).transpose()?,
             }),

@@ -5,18 +5,18 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
-pub type DumpResult<T = ()> = Result<T, FatalDumpError>;
+pub type DumpResult<T = ()> = Result<T, DumpLogFatalError>;
 
 /// An error that ends the tool.
 #[derive(Debug, PartialEq, Eq)]
-pub struct FatalDumpError {
+pub struct DumpLogFatalError {
     class: &'static str,
     message: Option<String>,
     /// Whether the reader of the output has closed it, as `head` does.
     pub is_broken_pipe: bool,
 }
 
-impl FatalDumpError {
+impl DumpLogFatalError {
     /// Creates an error with the class and message of an exception.
     pub fn new(class: &'static str, message: impl ToString) -> Self {
         Self {
@@ -74,7 +74,7 @@ impl FatalDumpError {
     }
 }
 
-impl fmt::Display for FatalDumpError {
+impl fmt::Display for DumpLogFatalError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Exception in thread \"main\" {}", self.class)?;
         match &self.message {
@@ -84,7 +84,7 @@ impl fmt::Display for FatalDumpError {
     }
 }
 
-impl From<io::Error> for FatalDumpError {
+impl From<io::Error> for DumpLogFatalError {
     /// Creates the error for a failed write to standard output.
     fn from(error: io::Error) -> Self {
         Self {

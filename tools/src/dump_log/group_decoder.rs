@@ -1,7 +1,7 @@
 //! Formats the records of `__consumer_offsets`.
 
-use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::decoder::{DumpLogDecodedKeyAndPayload, DumpLogDecoderInput};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::json::{OrderedJsonValue, message_json};
 
 /// The schemas of key and value without the suffixes `Key` and `Value`, indexed by the version at the
@@ -22,10 +22,10 @@ const SCHEMAS: [&str; 9] = [
 const CONSUMER_PROTOCOL: &str = "consumer";
 
 /// Formats key and value as JSON, or the reason why they cannot be decoded.
-pub fn decode(record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
+pub fn decode(record: &DumpLogDecoderInput<'_>) -> DumpResult<DumpLogDecodedKeyAndPayload> {
     let offset = record.offset;
     let Some(key) = record.key else {
-        return Err(FatalDumpError::runtime(format!(
+        return Err(DumpLogFatalError::runtime(format!(
             "Failed to decode message at offset {offset} using offset topic decoder \
              (message had a missing key)"
         )));
@@ -42,7 +42,7 @@ pub fn decode(record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
         ),
     };
     let key = Some(key);
-    Ok(DecodedKeyAndPayload { key, payload })
+    Ok(DumpLogDecodedKeyAndPayload { key, payload })
 }
 
 enum GroupRecordDecodeError {

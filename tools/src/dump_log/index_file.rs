@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 
 /// An index in memory.
 pub struct DumpedIndexFile<const ENTRY_BYTES: usize> {
@@ -14,7 +14,7 @@ pub struct DumpedIndexFile<const ENTRY_BYTES: usize> {
 impl<const ENTRY_BYTES: usize> DumpedIndexFile<ENTRY_BYTES> {
     pub fn open(path: &Path) -> DumpResult<Self> {
         let base_offset = super::base_offset(path)?;
-        let bytes = std::fs::read(path).map_err(|error| FatalDumpError::file(path, &error))?;
+        let bytes = std::fs::read(path).map_err(|error| DumpLogFatalError::file(path, &error))?;
         Ok(Self { bytes, base_offset })
     }
 

@@ -3,9 +3,11 @@
 
 use std::fmt;
 
-use protocol::wire::{Decoder, Layout};
+use protocol::wire::{Layout, WireDecoder};
 
-use super::layouts::{self, InternalRecordLayout, LayoutField, LayoutFieldType};
+use super::layouts::{
+    self, InternalRecordSchema, InternalRecordSchemaField, InternalRecordSchemaFieldType,
+};
 
 /// A JSON value. Members of objects keep their order.
 #[derive(Clone, Debug, PartialEq)]
@@ -45,7 +47,7 @@ pub fn message_json(schema: &str, bytes: &[u8], version: i16) -> Result<OrderedJ
 
 /// Decodes a message, and returns it with the number of trailing bytes.
 pub fn read_message(
-    message: &'static InternalRecordLayout,
+    message: &'static InternalRecordSchema,
     bytes: &[u8],
     version: i16,
 ) -> Result<(OrderedJsonValue, usize), String> {
@@ -53,12 +55,12 @@ pub fn read_message(
         return Err(format!("Can't read version {version} of {}", message.name));
     }
     let flexible = message.flexible.contains(&version);
-    let mut input = Decoder::new(bytes);
+    let mut input = WireDecoder::new(bytes);
     input.set_layout(match flexible {
         true => Layout::Flexible,
         false => Layout::Fixed,
     });
-    let mut reader = RecordJsonDecoder {
+    let mut reader = InternalRecordToJsonDecoder {
         input,
         message,
         version,
@@ -72,14 +74,14 @@ pub fn read_message(
     }
 }
 
-struct RecordJsonDecoder<'a> {
-    input: Decoder<'a>,
-    message: &'static InternalRecordLayout,
+struct InternalRecordToJsonDecoder<'a> {
+    input: WireDecoder<'a>,
+    message: &'static InternalRecordSchema,
     version: i16,
     flexible: bool,
 }
 
-impl RecordJsonDecoder<'_> {
+impl InternalRecordToJsonDecoder<'_> {
     /// After an error, the decoder returns default values, and the caller discards the result.
     fn read_struct(&mut self, name: &str) -> OrderedJsonValue {
         let fields = self.message.fields_of(name);
@@ -103,55 +105,75 @@ impl RecordJsonDecoder<'_> {
         OrderedJsonValue::Object(members.collect())
     }
 
-    fn has_tag(&self, field: &LayoutField, tag: u32) -> bool {
+    fn has_tag(&self, field: &InternalRecordSchemaField, tag: u32) -> bool {
         let versions = field.tagged.as_ref().filter(|(other, _)| *other == tag);
         versions.is_some_and(|(_, versions)| versions.contains(&self.version))
     }
 
-    fn read_field(&mut self, field: &LayoutField) -> OrderedJsonValue {
+    fn read_field(&mut self, field: &InternalRecordSchemaField) -> OrderedJsonValue {
         self.read(&field.kind, field.nullable.contains(&self.version))
     }
 
     /// Reads a tagged field. Nullable structs are encoded differently there.
-    fn read_tagged(&mut self, field: &LayoutField) -> OrderedJsonValue {
+    fn read_tagged(&mut self, field: &InternalRecordSchemaField) -> OrderedJsonValue {
         let may_be_null = field.nullable.contains(&self.version);
         match &field.kind {
-            LayoutFieldType::Struct(name) if may_be_null => match self.input.unsigned_varint() {
-                0 => OrderedJsonValue::Null,
-                _ => self.read_struct(name),
-            },
+            InternalRecordSchemaFieldType::Struct(name) if may_be_null => {
+                match self.input.unsigned_varint() {
+                    0 => OrderedJsonValue::Null,
+                    _ => self.read_struct(name),
+                }
+            }
             kind => self.read(kind, may_be_null),
         }
     }
 
-    fn read(&mut self, kind: &LayoutFieldType, nullable: bool) -> OrderedJsonValue {
+    fn read(&mut self, kind: &InternalRecordSchemaFieldType, nullable: bool) -> OrderedJsonValue {
         let input = &mut self.input;
         match kind {
-            LayoutFieldType::Bool => OrderedJsonValue::Bool(input.bool()),
-            LayoutFieldType::Signed(1) => OrderedJsonValue::Integer(input.i8().into()),
-            LayoutFieldType::Signed(2) => OrderedJsonValue::Integer(input.i16().into()),
-            LayoutFieldType::Signed(4) => OrderedJsonValue::Integer(input.i32().into()),
-            LayoutFieldType::Signed(_) => OrderedJsonValue::Integer(input.i64()),
-            LayoutFieldType::Unsigned16 => OrderedJsonValue::Integer(input.u16().into()),
-            LayoutFieldType::Double => OrderedJsonValue::Double(input.f64()),
-            LayoutFieldType::Uuid => OrderedJsonValue::Text(input.uuid().to_string()),
-            LayoutFieldType::Text if nullable => match input.nullable_string() {
+            InternalRecordSchemaFieldType::Bool => OrderedJsonValue::Bool(input.bool()),
+            InternalRecordSchemaFieldType::Signed(1) => {
+                OrderedJsonValue::Integer(input.i8().into())
+            }
+            InternalRecordSchemaFieldType::Signed(2) => {
+                OrderedJsonValue::Integer(input.i16().into())
+            }
+            InternalRecordSchemaFieldType::Signed(4) => {
+                OrderedJsonValue::Integer(input.i32().into())
+            }
+            InternalRecordSchemaFieldType::Signed(_) => OrderedJsonValue::Integer(input.i64()),
+            InternalRecordSchemaFieldType::Unsigned16 => {
+                OrderedJsonValue::Integer(input.u16().into())
+            }
+            InternalRecordSchemaFieldType::Double => OrderedJsonValue::Double(input.f64()),
+            InternalRecordSchemaFieldType::Uuid => OrderedJsonValue::Text(input.uuid().to_string()),
+            InternalRecordSchemaFieldType::Text if nullable => match input.nullable_string() {
                 Some(text) => OrderedJsonValue::Text(text.into_owned()),
                 None => OrderedJsonValue::Null,
             },
-            LayoutFieldType::Text => OrderedJsonValue::Text(input.string().into_owned()),
-            LayoutFieldType::Bytes if nullable => match input.nullable_bytes() {
+            InternalRecordSchemaFieldType::Text => {
+                OrderedJsonValue::Text(input.string().into_owned())
+            }
+            InternalRecordSchemaFieldType::Bytes if nullable => match input.nullable_bytes() {
                 Some(bytes) => OrderedJsonValue::Bytes(bytes.into_owned()),
                 None => OrderedJsonValue::Null,
             },
-            LayoutFieldType::Bytes => OrderedJsonValue::Bytes(input.bytes().into_owned()),
-            LayoutFieldType::Struct(_) if nullable && input.i8() < 0 => OrderedJsonValue::Null,
-            LayoutFieldType::Struct(name) => self.read_struct(name),
-            LayoutFieldType::Array(element) => self.read_array(element, nullable),
+            InternalRecordSchemaFieldType::Bytes => {
+                OrderedJsonValue::Bytes(input.bytes().into_owned())
+            }
+            InternalRecordSchemaFieldType::Struct(_) if nullable && input.i8() < 0 => {
+                OrderedJsonValue::Null
+            }
+            InternalRecordSchemaFieldType::Struct(name) => self.read_struct(name),
+            InternalRecordSchemaFieldType::Array(element) => self.read_array(element, nullable),
         }
     }
 
-    fn read_array(&mut self, element: &LayoutFieldType, nullable: bool) -> OrderedJsonValue {
+    fn read_array(
+        &mut self,
+        element: &InternalRecordSchemaFieldType,
+        nullable: bool,
+    ) -> OrderedJsonValue {
         let count = match self.flexible {
             true => i64::from(self.input.unsigned_varint()) - 1,
             false => i64::from(self.input.i32()),
@@ -174,22 +196,27 @@ impl RecordJsonDecoder<'_> {
     }
 
     /// Returns the default value of a field.
-    fn default_of(&self, field: &LayoutField) -> OrderedJsonValue {
+    fn default_of(&self, field: &InternalRecordSchemaField) -> OrderedJsonValue {
         if field.default == Some("null") {
             return OrderedJsonValue::Null;
         }
         let text = field.default.unwrap_or_default();
         match &field.kind {
-            LayoutFieldType::Bool => OrderedJsonValue::Bool(text == "true"),
-            LayoutFieldType::Signed(_) | LayoutFieldType::Unsigned16 => {
+            InternalRecordSchemaFieldType::Bool => OrderedJsonValue::Bool(text == "true"),
+            InternalRecordSchemaFieldType::Signed(_)
+            | InternalRecordSchemaFieldType::Unsigned16 => {
                 OrderedJsonValue::Integer(text.parse().unwrap_or(0))
             }
-            LayoutFieldType::Double => OrderedJsonValue::Double(text.parse().unwrap_or(0.0)),
-            LayoutFieldType::Uuid => OrderedJsonValue::Text(protocol::ids::Uuid::ZERO.to_string()),
-            LayoutFieldType::Text => OrderedJsonValue::Text(text.to_owned()),
-            LayoutFieldType::Bytes => OrderedJsonValue::Bytes(Vec::new()),
-            LayoutFieldType::Array(_) => OrderedJsonValue::Array(Vec::new()),
-            LayoutFieldType::Struct(name) => {
+            InternalRecordSchemaFieldType::Double => {
+                OrderedJsonValue::Double(text.parse().unwrap_or(0.0))
+            }
+            InternalRecordSchemaFieldType::Uuid => {
+                OrderedJsonValue::Text(protocol::ids::Uuid::ZERO.to_string())
+            }
+            InternalRecordSchemaFieldType::Text => OrderedJsonValue::Text(text.to_owned()),
+            InternalRecordSchemaFieldType::Bytes => OrderedJsonValue::Bytes(Vec::new()),
+            InternalRecordSchemaFieldType::Array(_) => OrderedJsonValue::Array(Vec::new()),
+            InternalRecordSchemaFieldType::Struct(name) => {
                 let fields = self.message.fields_of(name).iter();
                 let plain = fields.filter(|field| field.plain.contains(&self.version));
                 let members = plain.map(|field| (field.json_name.clone(), self.default_of(field)));

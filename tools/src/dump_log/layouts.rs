@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 const TEXT: &str = include_str!("record_layouts.txt");
 
 /// The schema of a record.
-pub struct InternalRecordLayout {
+pub struct InternalRecordSchema {
     /// Its name in Kafka's schemas.
     pub name: &'static str,
     /// Its type, if it is a metadata record.
@@ -20,13 +20,13 @@ pub struct InternalRecordLayout {
     /// The flexible versions, which have tagged fields and compact lengths.
     pub flexible: RangeInclusive<i16>,
     /// The structs by name, including that of the message.
-    pub structs: HashMap<&'static str, Vec<LayoutField>>,
+    pub structs: HashMap<&'static str, Vec<InternalRecordSchemaField>>,
 }
 
-pub struct LayoutField {
+pub struct InternalRecordSchemaField {
     /// Its name in JSON.
     pub json_name: String,
-    pub kind: LayoutFieldType,
+    pub kind: InternalRecordSchemaFieldType,
     /// The versions in which it is a regular field.
     pub plain: RangeInclusive<i16>,
     /// The tag, and the versions in which it is a tagged field.
@@ -38,7 +38,7 @@ pub struct LayoutField {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LayoutFieldType {
+pub enum InternalRecordSchemaFieldType {
     /// One byte, 0 or 1.
     Bool,
     /// A signed integer with this number of bytes.
@@ -56,28 +56,28 @@ pub enum LayoutFieldType {
     /// A struct of the same message.
     Struct(&'static str),
     /// Count and elements.
-    Array(Box<LayoutFieldType>),
+    Array(Box<InternalRecordSchemaFieldType>),
 }
 
-impl InternalRecordLayout {
-    pub fn fields_of(&self, name: &str) -> &[LayoutField] {
+impl InternalRecordSchema {
+    pub fn fields_of(&self, name: &str) -> &[InternalRecordSchemaField] {
         self.structs.get(name).expect("a struct of the message")
     }
 }
 
-static MESSAGES: LazyLock<Vec<InternalRecordLayout>> = LazyLock::new(parse);
+static MESSAGES: LazyLock<Vec<InternalRecordSchema>> = LazyLock::new(parse);
 
-pub fn by_name(name: &str) -> Option<&'static InternalRecordLayout> {
+pub fn by_name(name: &str) -> Option<&'static InternalRecordSchema> {
     MESSAGES.iter().find(|message| message.name == name)
 }
 
 /// Returns the schema of a type of metadata record.
-pub fn by_key(key: i16) -> Option<&'static InternalRecordLayout> {
+pub fn by_key(key: i16) -> Option<&'static InternalRecordSchema> {
     MESSAGES.iter().find(|message| message.key == Some(key))
 }
 
-fn parse() -> Vec<InternalRecordLayout> {
-    let mut messages: Vec<InternalRecordLayout> = Vec::new();
+fn parse() -> Vec<InternalRecordSchema> {
+    let mut messages: Vec<InternalRecordSchema> = Vec::new();
     let mut current = "";
     for line in TEXT.lines().filter(|line| !line.starts_with('#')) {
         let words: Vec<&'static str> = line.split_whitespace().collect();
@@ -87,7 +87,7 @@ fn parse() -> Vec<InternalRecordLayout> {
                 last(&mut messages).structs.insert(name, Vec::new());
             }
             [kind @ ("metadata" | "data"), name, key, versions, flexible] => {
-                messages.push(InternalRecordLayout {
+                messages.push(InternalRecordSchema {
                     name,
                     key: key.parse().ok().filter(|_| kind == "metadata"),
                     versions: span(versions),
@@ -106,12 +106,17 @@ fn parse() -> Vec<InternalRecordLayout> {
     messages
 }
 
-fn last(messages: &mut [InternalRecordLayout]) -> &mut InternalRecordLayout {
+fn last(messages: &mut [InternalRecordSchema]) -> &mut InternalRecordSchema {
     messages.last_mut().expect("a struct follows its message")
 }
 
-fn parse_field(name: &str, kind: &'static str, plain: &str, more: &[&'static str]) -> LayoutField {
-    let mut field = LayoutField {
+fn parse_field(
+    name: &str,
+    kind: &'static str,
+    plain: &str,
+    more: &[&'static str],
+) -> InternalRecordSchemaField {
+    let mut field = InternalRecordSchemaField {
         json_name: json_name(name),
         kind: parse_kind(kind),
         plain: span(plain),
@@ -133,21 +138,21 @@ fn parse_field(name: &str, kind: &'static str, plain: &str, more: &[&'static str
     field
 }
 
-fn parse_kind(text: &'static str) -> LayoutFieldType {
+fn parse_kind(text: &'static str) -> InternalRecordSchemaFieldType {
     match text {
-        "bool" => LayoutFieldType::Bool,
-        "int8" => LayoutFieldType::Signed(1),
-        "int16" => LayoutFieldType::Signed(2),
-        "int32" => LayoutFieldType::Signed(4),
-        "int64" => LayoutFieldType::Signed(8),
-        "uint16" => LayoutFieldType::Unsigned16,
-        "float64" => LayoutFieldType::Double,
-        "uuid" => LayoutFieldType::Uuid,
-        "string" => LayoutFieldType::Text,
-        "bytes" => LayoutFieldType::Bytes,
+        "bool" => InternalRecordSchemaFieldType::Bool,
+        "int8" => InternalRecordSchemaFieldType::Signed(1),
+        "int16" => InternalRecordSchemaFieldType::Signed(2),
+        "int32" => InternalRecordSchemaFieldType::Signed(4),
+        "int64" => InternalRecordSchemaFieldType::Signed(8),
+        "uint16" => InternalRecordSchemaFieldType::Unsigned16,
+        "float64" => InternalRecordSchemaFieldType::Double,
+        "uuid" => InternalRecordSchemaFieldType::Uuid,
+        "string" => InternalRecordSchemaFieldType::Text,
+        "bytes" => InternalRecordSchemaFieldType::Bytes,
         other => match other.strip_prefix("[]") {
-            Some(element) => LayoutFieldType::Array(Box::new(parse_kind(element))),
-            None => LayoutFieldType::Struct(other),
+            Some(element) => InternalRecordSchemaFieldType::Array(Box::new(parse_kind(element))),
+            None => InternalRecordSchemaFieldType::Struct(other),
         },
     }
 }

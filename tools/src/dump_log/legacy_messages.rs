@@ -8,7 +8,7 @@ use protocol::batch::{BatchAttributes, Compression, TimestampType};
 use protocol::legacy_record_set;
 use protocol::{checksum, compression};
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 
 /// The size of the fields before the message, offset and size.
 const OVERHEAD: usize = 12;
@@ -36,12 +36,12 @@ pub struct DumpedLegacyMessage<'a> {
 }
 
 /// Reads fields from a slice.
-struct LegacyMessageReader<'a>(&'a [u8]);
+struct LegacyMessageFieldReader<'a>(&'a [u8]);
 
-impl<'a> LegacyMessageReader<'a> {
+impl<'a> LegacyMessageFieldReader<'a> {
     fn take(&mut self, len: usize) -> DumpResult<&'a [u8]> {
         let front = self.0.split_off(..len);
-        front.ok_or_else(FatalDumpError::buffer_underflow)
+        front.ok_or_else(DumpLogFatalError::buffer_underflow)
     }
 
     fn number<const N: usize>(&mut self) -> DumpResult<[u8; N]> {
@@ -59,10 +59,10 @@ impl<'a> LegacyMessageReader<'a> {
 impl<'a> DumpedLegacyMessage<'a> {
     /// Parses the message at the start of `bytes`.
     pub fn parse(bytes: &'a [u8]) -> DumpResult<Self> {
-        let mut input = LegacyMessageReader(bytes);
+        let mut input = LegacyMessageFieldReader(bytes);
         let offset = i64::from_be_bytes(input.number()?);
         let size = i32::from_be_bytes(input.number()?);
-        let mut message = LegacyMessageReader(input.take(size.max(0) as usize)?);
+        let mut message = LegacyMessageFieldReader(input.take(size.max(0) as usize)?);
         let crc = u32::from_be_bytes(message.number()?);
         let is_valid = checksum::crc32(message.0) == crc;
         let [magic, attributes] = message.number()?;
@@ -107,7 +107,10 @@ impl<'a> DumpedLegacyMessage<'a> {
         each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> DumpResult,
     ) -> DumpResult {
         let codec = self.attributes.compression();
-        match (codec.map_err(FatalDumpError::corrupt_record)?, self.magic) {
+        match (
+            codec.map_err(DumpLogFatalError::corrupt_record)?,
+            self.magic,
+        ) {
             (Compression::None, _) => each(self),
             (_, 0) => for_each_of_magic_0(bytes, each),
             (codec, _) => self.for_each_wrapped(codec, each),
@@ -122,7 +125,7 @@ impl<'a> DumpedLegacyMessage<'a> {
         let mut content = Vec::new();
         let value = self.value.unwrap_or_default();
         compression::decompress(codec, value, WRAPPED_BYTES_MAX, &mut content)
-            .map_err(FatalDumpError::corrupt_record)?;
+            .map_err(DumpLogFatalError::corrupt_record)?;
         let mut wrapped = Vec::new();
         let mut rest = &content[..];
         while !rest.is_empty() {
@@ -132,7 +135,7 @@ impl<'a> DumpedLegacyMessage<'a> {
         }
         let Some(last) = wrapped.last().map(|message| message.offset) else {
             let text = "Found no records in the compressed set";
-            return Err(FatalDumpError::invalid_record(text));
+            return Err(DumpLogFatalError::invalid_record(text));
         };
         for message in &mut wrapped {
             message.offset += self.offset - last;
@@ -168,7 +171,7 @@ fn for_each_of_magic_0(
             is_valid: true,
         });
     });
-    read.map_err(FatalDumpError::corrupt_record)?;
+    read.map_err(DumpLogFatalError::corrupt_record)?;
     result
 }
 

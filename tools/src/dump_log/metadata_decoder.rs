@@ -1,27 +1,27 @@
 //! Formats the records of `__cluster_metadata`.
 
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
-use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
+use super::decoder::{DumpLogDecodedKeyAndPayload, DumpLogDecoderInput};
 use super::json::{OrderedJsonValue, read_message};
 use super::layouts;
 
 const FRAME_VERSION: u32 = 1;
 
 /// Formats a metadata record as JSON, or the reason why it cannot be decoded.
-pub fn decode(record: &RecordToDecode<'_>) -> DecodedKeyAndPayload {
+pub fn decode(record: &DumpLogDecoderInput<'_>) -> DumpLogDecodedKeyAndPayload {
     let payload = match json(record.value.unwrap_or_default()) {
         Ok(json) => json.to_string(),
         Err(reason) => format!("Error at {}, skipping. {reason}", record.offset),
     };
-    DecodedKeyAndPayload {
+    DumpLogDecodedKeyAndPayload {
         key: None,
         payload: Some(payload),
     }
 }
 
 fn json(value: &[u8]) -> Result<OrderedJsonValue, String> {
-    let mut input = Decoder::new(value);
+    let mut input = WireDecoder::new(value);
     let frame = number(&mut input, "frame version")?;
     if frame == 0 {
         let text = "Could not deserialize metadata record with frame version 0. Note that \
@@ -55,7 +55,7 @@ fn json(value: &[u8]) -> Result<OrderedJsonValue, String> {
     ]))
 }
 
-fn number(input: &mut Decoder<'_>, what: &str) -> Result<i16, String> {
+fn number(input: &mut WireDecoder<'_>, what: &str) -> Result<i16, String> {
     let number = input.unsigned_varint();
     if input.status().is_err() {
         return Err(format!("Error while reading {what}"));

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::scala_order::ScalaOrderedSet;
+use super::scala_order::ScalaIterationOrderSet;
 use crate::java_order::java_hash;
 
 /// Pairs of numbers for each file.
@@ -11,7 +11,7 @@ type MismatchesByFile = Vec<(PathBuf, Vec<(i64, i64)>)>;
 
 /// The mismatches by kind and file.
 #[derive(Default)]
-pub struct DumpMismatches {
+pub struct DumpLogIndexAndOffsetMismatches {
     offset_index: MismatchesByFile,
     time_index: MismatchesByFile,
     time_order: MismatchesByFile,
@@ -31,14 +31,14 @@ fn list<'a>(files: &'a mut MismatchesByFile, path: &Path) -> &'a mut Vec<(i64, i
 
 /// Returns the files in the order of Kafka's tool.
 fn in_order(files: &MismatchesByFile) -> impl Iterator<Item = &(PathBuf, Vec<(i64, i64)>)> {
-    let mut order = ScalaOrderedSet::default();
+    let mut order = ScalaIterationOrderSet::default();
     for file in files {
         order.insert(java_hash(&file.0.to_string_lossy()), file);
     }
     order.into_entries()
 }
 
-impl DumpMismatches {
+impl DumpLogIndexAndOffsetMismatches {
     /// Adds an index entry that refers to a batch with another offset.
     pub fn index_offset(&mut self, path: &Path, index: i64, log: i64) {
         // Kafka's tool prints the last one first.

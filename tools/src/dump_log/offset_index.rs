@@ -5,9 +5,9 @@ use std::io::Write;
 use std::path::Path;
 
 use super::batch_line::last_offset;
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::index_file::DumpedIndexFile;
-use super::mismatches::DumpMismatches;
+use super::mismatches::DumpLogIndexAndOffsetMismatches;
 use super::segment_file::DumpedSegmentFile;
 use super::{DumpLogOptions, absolute, sibling};
 
@@ -21,7 +21,7 @@ pub struct DumpedOffsetIndex(DumpedIndexFile<ENTRY_BYTES>);
 
 /// An entry of the index, which refers to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DumpedOffsetEntry {
+pub struct DumpedOffsetIndexEntry {
     /// The last offset of the batch.
     pub offset: i64,
     /// The position of the batch in the log.
@@ -33,18 +33,18 @@ impl DumpedOffsetIndex {
         Ok(Self(DumpedIndexFile::open(path)?))
     }
 
-    fn entry(&self, at: usize) -> DumpedOffsetEntry {
+    fn entry(&self, at: usize) -> DumpedOffsetIndexEntry {
         let [a, b, c, d, e, f, g, h] = *self.0.entry(at);
         let relative = i32::from_be_bytes([a, b, c, d]);
         let position = i32::from_be_bytes([e, f, g, h]);
-        DumpedOffsetEntry {
+        DumpedOffsetIndexEntry {
             offset: self.0.base_offset.wrapping_add(relative.into()),
             position,
         }
     }
 
     /// Returns the used entries. The file of an active segment has unused ones at the end.
-    fn written(&self) -> impl Iterator<Item = DumpedOffsetEntry> + '_ {
+    fn written(&self) -> impl Iterator<Item = DumpedOffsetIndexEntry> + '_ {
         let is_written = |at: &usize| *at == 0 || self.entry(*at).offset != self.0.base_offset;
         let written = (0..self.0.entries()).take_while(is_written);
         written.map(|at| self.entry(at))
@@ -84,7 +84,7 @@ impl DumpedOffsetIndex {
         let path = absolute(path);
         let last = self.entry(self.0.entries() - 1).offset;
         if last < self.0.base_offset {
-            return Err(FatalDumpError::corrupt_index(format!(
+            return Err(DumpLogFatalError::corrupt_index(format!(
                 "Corrupt index found, index file {} has non-zero size but the last offset is \
                  {last} which is less than the base offset {}",
                 path.display(),
@@ -92,7 +92,7 @@ impl DumpedOffsetIndex {
             )));
         }
         if !self.0.has_complete_entries() {
-            return Err(FatalDumpError::corrupt_index(format!(
+            return Err(DumpLogFatalError::corrupt_index(format!(
                 "Index file {} is corrupt, found {} bytes which is neither positive nor a \
                  multiple of {ENTRY_BYTES}",
                 path.display(),
@@ -108,7 +108,7 @@ pub fn dump(
     path: &Path,
     options: &DumpLogOptions,
     out: &mut dyn Write,
-    mismatches: &mut DumpMismatches,
+    mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
     let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
     let index = DumpedOffsetIndex::open(path)?;
@@ -125,7 +125,7 @@ pub fn dump(
         let position = log.check_position(entry.position)?;
         let end = position + options.max_message_size.max(0) as u64;
         let Some(batch) = log.batch_at(position, end)? else {
-            return Err(FatalDumpError::bare("java.util.NoSuchElementException"));
+            return Err(DumpLogFatalError::bare("java.util.NoSuchElementException"));
         };
         let found = last_offset(&batch)?;
         if found != entry.offset {

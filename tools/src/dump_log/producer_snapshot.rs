@@ -5,7 +5,7 @@ use std::path::Path;
 
 use protocol::checksum::crc32c;
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 
 const VERSION: i16 = 1;
 /// The size of version and CRC, which the CRC does not cover.
@@ -13,14 +13,14 @@ const HEAD_BYTES: usize = 6;
 
 /// Prints a snapshot. If it is damaged, prints an error and continues.
 pub fn dump(path: &Path, out: &mut dyn Write, errors: &mut dyn Write) -> DumpResult {
-    let bytes = std::fs::read(path).map_err(|error| FatalDumpError::file(path, &error))?;
+    let bytes = std::fs::read(path).map_err(|error| DumpLogFatalError::file(path, &error))?;
     match read(&bytes) {
         Ok(entries) => entries.iter().try_for_each(|entry| print(entry, out)),
         Err(reason) => Ok(writeln!(errors, "{reason}")?),
     }
 }
 
-struct DumpedProducerEntry {
+struct DumpedProducerSnapshotEntry {
     producer_id: i64,
     producer_epoch: i16,
     last_sequence: i32,
@@ -31,9 +31,9 @@ struct DumpedProducerEntry {
     transaction_first_offset: i64,
 }
 
-fn read(bytes: &[u8]) -> Result<Vec<DumpedProducerEntry>, String> {
+fn read(bytes: &[u8]) -> Result<Vec<DumpedProducerSnapshotEntry>, String> {
     let schema = |reason: String| format!("Snapshot failed schema validation: {reason}");
-    let mut input = SnapshotFieldReader(bytes);
+    let mut input = ProducerSnapshotFieldReader(bytes);
     let version = i16::from_be_bytes(input.take("version").map_err(schema)?);
     let stored = u32::from_be_bytes(input.take("crc").map_err(schema)?);
     let entries = read_entries(&mut input)
@@ -53,7 +53,9 @@ fn read(bytes: &[u8]) -> Result<Vec<DumpedProducerEntry>, String> {
     Ok(entries)
 }
 
-fn read_entries(input: &mut SnapshotFieldReader<'_>) -> Result<Vec<DumpedProducerEntry>, String> {
+fn read_entries(
+    input: &mut ProducerSnapshotFieldReader<'_>,
+) -> Result<Vec<DumpedProducerSnapshotEntry>, String> {
     let count = i32::from_be_bytes(input.next().ok_or("java.nio.BufferUnderflowException")?);
     let count =
         usize::try_from(count).map_err(|_| format!("Array size {count} cannot be negative"))?;
@@ -64,7 +66,7 @@ fn read_entries(input: &mut SnapshotFieldReader<'_>) -> Result<Vec<DumpedProduce
         ));
     }
     let read_entry = |_| {
-        Ok(DumpedProducerEntry {
+        Ok(DumpedProducerSnapshotEntry {
             producer_id: i64::from_be_bytes(input.take("producer_id")?),
             producer_epoch: i16::from_be_bytes(input.take("epoch")?),
             last_sequence: i32::from_be_bytes(input.take("last_sequence")?),
@@ -79,9 +81,9 @@ fn read_entries(input: &mut SnapshotFieldReader<'_>) -> Result<Vec<DumpedProduce
 }
 
 /// Reads fields from a slice. Errors name the incomplete field.
-struct SnapshotFieldReader<'a>(&'a [u8]);
+struct ProducerSnapshotFieldReader<'a>(&'a [u8]);
 
-impl SnapshotFieldReader<'_> {
+impl ProducerSnapshotFieldReader<'_> {
     fn next<const N: usize>(&mut self) -> Option<[u8; N]> {
         self.0.split_off(..N)?.try_into().ok()
     }
@@ -93,7 +95,7 @@ impl SnapshotFieldReader<'_> {
     }
 }
 
-fn print(entry: &DumpedProducerEntry, out: &mut dyn Write) -> DumpResult {
+fn print(entry: &DumpedProducerSnapshotEntry, out: &mut dyn Write) -> DumpResult {
     let first_offset = match entry.transaction_first_offset {
         offset if offset >= 0 => format!("OptionalLong[{offset}]"),
         _ => "OptionalLong.empty".into(),

@@ -2,12 +2,12 @@
 //! tool: by bucket, and by hash within a bucket.
 
 /// A collection with the iteration order of Scala's.
-pub struct ScalaOrderedSet<T> {
+pub struct ScalaIterationOrderSet<T> {
     buckets: usize,
     entries: Vec<(i32, T)>,
 }
 
-impl<T> Default for ScalaOrderedSet<T> {
+impl<T> Default for ScalaIterationOrderSet<T> {
     fn default() -> Self {
         Self {
             buckets: 16,
@@ -16,7 +16,7 @@ impl<T> Default for ScalaOrderedSet<T> {
     }
 }
 
-impl<T: PartialEq> ScalaOrderedSet<T> {
+impl<T: PartialEq> ScalaIterationOrderSet<T> {
     /// Reserves capacity for `more` entries, as adding a collection does in Scala.
     pub fn reserve(&mut self, more: usize) {
         let wanted = (more + 1) * 4 / 3;

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use protocol::batch::{BatchHeader, sequence_after};
 
-use super::batch_line::{self, DumpedBatchFormat};
-use super::decoder::{RecordDecoder, RecordToDecode};
-use super::fatal_error::{DumpResult, FatalDumpError};
-use super::mismatches::DumpMismatches;
-use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
+use super::batch_line::{self, DumpLogRecordBatchContext};
+use super::decoder::{DumpLogDecoderInput, DumpLogRecordDecoder};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
+use super::mismatches::DumpLogIndexAndOffsetMismatches;
+use super::segment_file::{DumpLogRawBatch, DumpedSegmentFile};
 use super::{SegmentDumpOptions, control_records, legacy_messages};
 
 /// The snapshot from which a new KRaft node starts.
@@ -21,15 +21,15 @@ const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 pub fn dump(
     path: &Path,
     options: &SegmentDumpOptions,
-    decoders: &RecordDecoder,
+    decoders: &DumpLogRecordDecoder,
     out: &mut dyn Write,
-    mismatches: &mut DumpMismatches,
+    mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
     print_head(path, out)?;
     let file = DumpedSegmentFile::open(path)?;
     let end = file.len().min(options.bytes_max);
     let mut valid_bytes = 0;
-    let mut records = RecordPrinter {
+    let mut records = DumpLogRecordPrinter {
         path,
         options,
         decoders,
@@ -68,46 +68,47 @@ fn print_head(path: &Path, out: &mut dyn Write) -> DumpResult {
             let (offset, epoch) = stem.split_once('-')?;
             Some((offset.parse::<i64>().ok()?, epoch.parse::<i32>().ok()?))
         });
-        let none = || FatalDumpError::new("java.util.NoSuchElementException", "No value present");
+        let none =
+            || DumpLogFatalError::new("java.util.NoSuchElementException", "No value present");
         let (offset, epoch) = id.ok_or_else(none)?;
         writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
     }
     Ok(())
 }
 
-struct RecordPrinter<'a> {
+struct DumpLogRecordPrinter<'a> {
     path: &'a Path,
     options: &'a SegmentDumpOptions,
-    decoders: &'a RecordDecoder,
-    mismatches: &'a mut DumpMismatches,
+    decoders: &'a DumpLogRecordDecoder,
+    mismatches: &'a mut DumpLogIndexAndOffsetMismatches,
     last_offset: i64,
 }
 
-impl RecordPrinter<'_> {
+impl DumpLogRecordPrinter<'_> {
     fn print(
         &mut self,
-        batch: &UndecodedBatch,
-        kind: &DumpedBatchFormat,
+        batch: &DumpLogRawBatch,
+        kind: &DumpLogRecordBatchContext,
         out: &mut dyn Write,
     ) -> DumpResult {
         match kind {
-            DumpedBatchFormat::Legacy { timestamp_type } => {
+            DumpLogRecordBatchContext::Legacy { timestamp_type } => {
                 let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
                 message.for_each(&batch.bytes, &mut |message| {
                     self.print_legacy(message, timestamp_type, out)
                 })
             }
-            DumpedBatchFormat::Batch {
+            DumpLogRecordBatchContext::Batch {
                 timestamp_type,
                 header,
             } => {
                 let mut scratch = Vec::new();
                 let view = batch_line::view(batch)?;
                 let records = view.records_in(&mut scratch, DECOMPRESSED_BYTES_MAX);
-                for record in records.map_err(FatalDumpError::invalid_record)? {
-                    let record = record.map_err(FatalDumpError::invalid_record)?;
+                for record in records.map_err(DumpLogFatalError::invalid_record)? {
+                    let record = record.map_err(DumpLogFatalError::invalid_record)?;
                     let names: Vec<&str> = record.headers.map(|(name, _)| name).collect();
-                    let record = RecordToDecode {
+                    let record = DumpLogDecoderInput {
                         offset: record.offset.0,
                         timestamp: record.timestamp.0,
                         key: record.key,
@@ -126,7 +127,7 @@ impl RecordPrinter<'_> {
         timestamp_type: &str,
         out: &mut dyn Write,
     ) -> DumpResult {
-        let record = RecordToDecode {
+        let record = DumpLogDecoderInput {
             offset: message.offset,
             timestamp: message.timestamp,
             key: message.key,
@@ -145,7 +146,7 @@ impl RecordPrinter<'_> {
 
     fn print_one(
         &mut self,
-        record: &RecordToDecode<'_>,
+        record: &DumpLogDecoderInput<'_>,
         header: &BatchHeader,
         timestamp_type: &str,
         header_names: &[&str],
@@ -180,7 +181,7 @@ impl RecordPrinter<'_> {
         self.last_offset = offset;
     }
 
-    fn print_content(&self, record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
+    fn print_content(&self, record: &DumpLogDecoderInput<'_>, out: &mut dyn Write) -> DumpResult {
         if !self.options.prints_content {
             return Ok(());
         }
@@ -201,7 +202,7 @@ impl RecordPrinter<'_> {
 }
 
 fn print_metadata(
-    record: &RecordToDecode<'_>,
+    record: &DumpLogDecoderInput<'_>,
     timestamp_type: &str,
     out: &mut dyn Write,
 ) -> DumpResult {

@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 
 /// The size of the fields up to the format byte.
 const HEAD_BYTES: u64 = 17;
@@ -25,7 +25,7 @@ pub struct DumpedSegmentFile {
 }
 
 /// An encoded batch, or message of a format before Kafka 0.11.
-pub struct UndecodedBatch {
+pub struct DumpLogRawBatch {
     /// Its position in the file.
     pub position: u64,
     pub bytes: Vec<u8>,
@@ -35,7 +35,7 @@ pub struct UndecodedBatch {
 
 impl DumpedSegmentFile {
     pub fn open(path: &Path) -> DumpResult<Self> {
-        let unreadable = |error| FatalDumpError::file(path, &error);
+        let unreadable = |error| DumpLogFatalError::file(path, &error);
         let file = File::open(path).map_err(unreadable)?;
         let len = file.metadata().map_err(unreadable)?.len();
         Ok(Self {
@@ -52,7 +52,7 @@ impl DumpedSegmentFile {
 
     /// Checks that a position from an index is within the file.
     pub fn check_position(&self, position: i32) -> DumpResult<u64> {
-        let reject = |text| Err(FatalDumpError::illegal_argument(text));
+        let reject = |text| Err(DumpLogFatalError::illegal_argument(text));
         let name = format!(
             "FileRecords(size={}, file={}, start=0, end={})",
             self.len,
@@ -70,7 +70,7 @@ impl DumpedSegmentFile {
 
     /// Returns the batch at `position`, if it is complete before `end`. Returns `None` if only
     /// zeros follow: the log of a node that is running or was killed is padded with zeros.
-    pub fn batch_at(&self, position: u64, end: u64) -> DumpResult<Option<UndecodedBatch>> {
+    pub fn batch_at(&self, position: u64, end: u64) -> DumpResult<Option<DumpLogRawBatch>> {
         let end = end.min(self.len);
         if position + HEAD_BYTES >= end {
             return Ok(None);
@@ -86,7 +86,7 @@ impl DumpedSegmentFile {
         }
         let length = i32::from_be_bytes([head[8], head[9], head[10], head[11]]);
         if length < LENGTH_MIN {
-            return Err(FatalDumpError::corrupt_record(format!(
+            return Err(DumpLogFatalError::corrupt_record(format!(
                 "Found record size {length} smaller than minimum record overhead ({LENGTH_MIN}) \
                  in file {}.",
                 self.path.display()
@@ -98,7 +98,7 @@ impl DumpedSegmentFile {
         }
         let mut bytes = vec![0; size as usize];
         self.read(&mut bytes, position)?;
-        Ok(Some(UndecodedBatch {
+        Ok(Some(DumpLogRawBatch {
             position,
             bytes,
             magic: head[16] as i8,
@@ -110,7 +110,7 @@ impl DumpedSegmentFile {
         &self,
         mut position: u64,
         end: u64,
-    ) -> impl Iterator<Item = DumpResult<UndecodedBatch>> + '_ {
+    ) -> impl Iterator<Item = DumpResult<DumpLogRawBatch>> + '_ {
         let mut failed = false;
         std::iter::from_fn(move || {
             if failed {
@@ -132,7 +132,7 @@ impl DumpedSegmentFile {
             match self.file.read_exact_at(&mut piece, position) {
                 // The node has closed the segment and truncated the padding.
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(true),
-                read => read.map_err(|error| FatalDumpError::file(&self.path, &error))?,
+                read => read.map_err(|error| DumpLogFatalError::file(&self.path, &error))?,
             }
             if piece.iter().any(|byte| *byte != 0) {
                 return Ok(false);
@@ -144,6 +144,6 @@ impl DumpedSegmentFile {
 
     fn read(&self, into: &mut [u8], position: u64) -> DumpResult {
         let read = self.file.read_exact_at(into, position);
-        read.map_err(|error| FatalDumpError::file(&self.path, &error))
+        read.map_err(|error| DumpLogFatalError::file(&self.path, &error))
     }
 }

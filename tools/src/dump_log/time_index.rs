@@ -4,12 +4,12 @@ use std::io::Write;
 use std::path::Path;
 
 use super::batch_line;
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::index_file::DumpedIndexFile;
 use super::legacy_messages;
-use super::mismatches::DumpMismatches;
+use super::mismatches::DumpLogIndexAndOffsetMismatches;
 use super::offset_index::DumpedOffsetIndex;
-use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
+use super::segment_file::{DumpLogRawBatch, DumpedSegmentFile};
 use super::{DumpLogOptions, absolute, sibling};
 
 /// Each entry has a timestamp of eight bytes and a relative offset of four.
@@ -18,7 +18,7 @@ const NO_TIMESTAMP: i64 = -1;
 const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
 #[derive(Clone, Copy)]
-struct DumpedTimeEntry {
+struct DumpedTimeIndexEntry {
     timestamp: i64,
     offset: i64,
 }
@@ -26,10 +26,10 @@ struct DumpedTimeEntry {
 struct DumpedTimeIndex(DumpedIndexFile<ENTRY_BYTES>);
 
 impl DumpedTimeIndex {
-    fn entry(&self, at: usize) -> DumpedTimeEntry {
+    fn entry(&self, at: usize) -> DumpedTimeIndexEntry {
         let [timestamp @ .., a, b, c, d] = *self.0.entry(at);
         let relative = i32::from_be_bytes([a, b, c, d]);
-        DumpedTimeEntry {
+        DumpedTimeIndexEntry {
             timestamp: i64::from_be_bytes(timestamp),
             offset: self.0.base_offset.wrapping_add(relative.into()),
         }
@@ -44,20 +44,20 @@ impl DumpedTimeIndex {
                 "Corrupt time index found, time index file ({path}) has non-zero size but the last"
             );
             if last.timestamp < first.timestamp {
-                return Err(FatalDumpError::corrupt_index(format!(
+                return Err(DumpLogFatalError::corrupt_index(format!(
                     "{head} timestamp is {} which is less than the first timestamp {}",
                     last.timestamp, first.timestamp
                 )));
             }
             if last.offset < self.0.base_offset {
-                return Err(FatalDumpError::corrupt_index(format!(
+                return Err(DumpLogFatalError::corrupt_index(format!(
                     "{head} offset is {} which is less than the first offset {}",
                     last.offset, self.0.base_offset
                 )));
             }
         }
         if !self.0.has_complete_entries() {
-            return Err(FatalDumpError::corrupt_index(format!(
+            return Err(DumpLogFatalError::corrupt_index(format!(
                 "Time index file {path} is corrupt, found {} bytes which is neither positive \
                  nor a multiple of {ENTRY_BYTES}",
                 self.0.len()
@@ -72,7 +72,7 @@ pub fn dump(
     path: &Path,
     options: &DumpLogOptions,
     out: &mut dyn Write,
-    mismatches: &mut DumpMismatches,
+    mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
     let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
     let offsets = DumpedOffsetIndex::open(&sibling(path, "index"))?;
@@ -91,7 +91,7 @@ pub fn dump(
         }
         check(path, entry, previous, &log, &offsets, mismatches)?;
         if !options.verify_index_only {
-            let DumpedTimeEntry { timestamp, offset } = entry;
+            let DumpedTimeIndexEntry { timestamp, offset } = entry;
             writeln!(out, "timestamp: {timestamp} offset: {offset}")?;
         }
         previous = entry.timestamp;
@@ -101,11 +101,11 @@ pub fn dump(
 
 fn check(
     path: &Path,
-    entry: DumpedTimeEntry,
+    entry: DumpedTimeIndexEntry,
     previous: i64,
     log: &DumpedSegmentFile,
     offsets: &DumpedOffsetIndex,
-    mismatches: &mut DumpMismatches,
+    mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
     let start = log.check_position(offsets.position_of(entry.offset))?;
     for batch in log.batches(start, log.len()) {
@@ -133,7 +133,7 @@ fn check(
 
 /// Returns the maximum timestamp of the records, which may differ from that in the header of the
 /// batch.
-fn max_timestamp(batch: &UndecodedBatch) -> DumpResult<i64> {
+fn max_timestamp(batch: &DumpLogRawBatch) -> DumpResult<i64> {
     let mut largest = NO_TIMESTAMP;
     if batch.magic < 2 {
         let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
@@ -143,7 +143,7 @@ fn max_timestamp(batch: &UndecodedBatch) -> DumpResult<i64> {
         })?;
         return Ok(largest);
     }
-    let invalid = FatalDumpError::invalid_record;
+    let invalid = DumpLogFatalError::invalid_record;
     let view = batch_line::view(batch)?;
     let mut scratch = Vec::new();
     let records = view.records_in(&mut scratch, DECOMPRESSED_BYTES_MAX);

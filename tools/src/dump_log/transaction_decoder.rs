@@ -1,11 +1,11 @@
 //! Formats the records of `__transaction_state`.
 
 use protocol::records::transaction::{TransactionLogKey, TransactionLogValue};
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
-use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
-use super::fatal_error::{DumpResult, FatalDumpError};
-use super::scala_order::ScalaOrderedSet;
+use super::decoder::{DumpLogDecodedKeyAndPayload, DumpLogDecoderInput};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
+use super::scala_order::ScalaIterationOrderSet;
 use crate::client::ClientTopicPartition;
 use crate::java_order::partition_hash;
 use crate::join::join;
@@ -22,25 +22,25 @@ const STATES: [&str; 8] = [
 ];
 
 /// Formats the transactional id and the state of its transaction.
-pub fn decode(record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
+pub fn decode(record: &DumpLogDecoderInput<'_>) -> DumpResult<DumpLogDecodedKeyAndPayload> {
     let Some(key) = record.key else {
-        return Err(FatalDumpError::bare("java.lang.NullPointerException"));
+        return Err(DumpLogFatalError::bare("java.lang.NullPointerException"));
     };
     let (version, key) = versioned(key)?;
     if !(TransactionLogKey::VERSION_MIN..=TransactionLogKey::VERSION_MAX).contains(&version) {
-        return Ok(DecodedKeyAndPayload {
+        return Ok(DumpLogDecodedKeyAndPayload {
             key: Some(format!("unknown::version={version}")),
             payload: None,
         });
     }
-    let key = TransactionLogKey::decode(&mut Decoder::new(key), version)
-        .map_err(FatalDumpError::runtime)?;
+    let key = TransactionLogKey::decode(&mut WireDecoder::new(key), version)
+        .map_err(DumpLogFatalError::runtime)?;
     let payload = match record.value {
         None => "<DELETE>".into(),
         Some(value) => value_text(value)?,
     };
     let id = key.transactional_id;
-    Ok(DecodedKeyAndPayload {
+    Ok(DumpLogDecodedKeyAndPayload {
         key: Some(format!("transaction_metadata::transactionalId={id}")),
         payload: Some(payload),
     })
@@ -48,7 +48,7 @@ pub fn decode(record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
 
 fn versioned(bytes: &[u8]) -> DumpResult<(i16, &[u8])> {
     let parts = bytes.split_first_chunk();
-    let (version, rest) = parts.ok_or_else(FatalDumpError::buffer_underflow)?;
+    let (version, rest) = parts.ok_or_else(DumpLogFatalError::buffer_underflow)?;
     Ok((i16::from_be_bytes(*version), rest))
 }
 
@@ -56,21 +56,21 @@ fn value_text(bytes: &[u8]) -> DumpResult<String> {
     let (version, bytes) = versioned(bytes)?;
     let versions = TransactionLogValue::VERSION_MIN..=TransactionLogValue::VERSION_MAX;
     if !versions.contains(&version) {
-        return Err(FatalDumpError::new(
+        return Err(DumpLogFatalError::new(
             "java.lang.IllegalStateException",
             format!("Unknown version {version} from the transaction log message value"),
         ));
     }
-    let value = TransactionLogValue::decode(&mut Decoder::new(bytes), version)
-        .map_err(FatalDumpError::runtime)?;
+    let value = TransactionLogValue::decode(&mut WireDecoder::new(bytes), version)
+        .map_err(DumpLogFatalError::runtime)?;
     let status = value.transaction_status;
     let Some(state) = usize::try_from(status).ok().and_then(|at| STATES.get(at)) else {
-        return Err(FatalDumpError::new(
+        return Err(DumpLogFatalError::new(
             "java.lang.IllegalStateException",
             format!("Unknown transaction state id {status} from the transaction status message"),
         ));
     };
-    let mut partitions = ScalaOrderedSet::default();
+    let mut partitions = ScalaIterationOrderSet::default();
     if *state != "Empty" {
         for topic in value.transaction_partitions.iter().flatten() {
             partitions.reserve(topic.partition_ids.len());

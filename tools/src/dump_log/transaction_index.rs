@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
-use super::fatal_error::{DumpResult, FatalDumpError};
+use super::fatal_error::{DumpLogFatalError, DumpResult};
 
 /// Version, producer id and three offsets.
 const ENTRY_BYTES: usize = 34;
@@ -15,14 +15,14 @@ pub fn dump(path: &Path, out: &mut dyn Write) -> DumpResult {
     // Kafka's tool treats a missing file as an empty one.
     let bytes = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        read => read.map_err(|error| FatalDumpError::file(path, &error))?,
+        read => read.map_err(|error| DumpLogFatalError::file(path, &error))?,
     };
     let (entries, _) = bytes.as_chunks::<ENTRY_BYTES>();
     for entry in entries {
         // Kafka's tool reads only the first of the two bytes, too.
         let version = entry[0] as i8;
         if version > VERSION_MAX {
-            return Err(FatalDumpError::new(
+            return Err(DumpLogFatalError::new(
                 "org.apache.kafka.common.KafkaException",
                 format!(
                     "Unexpected aborted transaction version {version} in transaction index {}, \

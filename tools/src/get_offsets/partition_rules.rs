@@ -7,14 +7,14 @@ use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 
 /// Rules that select partitions. One matching rule is enough.
-pub struct TopicPartitionFilter(Vec<TopicPartitionRule>);
+pub struct TopicPartitionFilter(Vec<TopicPartitionFilterRule>);
 
-struct TopicPartitionRule {
+struct TopicPartitionFilterRule {
     topics: TopicFilter,
-    partitions: PartitionSelection,
+    partitions: PartitionIdRangeOrList,
 }
 
-enum PartitionSelection {
+enum PartitionIdRangeOrList {
     Range(Range<i32>),
     List(Vec<i32>),
 }
@@ -32,11 +32,11 @@ impl TopicPartitionFilter {
                     "--topic-partitions cannot be used with --topic or --partitions",
                 ));
             }
-            let rules = list.split(',').map(TopicPartitionRule::parse);
+            let rules = list.split(',').map(TopicPartitionFilterRule::parse);
             return Ok(TopicPartitionFilter(rules.collect::<Result<_, _>>()?));
         }
         let partitions = match partitions.filter(|list| !list.is_empty()) {
-            None => PartitionSelection::Range(0..i32::MAX),
+            None => PartitionIdRangeOrList::Range(0..i32::MAX),
             Some(list) => {
                 let numbers = list.split(',').map(str::parse).collect::<Result<_, _>>();
                 let numbers = numbers.map_err(|_| {
@@ -45,11 +45,11 @@ impl TopicPartitionFilter {
                          but received: {list}"
                     ))
                 })?;
-                PartitionSelection::List(numbers)
+                PartitionIdRangeOrList::List(numbers)
             }
         };
         let topics = TopicFilter::new(topic.unwrap_or(".*"))?;
-        let rule = TopicPartitionRule { topics, partitions };
+        let rule = TopicPartitionFilterRule { topics, partitions };
         Ok(TopicPartitionFilter(vec![rule]))
     }
 
@@ -57,8 +57,8 @@ impl TopicPartitionFilter {
     pub fn allow(&self, at: &ClientTopicPartition) -> ToolResult<bool> {
         for rule in &self.0 {
             let is_match = match &rule.partitions {
-                PartitionSelection::Range(range) => range.contains(&at.partition),
-                PartitionSelection::List(numbers) => numbers.contains(&at.partition),
+                PartitionIdRangeOrList::Range(range) => range.contains(&at.partition),
+                PartitionIdRangeOrList::List(numbers) => numbers.contains(&at.partition),
             };
             if is_match && rule.topics.allows(&at.topic)? {
                 return Ok(true);
@@ -68,9 +68,9 @@ impl TopicPartitionFilter {
     }
 }
 
-impl TopicPartitionRule {
+impl TopicPartitionFilterRule {
     /// Parses `TOPIC`, `TOPIC:3`, `TOPIC:1-3`, `TOPIC:1-` or `TOPIC:-3`. The topic is optional.
-    fn parse(text: &str) -> ToolResult<TopicPartitionRule> {
+    fn parse(text: &str) -> ToolResult<TopicPartitionFilterRule> {
         let invalid = || ToolError::message(format!("Invalid rule specification: {text}"));
         let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
         let number = |digits: &str, default: i32| match digits {
@@ -88,9 +88,9 @@ impl TopicPartitionRule {
                 only..only.saturating_add(1)
             }
         };
-        Ok(TopicPartitionRule {
+        Ok(TopicPartitionFilterRule {
             topics: TopicFilter::new(if topic.is_empty() { ".*" } else { topic })?,
-            partitions: PartitionSelection::Range(range),
+            partitions: PartitionIdRangeOrList::Range(range),
         })
     }
 }

@@ -8,12 +8,12 @@ use protocol::messages::create_topics::{
 };
 
 use super::TopicCommandOptions;
-use crate::client::{ClientError, ClusterClient};
+use crate::client::{ToolClientError, ToolClusterClient};
 use crate::connection_options::required;
 use crate::tool_error::{ToolError, ToolResult};
 
 pub fn create(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &TopicCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
@@ -58,12 +58,12 @@ pub fn create(
     };
     let response = client.retry(|client| {
         let response = client.send_to_controller(&request)?;
-        let unknown = || ClientError::of(ErrorCode::UnknownServerError);
+        let unknown = || ToolClientError::of(ErrorCode::UnknownServerError);
         let topic = response.topics.into_iter().next().ok_or_else(unknown)?;
-        ClientError::check_item(topic.error_code, topic.error_message)
+        ToolClientError::check_item(topic.error_code, topic.error_message)
     })?;
     match response {
-        Err(ClientError::Rejected { code, .. })
+        Err(ToolClientError::Rejected { code, .. })
             if options.if_not_exists && code == ErrorCode::TopicAlreadyExists.code() => {}
         response => {
             response?;

@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use super::{TopicCommandOptions, chosen_topics, ensure_topic_exists};
 use crate::client::{
-    ClientError, ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ClusterClient,
+    ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ToolClientError,
+    ToolClusterClient,
 };
 use crate::java_order::{java_hash, map_order, sized_map_order};
 use crate::join::join;
@@ -42,7 +43,7 @@ struct TopicDescription<'a> {
 }
 
 pub fn describe(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &TopicCommandOptions,
     out: &mut dyn Write,
 ) -> ToolResult {
@@ -51,7 +52,7 @@ pub fn describe(
     add_eligible_leaders(client, &mut topics, limit)?;
     let topics = sized_map_order(topics, |topic| java_hash(&topic.name));
     let settings = settings_of(client, &topics)?;
-    client.retry(ClusterClient::refresh)?;
+    client.retry(ToolClusterClient::refresh)?;
     let live_brokers: BTreeSet<i32> = client.broker_ids().into_iter().collect();
     let reassignments = reassignments(client)?;
     let mut rows = Vec::new();
@@ -74,7 +75,7 @@ pub fn describe(
 }
 
 fn topics_to_describe(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     options: &TopicCommandOptions,
 ) -> ToolResult<Vec<ClientTopicMetadata>> {
     let id = match &options.topic_id {
@@ -100,7 +101,7 @@ fn topics_to_describe(
 
 /// Adds the eligible leader replicas, if the broker supports DescribeTopicPartitions.
 fn add_eligible_leaders(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     topics: &mut [ClientTopicMetadata],
     limit: i32,
 ) -> ToolResult {
@@ -144,7 +145,7 @@ fn add_eligible_leaders(
 }
 
 fn settings_of(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     topics: &[ClientTopicMetadata],
 ) -> ToolResult<BTreeMap<String, Vec<TopicConfigEntry>>> {
     let resource = |topic: &ClientTopicMetadata| DescribeConfigsResource {
@@ -162,7 +163,7 @@ fn settings_of(
     let response = client.retry_at_any(&request)?;
     let mut of_topics = BTreeMap::new();
     for result in response.results {
-        ClientError::check(result.error_code, result.error_message)?;
+        ToolClientError::check(result.error_code, result.error_message)?;
         let settings = result.configs.into_iter().map(|config| TopicConfigEntry {
             name: config.name.into_owned(),
             value: config.value.as_deref().unwrap_or("null").to_owned(),
@@ -176,14 +177,14 @@ fn settings_of(
 
 /// Returns the ongoing reassignments; none if the broker does not support the request, or with a
 /// warning if there is no controller.
-fn reassignments(client: &mut ClusterClient) -> ToolResult<ReassignmentsByPartition> {
+fn reassignments(client: &mut ToolClusterClient) -> ToolResult<ReassignmentsByPartition> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: client.settings().request_timeout.as_millis() as i32,
         topics: None,
     };
     let response = client.retry(|client| {
         let checked = client.send_to_controller(&request).and_then(|response| {
-            let checked = ClientError::check_item(response.error_code, response.error_message)?;
+            let checked = ToolClientError::check_item(response.error_code, response.error_message)?;
             Ok(checked.map(|()| response.topics))
         });
         match checked {
@@ -198,7 +199,7 @@ fn reassignments(client: &mut ClusterClient) -> ToolResult<ReassignmentsByPartit
             client.warn_lacking("Reassignments are not known without the controller", &error);
             return Ok(BTreeMap::new());
         }
-        Err(ClientError::Unsupported { .. }) | Ok(Err(_)) => return Ok(BTreeMap::new()),
+        Err(ToolClientError::Unsupported { .. }) | Ok(Err(_)) => return Ok(BTreeMap::new()),
         Ok(Ok(topics)) => topics,
         Err(error) => return Err(error.into()),
     };

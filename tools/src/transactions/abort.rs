@@ -3,12 +3,12 @@
 use clap::Args;
 
 use super::{failed, producers_of};
-use crate::client::{AbortTransactionSpec, ClientTopicPartition, ClusterClient};
+use crate::client::{AbortTransactionSpec, ClientTopicPartition, ToolClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// The options that identify the transaction.
 #[derive(Args)]
-pub struct AbortTransactionOptions {
+pub struct AbortTransactionCommandOptions {
     /// The topic's name.
     #[arg(long)]
     topic: String,
@@ -29,7 +29,10 @@ pub struct AbortTransactionOptions {
     coordinator_epoch: Option<i32>,
 }
 
-pub fn abort(client: &mut ClusterClient, options: &AbortTransactionOptions) -> ToolResult {
+pub fn abort(
+    client: &mut ToolClusterClient,
+    options: &AbortTransactionCommandOptions,
+) -> ToolResult {
     let at = ClientTopicPartition::new(&options.topic, options.partition);
     let transaction = match (options.start_offset, options.producer_id) {
         (Some(offset), _) => find(client, &at, offset)?,
@@ -67,7 +70,7 @@ pub fn abort(client: &mut ClusterClient, options: &AbortTransactionOptions) -> T
 }
 
 fn find(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     at: &ClientTopicPartition,
     offset: i64,
 ) -> ToolResult<AbortTransactionSpec> {

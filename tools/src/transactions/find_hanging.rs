@@ -8,7 +8,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::describe_producers::ProducerState;
 
 use super::{failed, partitions_of};
-use crate::client::{ClientTopicMetadata, ClientTopicPartition, ClusterClient};
+use crate::client::{ClientTopicMetadata, ClientTopicPartition, ToolClusterClient};
 use crate::clock::now_millis;
 use crate::java_order::{java_hash, map_order};
 use crate::table::TextTable;
@@ -19,7 +19,7 @@ const PARTITIONS_PER_REQUEST: usize = 500;
 
 /// The options that select partitions.
 #[derive(Args)]
-pub struct FindHangingOptions {
+pub struct FindHangingTransactionsOptions {
     /// Only partitions with a replica on this broker.
     #[arg(long)]
     broker_id: Option<i32>,
@@ -37,7 +37,10 @@ pub struct FindHangingOptions {
 /// An open transaction: its partition and producer.
 type HangingTransactionCandidate = (ClientTopicPartition, ProducerState);
 
-pub fn find(client: &mut ClusterClient, options: &FindHangingOptions) -> ToolResult<TextTable> {
+pub fn find(
+    client: &mut ToolClusterClient,
+    options: &FindHangingTransactionsOptions,
+) -> ToolResult<TextTable> {
     if options.topic.is_none() && options.broker_id.is_none() {
         return Err(ToolError::message(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope \
@@ -78,8 +81,8 @@ pub fn find(client: &mut ClusterClient, options: &FindHangingOptions) -> ToolRes
 }
 
 fn partitions(
-    client: &mut ClusterClient,
-    options: &FindHangingOptions,
+    client: &mut ToolClusterClient,
+    options: &FindHangingTransactionsOptions,
 ) -> ToolResult<Vec<ClientTopicPartition>> {
     if let (Some(topic), Some(partition)) = (&options.topic, options.partition) {
         return Ok(vec![ClientTopicPartition::new(topic, partition)]);
@@ -107,8 +110,8 @@ fn partitions(
 }
 
 fn open_for_too_long(
-    client: &mut ClusterClient,
-    options: &FindHangingOptions,
+    client: &mut ToolClusterClient,
+    options: &FindHangingTransactionsOptions,
     partitions: &[ClientTopicPartition],
 ) -> ToolResult<Vec<HangingTransactionCandidate>> {
     let limit_millis = options.max_transaction_timeout.saturating_mul(60_000);
@@ -145,7 +148,7 @@ fn open_for_too_long(
 /// Returns the transactions without a transactional id, or whose coordinator does not list the
 /// partition.
 fn hanging(
-    client: &mut ClusterClient,
+    client: &mut ToolClusterClient,
     open: Vec<HangingTransactionCandidate>,
 ) -> ToolResult<Vec<HangingTransactionCandidate>> {
     let producers: BTreeSet<i64> = open.iter().map(|(_, it)| it.producer_id).collect();

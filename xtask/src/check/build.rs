@@ -6,12 +6,12 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::TestCoverage;
+use super::StandardOrFullTestSuite;
 use crate::step::{XtaskError, cargo_command, timed, workspace_root};
 
 /// A test program that Cargo has built.
 #[derive(Debug)]
-pub struct TestProgram {
+pub struct CargoTestExecutable {
     /// The directory of its package, relative to the workspace.
     pub directory: String,
     /// The option of `cargo test` that selects it in its package: `--lib`, `--test=mixed`.
@@ -22,7 +22,7 @@ pub struct TestProgram {
     pub has_doc_tests: bool,
 }
 
-impl TestProgram {
+impl CargoTestExecutable {
     /// The directory and the target: `engine`, `tests:end_to_end`.
     pub fn name(&self) -> String {
         match self.selection.split_once('=') {
@@ -31,14 +31,14 @@ impl TestProgram {
         }
     }
 
-    fn from_message(message: &Value) -> Option<TestProgram> {
+    fn from_message(message: &Value) -> Option<CargoTestExecutable> {
         if message["profile"]["test"] != true {
             return None;
         }
         let package = Path::new(message["manifest_path"].as_str()?).parent()?;
         let directory = package.strip_prefix(workspace_root()).ok()?;
         let target = &message["target"];
-        Some(TestProgram {
+        Some(CargoTestExecutable {
             directory: directory.display().to_string(),
             selection: match target["kind"][0].as_str()? {
                 "lib" => "--lib".to_owned(),
@@ -64,9 +64,11 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
 }
 
 /// Builds the commands, and builds and returns the test programs.
-pub fn test_programs(coverage: TestCoverage) -> Result<Vec<TestProgram>, XtaskError> {
+pub fn test_programs(
+    coverage: StandardOrFullTestSuite,
+) -> Result<Vec<CargoTestExecutable>, XtaskError> {
     let mut arguments = vec!["build", "--workspace", "--bins", "--tests", "--locked"];
-    if coverage == TestCoverage::Standard {
+    if coverage == StandardOrFullTestSuite::Standard {
         arguments.push("--exclude=chiplog-client-tests");
     }
     timed("build", &format!("cargo {}", arguments.join(" ")), || {
@@ -84,7 +86,7 @@ pub fn test_programs(coverage: TestCoverage) -> Result<Vec<TestProgram>, XtaskEr
         let lines = built.stdout.split(|byte| *byte == b'\n');
         let messages = lines.filter_map(|line| serde_json::from_slice(line).ok());
         Ok(messages
-            .filter_map(|message| TestProgram::from_message(&message))
+            .filter_map(|message| CargoTestExecutable::from_message(&message))
             .collect())
     })
 }

@@ -25,7 +25,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// One run of a program.
 #[derive(Debug)]
-pub struct CheckJob {
+pub struct XtaskCheckJob {
     /// The name in the report and of the file with the output.
     pub name: String,
     /// The program with its arguments and variables.
@@ -36,21 +36,21 @@ pub struct CheckJob {
 
 /// The jobs of a check.
 #[derive(Debug)]
-pub struct CheckSchedule {
+pub struct XtaskCheckJobSchedule {
     /// These run one by one, before all others.
-    pub exclusive: Vec<CheckJob>,
+    pub exclusive: Vec<XtaskCheckJob>,
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
-    pub queued: Vec<CheckJob>,
+    pub queued: Vec<XtaskCheckJob>,
     /// This runs beside the queued jobs with the lowest priority, mostly while they wait for servers.
-    pub background: CheckJob,
+    pub background: XtaskCheckJob,
 }
 
 /// Runs all jobs. The failure lists those that failed.
-pub fn run(schedule: CheckSchedule) -> Result<(), XtaskError> {
+pub fn run(schedule: XtaskCheckJobSchedule) -> Result<(), XtaskError> {
     run_in(&target_directory().join("check"), schedule)
 }
 
-fn run_in(outputs: &Path, schedule: CheckSchedule) -> Result<(), XtaskError> {
+fn run_in(outputs: &Path, schedule: XtaskCheckJobSchedule) -> Result<(), XtaskError> {
     fs::create_dir_all(outputs).map_err(XtaskError::at(outputs))?;
     println!("==> tests and lints, with output in {}", outputs.display());
     let failures = Mutex::new(Vec::new());
@@ -81,7 +81,7 @@ fn run_in(outputs: &Path, schedule: CheckSchedule) -> Result<(), XtaskError> {
     Err(XtaskError::new(format!("failed:\n{}", failures.join("\n"))))
 }
 
-fn run_and_report(mut job: CheckJob, outputs: &Path) -> Result<(), XtaskError> {
+fn run_and_report(mut job: XtaskCheckJob, outputs: &Path) -> Result<(), XtaskError> {
     let name = &job.name;
     let path = outputs.join(name.replace(['/', ':', ' '], "-") + ".log");
     let begin = Instant::now();
@@ -134,10 +134,10 @@ fn cpu_seconds_at_exit(child: &Child) -> io::Result<f64> {
 mod tests {
     use super::*;
 
-    fn job(name: &str, script: &str) -> CheckJob {
+    fn job(name: &str, script: &str) -> XtaskCheckJob {
         let mut command = Command::new("sh");
         command.args(["-c", script]);
-        CheckJob {
+        XtaskCheckJob {
             name: name.to_owned(),
             command,
             repeat_with: format!("repeat {name}"),
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn all_jobs_run_and_all_failures_are_listed() {
         let outputs = tempfile::tempdir().expect("a temporary directory can be created");
-        let schedule = CheckSchedule {
+        let schedule = XtaskCheckJobSchedule {
             exclusive: vec![job("a", "exit 1")],
             queued: vec![
                 job("b", "exit 2"),

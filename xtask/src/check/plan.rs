@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use super::build::{TestProgram, cargo_for_check};
-use super::jobs::{CheckJob, CheckSchedule};
-use super::{LINTS, TestCoverage};
+use super::build::{CargoTestExecutable, cargo_for_check};
+use super::jobs::{XtaskCheckJob, XtaskCheckJobSchedule};
+use super::{LINTS, StandardOrFullTestSuite};
 use crate::step::{XtaskError, workspace_root};
 
 /// It reads the source tree, in which tests of `ring` create and delete files.
@@ -78,9 +78,9 @@ type EnvVariable = (&'static str, &'static str);
 /// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
 /// additional runs would be lost.
 pub fn schedule(
-    programs: &[TestProgram],
-    coverage: TestCoverage,
-) -> Result<CheckSchedule, XtaskError> {
+    programs: &[CargoTestExecutable],
+    coverage: StandardOrFullTestSuite,
+) -> Result<XtaskCheckJobSchedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
     for name in named.chain([TIDY, END_TO_END, MIXED, "ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
@@ -110,7 +110,7 @@ pub fn schedule(
         let arguments = ["test", "--workspace", "--doc", "--locked"];
         queued.push(cargo_job("doc tests", &arguments, &[]));
     }
-    if coverage == TestCoverage::Full {
+    if coverage == StandardOrFullTestSuite::Full {
         let name = "long simulation of replication";
         queued.push(cargo_job(
             name,
@@ -118,16 +118,16 @@ pub fn schedule(
             &[REPLICATION_SEEDS],
         ));
     }
-    Ok(CheckSchedule {
+    Ok(XtaskCheckJobSchedule {
         exclusive,
         queued,
         background: cargo_job("lints", LINTS, &[]),
     })
 }
 
-fn first_run(program: &TestProgram, coverage: TestCoverage) -> CheckJob {
+fn first_run(program: &CargoTestExecutable, coverage: StandardOrFullTestSuite) -> XtaskCheckJob {
     let name = program.name();
-    if coverage == TestCoverage::Standard {
+    if coverage == StandardOrFullTestSuite::Standard {
         return test_job(name, program, &["--skip=long::"], &[]);
     }
     let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
@@ -139,23 +139,26 @@ fn first_run(program: &TestProgram, coverage: TestCoverage) -> CheckJob {
 }
 
 /// The second run of a program that uses the ring, with epoll instead of io_uring.
-fn epoll_run(program: &TestProgram, coverage: TestCoverage) -> Option<CheckJob> {
+fn epoll_run(
+    program: &CargoTestExecutable,
+    coverage: StandardOrFullTestSuite,
+) -> Option<XtaskCheckJob> {
     let name = program.name();
     let (mut arguments, mut variables) = (Vec::new(), vec![("CHIPLOG_IO", "epoll")]);
     match (name.as_str(), coverage) {
-        (END_TO_END, TestCoverage::Standard) => arguments.extend(EPOLL_END_TO_END),
-        (END_TO_END, TestCoverage::Full) => {
+        (END_TO_END, StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_END_TO_END),
+        (END_TO_END, StandardOrFullTestSuite::Full) => {
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
-        ("engine", TestCoverage::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        ("engine", StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         // With this variable every call of the disk fails once.
-        ("engine", TestCoverage::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
+        ("engine", StandardOrFullTestSuite::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
         _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }
     match coverage {
-        TestCoverage::Standard => arguments.push("--skip=long::"),
-        TestCoverage::Full => variables.push(("CHIPLOG_FULL", "1")),
+        StandardOrFullTestSuite::Standard => arguments.push("--skip=long::"),
+        StandardOrFullTestSuite::Full => variables.push(("CHIPLOG_FULL", "1")),
     }
     let name = format!("{name} with epoll");
     Some(test_job(name, program, &arguments, &variables))
@@ -164,10 +167,10 @@ fn epoll_run(program: &TestProgram, coverage: TestCoverage) -> Option<CheckJob> 
 /// Runs `program` in the directory of its package, as `cargo test` does.
 fn test_job(
     name: String,
-    program: &TestProgram,
+    program: &CargoTestExecutable,
     arguments: &[&str],
     variables: &[EnvVariable],
-) -> CheckJob {
+) -> XtaskCheckJob {
     let package = workspace_root().join(&program.directory);
     let mut command = Command::new(&program.path);
     command
@@ -177,17 +180,17 @@ fn test_job(
         .current_dir(package);
     let manifest = format!("--manifest-path={}/Cargo.toml", program.directory);
     let selection = ["test", &manifest, &program.selection, "--"];
-    CheckJob {
+    XtaskCheckJob {
         name,
         command,
         repeat_with: cargo_line(&[&selection, arguments].concat(), variables),
     }
 }
 
-fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> CheckJob {
+fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> XtaskCheckJob {
     let mut command = cargo_for_check(arguments);
     command.envs(variables.iter().copied());
-    CheckJob {
+    XtaskCheckJob {
         name: name.to_owned(),
         command,
         repeat_with: cargo_line(arguments, variables),

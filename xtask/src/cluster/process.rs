@@ -15,21 +15,21 @@ const STATE_FIELD: usize = 0;
 const START_TIME_FIELD: usize = 19;
 
 /// A process that was alive when it was looked up.
-pub struct DetachedProcess {
+pub struct LocalClusterServerProcess {
     pub id: u32,
     /// Whether it was stopped by a signal.
     pub is_paused: bool,
     identity: String,
 }
 
-impl DetachedProcess {
+impl LocalClusterServerProcess {
     /// The process with this id, unless it has ended.
-    pub fn with_id(id: u32) -> Option<DetachedProcess> {
+    pub fn with_id(id: u32) -> Option<LocalClusterServerProcess> {
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
         let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let (state, start_time) = (*fields.get(STATE_FIELD)?, fields.get(START_TIME_FIELD)?);
-        (!matches!(state, "Z" | "X")).then(|| DetachedProcess {
+        (!matches!(state, "Z" | "X")).then(|| LocalClusterServerProcess {
             id,
             is_paused: state == "T",
             identity: format!("{id} {start_time} {boot}"),
@@ -37,13 +37,13 @@ impl DetachedProcess {
     }
 
     /// The process that was saved in `file`, unless it has ended.
-    pub fn load(file: &Path) -> Option<DetachedProcess> {
+    pub fn load(file: &Path) -> Option<LocalClusterServerProcess> {
         let identity = fs::read_to_string(file).ok()?;
         let id = identity.split(' ').next()?.parse().ok()?;
-        DetachedProcess::with_id(id).filter(|process| process.identity == identity)
+        LocalClusterServerProcess::with_id(id).filter(|process| process.identity == identity)
     }
 
-    /// Writes the file for [`DetachedProcess::load`].
+    /// Writes the file for [`LocalClusterServerProcess::load`].
     pub fn save(&self, file: &Path) -> Result<(), XtaskError> {
         fs::write(file, &self.identity).map_err(XtaskError::at(file))
     }
@@ -62,14 +62,15 @@ mod tests {
     #[test]
     fn reused_process_ids_are_not_found() {
         let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
-        let own = DetachedProcess::with_id(std::process::id()).expect("this process is alive");
+        let own =
+            LocalClusterServerProcess::with_id(std::process::id()).expect("this process is alive");
         own.save(file.path()).expect("writable");
-        assert!(DetachedProcess::load(file.path()).is_some());
+        assert!(LocalClusterServerProcess::load(file.path()).is_some());
         for start_time_or_boot in [1, 2] {
             let mut fields: Vec<_> = own.identity.split(' ').collect();
             fields[start_time_or_boot] = "0";
             fs::write(file.path(), fields.join(" ")).expect("writable");
-            assert!(DetachedProcess::load(file.path()).is_none());
+            assert!(LocalClusterServerProcess::load(file.path()).is_none());
         }
     }
 }

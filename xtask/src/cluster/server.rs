@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::options::LocalClusterOptions;
-use super::process::DetachedProcess;
+use super::process::LocalClusterServerProcess;
 use crate::peers;
 use crate::step::{XtaskError, target_directory, workspace_root};
 
@@ -30,7 +30,7 @@ const SHOWN_LINES: usize = 15;
 
 /// What a server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LocalServerProgram {
+pub enum LocalClusterServerKind {
     ZooKeeper,
     Chiplog,
     Kafka,
@@ -39,7 +39,7 @@ pub enum LocalServerProgram {
 /// A server, which may have ended.
 pub struct LocalClusterServer {
     name: String,
-    program: LocalServerProgram,
+    program: LocalClusterServerKind,
     port: u16,
     directory: PathBuf,
 }
@@ -49,7 +49,7 @@ impl LocalClusterServer {
     pub fn new(
         cluster: &Path,
         name: &str,
-        program: LocalServerProgram,
+        program: LocalClusterServerKind,
         port: u16,
     ) -> LocalClusterServer {
         LocalClusterServer {
@@ -83,14 +83,14 @@ impl LocalClusterServer {
     ) -> Result<(), XtaskError> {
         let failed = || XtaskError::at(&self.directory);
         fs::create_dir(&self.directory).map_err(failed())?;
-        if let (LocalServerProgram::Chiplog, Some(command)) = (self.program, chiplog) {
+        if let (LocalClusterServerKind::Chiplog, Some(command)) = (self.program, chiplog) {
             symlink(command, self.directory.join(CHIPLOG)).map_err(failed())?;
         }
         let LocalClusterServer { name, port, .. } = self;
         let replicas = layout.brokers.min(3);
         let in_sync = (replicas - 1).max(1);
         let text = match self.program {
-            LocalServerProgram::ZooKeeper => format!(
+            LocalClusterServerKind::ZooKeeper => format!(
                 "clientPortAddress=127.0.0.1\n\
                  clientPort={port}\n\
                  dataDir=./data\n\
@@ -98,7 +98,7 @@ impl LocalClusterServer {
                  admin.enableServer=false\n\
                  4lw.commands.whitelist=dump\n"
             ),
-            LocalServerProgram::Chiplog | LocalServerProgram::Kafka => format!(
+            LocalClusterServerKind::Chiplog | LocalClusterServerKind::Kafka => format!(
                 "broker.id={name}\n\
                  listeners=PLAINTEXT://127.0.0.1:{port}\n\
                  log.dirs=data\n\
@@ -122,11 +122,11 @@ impl LocalClusterServer {
     pub fn spawn(&self) -> Result<(), XtaskError> {
         self.require_free_port()?;
         let mut command = match self.program {
-            LocalServerProgram::ZooKeeper => {
+            LocalClusterServerKind::ZooKeeper => {
                 java("org.apache.zookeeper.server.ZooKeeperServerMain")?
             }
-            LocalServerProgram::Kafka => java("kafka.Kafka")?,
-            LocalServerProgram::Chiplog => {
+            LocalClusterServerKind::Kafka => java("kafka.Kafka")?,
+            LocalClusterServerKind::Chiplog => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
                 command.args(["serve", "--config"]);
                 command
@@ -143,8 +143,8 @@ impl LocalClusterServer {
             .process_group(0)
             .spawn();
         let mut child = child.map_err(XtaskError::at(Path::new(command.get_program())))?;
-        let process =
-            DetachedProcess::with_id(child.id()).ok_or_else(|| self.failure("has ended"))?;
+        let process = LocalClusterServerProcess::with_id(child.id())
+            .ok_or_else(|| self.failure("has ended"))?;
         // No later command could end a process without its file.
         let saved = process.save(&self.directory.join(PROCESS));
         saved.inspect_err(|_| drop(child.kill()))
@@ -206,7 +206,7 @@ impl LocalClusterServer {
     }
 
     /// Returns the process, unless it has ended or is paused.
-    pub fn require_running(&self) -> Result<DetachedProcess, XtaskError> {
+    pub fn require_running(&self) -> Result<LocalClusterServerProcess, XtaskError> {
         match self.require_alive()? {
             process if process.is_paused => Err(XtaskError::new(format!(
                 "{self} is paused: `cargo xtask cluster resume {}` continues it",
@@ -230,7 +230,7 @@ impl LocalClusterServer {
         println!("{title:19} localhost:{port:<5} {state:20} {log}");
     }
 
-    fn require_alive(&self) -> Result<DetachedProcess, XtaskError> {
+    fn require_alive(&self) -> Result<LocalClusterServerProcess, XtaskError> {
         self.process().ok_or_else(|| {
             XtaskError::new(format!(
                 "{self} is not running: `cargo xtask cluster start {}` starts it",
@@ -239,8 +239,8 @@ impl LocalClusterServer {
         })
     }
 
-    fn process(&self) -> Option<DetachedProcess> {
-        DetachedProcess::load(&self.directory.join(PROCESS))
+    fn process(&self) -> Option<LocalClusterServerProcess> {
+        LocalClusterServerProcess::load(&self.directory.join(PROCESS))
     }
 
     fn poll(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), XtaskError> {
@@ -266,9 +266,9 @@ impl LocalClusterServer {
 impl fmt::Display for LocalClusterServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.program {
-            LocalServerProgram::ZooKeeper => write!(f, "ZooKeeper"),
-            LocalServerProgram::Chiplog => write!(f, "broker {} (chiplog)", self.name),
-            LocalServerProgram::Kafka => write!(f, "broker {} (Kafka)", self.name),
+            LocalClusterServerKind::ZooKeeper => write!(f, "ZooKeeper"),
+            LocalClusterServerKind::Chiplog => write!(f, "broker {} (chiplog)", self.name),
+            LocalClusterServerKind::Kafka => write!(f, "broker {} (Kafka)", self.name),
         }
     }
 }

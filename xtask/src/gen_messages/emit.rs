@@ -11,8 +11,8 @@ mod write;
 use std::fmt::Write;
 
 use super::schema::{
-    MessageSchema, SchemaField, SchemaFieldType, SchemaMessageKind, SchemaStruct,
-    SchemaVersionRange,
+    MessageSchema, MessageSchemaField, MessageSchemaFieldType, MessageSchemaKind,
+    MessageSchemaStruct, MessageSchemaVersionRange,
 };
 use field::{default_of, has_rust_default, rust_type};
 use in_frame::emit_in_frame;
@@ -37,9 +37,9 @@ pub fn module(messages: &[MessageSchema]) -> String {
         ("crate::api::ApiKey", "ApiKey::"),
         ("crate::ids::Uuid", "Uuid"),
         ("crate::wire::DecodeError", "DecodeError"),
-        ("crate::wire::Decoder", "Decoder"),
+        ("crate::wire::WireDecoder", "WireDecoder"),
         ("crate::wire::EncodeError", "EncodeError"),
-        ("crate::wire::Encoder", "Encoder"),
+        ("crate::wire::WireEncoder", "WireEncoder"),
         ("crate::wire::Layout", "Layout"),
         ("crate::wire::Records", "Records<"),
         ("crate::wire::element", "element::"),
@@ -60,22 +60,29 @@ pub fn message_borrows(message: &MessageSchema) -> bool {
 }
 
 /// Whether a struct borrows from the frame.
-fn borrows(message: &MessageSchema, s: &SchemaStruct) -> bool {
+fn borrows(message: &MessageSchema, s: &MessageSchemaStruct) -> bool {
     s.fields
         .iter()
         .any(|field| type_borrows(message, &field.ty))
 }
 
-fn type_borrows(message: &MessageSchema, ty: &SchemaFieldType) -> bool {
+fn type_borrows(message: &MessageSchema, ty: &MessageSchemaFieldType) -> bool {
     match ty {
-        SchemaFieldType::String | SchemaFieldType::Bytes | SchemaFieldType::Records => true,
-        SchemaFieldType::Array(element) => type_borrows(message, element),
-        SchemaFieldType::Struct(name) => borrows(message, message.find(name)),
+        MessageSchemaFieldType::String
+        | MessageSchemaFieldType::Bytes
+        | MessageSchemaFieldType::Records => true,
+        MessageSchemaFieldType::Array(element) => type_borrows(message, element),
+        MessageSchemaFieldType::Struct(name) => borrows(message, message.find(name)),
         _ => false,
     }
 }
 
-fn emit_struct(out: &mut String, message: &MessageSchema, s: &SchemaStruct, is_message: bool) {
+fn emit_struct(
+    out: &mut String,
+    message: &MessageSchema,
+    s: &MessageSchemaStruct,
+    is_message: bool,
+) {
     let lifetime = if borrows(message, s) { "<'a>" } else { "" };
     let plain_default = s.fields.iter().all(has_rust_default);
     let default = if plain_default { ", Default" } else { "" };
@@ -115,7 +122,7 @@ fn emit_struct(out: &mut String, message: &MessageSchema, s: &SchemaStruct, is_m
     out.push_str("}\n");
 }
 
-fn describe(message: &MessageSchema, s: &SchemaStruct, is_message: bool) -> String {
+fn describe(message: &MessageSchema, s: &MessageSchemaStruct, is_message: bool) -> String {
     if !is_message {
         return format!(
             "Part of `{}`, versions {}.",
@@ -124,10 +131,10 @@ fn describe(message: &MessageSchema, s: &SchemaStruct, is_message: bool) -> Stri
         );
     }
     let what = match (message.kind, message.key) {
-        (SchemaMessageKind::Request, Some(key)) => format!("The request of API {key}"),
-        (SchemaMessageKind::Response, Some(key)) => format!("The response of API {key}"),
-        (SchemaMessageKind::Metadata, Some(key)) => format!("Metadata record {key}"),
-        (SchemaMessageKind::Header, _) => "A header".to_owned(),
+        (MessageSchemaKind::Request, Some(key)) => format!("The request of API {key}"),
+        (MessageSchemaKind::Response, Some(key)) => format!("The response of API {key}"),
+        (MessageSchemaKind::Metadata, Some(key)) => format!("Metadata record {key}"),
+        (MessageSchemaKind::Header, _) => "A header".to_owned(),
         _ => "A record's key or value, or a part of it".to_owned(),
     };
     let flexible = match message.flexible_from() {
@@ -140,7 +147,7 @@ fn describe(message: &MessageSchema, s: &SchemaStruct, is_message: bool) -> Stri
     )
 }
 
-fn range(message: &MessageSchema, versions: SchemaVersionRange) -> String {
+fn range(message: &MessageSchema, versions: MessageSchemaVersionRange) -> String {
     if versions.low == versions.high {
         format!("{}", versions.low)
     } else if versions.high == message.versions.high {
@@ -150,15 +157,15 @@ fn range(message: &MessageSchema, versions: SchemaVersionRange) -> String {
     }
 }
 
-fn describe_field(field: &SchemaField) -> String {
-    let span = |versions: SchemaVersionRange| {
+fn describe_field(field: &MessageSchemaField) -> String {
+    let span = |versions: MessageSchemaVersionRange| {
         if versions.low == versions.high {
             format!("{}", versions.low)
         } else {
             format!("{} to {}", versions.low, versions.high)
         }
     };
-    let word = |versions: SchemaVersionRange| {
+    let word = |versions: MessageSchemaVersionRange| {
         if versions.low == versions.high {
             "version"
         } else {
@@ -199,17 +206,17 @@ fn layout_of(message: &MessageSchema) -> String {
 }
 
 fn emit_entry(out: &mut String, message: &MessageSchema, lifetime: &str) {
-    let SchemaVersionRange { low, high } = message.versions;
+    let MessageSchemaVersionRange { low, high } = message.versions;
     let layout = layout_of(message);
     let frame = if lifetime.is_empty() { "'_" } else { "'a" };
     let key = match (message.kind, message.key) {
-        (SchemaMessageKind::Request | SchemaMessageKind::Response, Some(_)) => {
+        (MessageSchemaKind::Request | MessageSchemaKind::Response, Some(_)) => {
             format!(
                 "/// The API.\npub const KEY: ApiKey = ApiKey::{};\n",
                 message.api_name()
             )
         }
-        (SchemaMessageKind::Metadata, Some(key)) => {
+        (MessageSchemaKind::Metadata, Some(key)) => {
             format!("/// What kind of metadata record this is.\npub const KEY: i16 = {key};\n")
         }
         _ => String::new(),
@@ -220,7 +227,7 @@ fn emit_entry(out: &mut String, message: &MessageSchema, lifetime: &str) {
 /// The last version there is.\npub const VERSION_MAX: i16 = {high};
 
 /// Reads a message of this version.
-pub fn decode(d: &mut Decoder<{frame}>, version: i16) -> Result<Self, DecodeError> {{
+pub fn decode(d: &mut WireDecoder<{frame}>, version: i16) -> Result<Self, DecodeError> {{
 if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {{
 return Err(DecodeError::UnsupportedVersion(version));
 }}
@@ -230,7 +237,7 @@ d.finish(message)
 }}
 
 /// Writes the message as this version.
-pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {{
+pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {{
 if !(Self::VERSION_MIN..=Self::VERSION_MAX).contains(&version) {{
 return Err(EncodeError::UnsupportedVersion(version));
 }}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::schema::{MessageSchema, SchemaMessageKind};
+use super::schema::{MessageSchema, MessageSchemaKind};
 
 /// Converts to snake case: `LeaderAndIsr` becomes `leader_and_isr`, `DoorIDs` becomes `door_ids`.
 pub fn snake(name: &str) -> String {
@@ -46,8 +46,8 @@ pub fn rename_duplicates(messages: &mut [MessageSchema]) {
     }
     for message in messages {
         let prefix = match message.kind {
-            SchemaMessageKind::Request => "Request".to_owned(),
-            SchemaMessageKind::Response => "Response".to_owned(),
+            MessageSchemaKind::Request => "Request".to_owned(),
+            MessageSchemaKind::Response => "Response".to_owned(),
             _ => message.name.clone(),
         };
         let shared: Vec<String> = message.structs[1..]

@@ -9,7 +9,7 @@ use super::names;
 
 /// The type of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SchemaMessageKind {
+pub enum MessageSchemaKind {
     Request,
     Response,
     /// The header of requests or responses.
@@ -22,25 +22,25 @@ pub enum SchemaMessageKind {
 
 /// A range of versions; empty if `low > high`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct SchemaVersionRange {
+pub struct MessageSchemaVersionRange {
     pub low: i16,
     pub high: i16,
 }
 
-impl SchemaVersionRange {
-    pub const NONE: SchemaVersionRange = SchemaVersionRange { low: 0, high: -1 };
+impl MessageSchemaVersionRange {
+    pub const NONE: MessageSchemaVersionRange = MessageSchemaVersionRange { low: 0, high: -1 };
 
     pub fn is_empty(self) -> bool {
         self.low > self.high
     }
 
-    pub fn and(self, other: SchemaVersionRange) -> SchemaVersionRange {
-        let both = SchemaVersionRange {
+    pub fn and(self, other: MessageSchemaVersionRange) -> MessageSchemaVersionRange {
+        let both = MessageSchemaVersionRange {
             low: self.low.max(other.low),
             high: self.high.min(other.high),
         };
         if both.is_empty() {
-            SchemaVersionRange::NONE
+            MessageSchemaVersionRange::NONE
         } else {
             both
         }
@@ -51,35 +51,35 @@ impl SchemaVersionRange {
     }
 
     /// The versions before `other`, which must end with `self`.
-    fn before(self, other: SchemaVersionRange) -> SchemaVersionRange {
+    fn before(self, other: MessageSchemaVersionRange) -> MessageSchemaVersionRange {
         if other.is_empty() {
             return self;
         }
-        self.and(SchemaVersionRange {
+        self.and(MessageSchemaVersionRange {
             low: i16::MIN,
             high: other.low - 1,
         })
     }
 
-    fn parse(text: &str) -> Result<SchemaVersionRange, String> {
+    fn parse(text: &str) -> Result<MessageSchemaVersionRange, String> {
         let number = |text: &str| {
             text.parse::<i16>()
                 .map_err(|e| format!("version {text}: {e}"))
         };
         if text == "none" {
-            Ok(SchemaVersionRange::NONE)
+            Ok(MessageSchemaVersionRange::NONE)
         } else if let Some(low) = text.strip_suffix('+') {
-            Ok(SchemaVersionRange {
+            Ok(MessageSchemaVersionRange {
                 low: number(low)?,
                 high: i16::MAX,
             })
         } else if let Some((low, high)) = text.split_once('-') {
-            Ok(SchemaVersionRange {
+            Ok(MessageSchemaVersionRange {
                 low: number(low)?,
                 high: number(high)?,
             })
         } else {
-            number(text).map(|version| SchemaVersionRange {
+            number(text).map(|version| MessageSchemaVersionRange {
                 low: version,
                 high: version,
             })
@@ -89,7 +89,7 @@ impl SchemaVersionRange {
 
 /// The type of a field.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum SchemaFieldType {
+pub enum MessageSchemaFieldType {
     Bool,
     I8,
     I16,
@@ -103,26 +103,28 @@ pub enum SchemaFieldType {
     Records,
     /// A struct, by its Rust name.
     Struct(String),
-    Array(Box<SchemaFieldType>),
+    Array(Box<MessageSchemaFieldType>),
 }
 
-impl SchemaFieldType {
-    fn parse(text: &str) -> SchemaFieldType {
+impl MessageSchemaFieldType {
+    fn parse(text: &str) -> MessageSchemaFieldType {
         match text {
-            "bool" => SchemaFieldType::Bool,
-            "int8" => SchemaFieldType::I8,
-            "int16" => SchemaFieldType::I16,
-            "uint16" => SchemaFieldType::U16,
-            "int32" => SchemaFieldType::I32,
-            "int64" => SchemaFieldType::I64,
-            "float64" => SchemaFieldType::F64,
-            "uuid" => SchemaFieldType::Uuid,
-            "string" => SchemaFieldType::String,
-            "bytes" => SchemaFieldType::Bytes,
-            "records" => SchemaFieldType::Records,
+            "bool" => MessageSchemaFieldType::Bool,
+            "int8" => MessageSchemaFieldType::I8,
+            "int16" => MessageSchemaFieldType::I16,
+            "uint16" => MessageSchemaFieldType::U16,
+            "int32" => MessageSchemaFieldType::I32,
+            "int64" => MessageSchemaFieldType::I64,
+            "float64" => MessageSchemaFieldType::F64,
+            "uuid" => MessageSchemaFieldType::Uuid,
+            "string" => MessageSchemaFieldType::String,
+            "bytes" => MessageSchemaFieldType::Bytes,
+            "records" => MessageSchemaFieldType::Records,
             _ => match text.strip_prefix("[]") {
-                Some(element) => SchemaFieldType::Array(Box::new(SchemaFieldType::parse(element))),
-                None => SchemaFieldType::Struct(text.to_owned()),
+                Some(element) => {
+                    MessageSchemaFieldType::Array(Box::new(MessageSchemaFieldType::parse(element)))
+                }
+                None => MessageSchemaFieldType::Struct(text.to_owned()),
             },
         }
     }
@@ -130,16 +132,16 @@ impl SchemaFieldType {
     /// The name of the struct, or of the array's elements if they are structs.
     pub fn struct_name(&self) -> Option<&str> {
         match self {
-            SchemaFieldType::Struct(name) => Some(name),
-            SchemaFieldType::Array(element) => element.struct_name(),
+            MessageSchemaFieldType::Struct(name) => Some(name),
+            MessageSchemaFieldType::Array(element) => element.struct_name(),
             _ => None,
         }
     }
 
     pub fn rename_struct(&mut self, from: &str, to: &str) {
         match self {
-            SchemaFieldType::Struct(name) if name == from => to.clone_into(name),
-            SchemaFieldType::Array(element) => element.rename_struct(from, to),
+            MessageSchemaFieldType::Struct(name) if name == from => to.clone_into(name),
+            MessageSchemaFieldType::Array(element) => element.rename_struct(from, to),
             _ => {}
         }
     }
@@ -147,17 +149,17 @@ impl SchemaFieldType {
 
 /// One field of a struct.
 #[derive(Clone, Debug)]
-pub struct SchemaField {
+pub struct MessageSchemaField {
     /// The Rust name.
     pub name: String,
-    pub ty: SchemaFieldType,
+    pub ty: MessageSchemaFieldType,
     /// The versions in which it is an ordinary field.
-    pub plain: SchemaVersionRange,
+    pub plain: MessageSchemaVersionRange,
     /// The versions in which it is a tagged field.
-    pub tagged: SchemaVersionRange,
+    pub tagged: MessageSchemaVersionRange,
     pub tag: u32,
     /// The versions in which it can be null.
-    pub nullable: SchemaVersionRange,
+    pub nullable: MessageSchemaVersionRange,
     pub ignorable: bool,
     /// The schema's default; empty for the default of the type.
     pub default: String,
@@ -165,41 +167,41 @@ pub struct SchemaField {
     pub never_flexible: bool,
 }
 
-impl SchemaField {
+impl MessageSchemaField {
     /// Whether its Rust type is an `Option`.
     pub fn is_option(&self) -> bool {
-        !self.nullable.is_empty() || self.ty == SchemaFieldType::Records
+        !self.nullable.is_empty() || self.ty == MessageSchemaFieldType::Records
     }
 
     pub fn defaults_to_null(&self) -> bool {
-        self.default == "null" || self.ty == SchemaFieldType::Records
+        self.default == "null" || self.ty == MessageSchemaFieldType::Records
     }
 }
 
 /// A struct, or a message as a whole.
 #[derive(Clone, Debug)]
-pub struct SchemaStruct {
+pub struct MessageSchemaStruct {
     /// The Rust name.
     pub name: String,
     /// The versions of the message that can contain it.
-    pub versions: SchemaVersionRange,
-    pub fields: Vec<SchemaField>,
+    pub versions: MessageSchemaVersionRange,
+    pub fields: Vec<MessageSchemaField>,
 }
 
 /// A message and its structs.
 #[derive(Clone, Debug)]
 pub struct MessageSchema {
-    pub kind: SchemaMessageKind,
+    pub kind: MessageSchemaKind,
     /// The API key or the type of the metadata record.
     pub key: Option<i16>,
     /// The name in the schema, such as `ProduceRequest`.
     pub name: String,
-    pub versions: SchemaVersionRange,
-    pub flexible: SchemaVersionRange,
+    pub versions: MessageSchemaVersionRange,
+    pub flexible: MessageSchemaVersionRange,
     /// Whether brokers with ZooKeeper serve the API.
     pub on_zookeeper_broker: bool,
     /// All structs; the first one is the message itself.
-    pub structs: Vec<SchemaStruct>,
+    pub structs: Vec<MessageSchemaStruct>,
 }
 
 impl MessageSchema {
@@ -211,7 +213,7 @@ impl MessageSchema {
             .unwrap_or(name)
     }
 
-    pub fn find(&self, name: &str) -> &SchemaStruct {
+    pub fn find(&self, name: &str) -> &MessageSchemaStruct {
         self.structs
             .iter()
             .find(|s| s.name == name)
@@ -232,11 +234,11 @@ pub fn parse(text: &str) -> Result<MessageSchema, String> {
     let json: Value =
         serde_json::from_str(&without_comments(text)).map_err(|error| error.to_string())?;
     let kind = match string(&json, "type")? {
-        "request" => SchemaMessageKind::Request,
-        "response" => SchemaMessageKind::Response,
-        "header" => SchemaMessageKind::Header,
-        "metadata" => SchemaMessageKind::Metadata,
-        "data" => SchemaMessageKind::Data,
+        "request" => MessageSchemaKind::Request,
+        "response" => MessageSchemaKind::Response,
+        "header" => MessageSchemaKind::Header,
+        "metadata" => MessageSchemaKind::Metadata,
+        "data" => MessageSchemaKind::Data,
         other => return Err(format!("unknown type of message {other}")),
     };
     let mut message = MessageSchema {
@@ -245,8 +247,8 @@ pub fn parse(text: &str) -> Result<MessageSchema, String> {
             .as_i64()
             .and_then(|key| i16::try_from(key).ok()),
         name: string(&json, "name")?.to_owned(),
-        versions: SchemaVersionRange::parse(string(&json, "validVersions")?)?,
-        flexible: SchemaVersionRange::parse(string(&json, "flexibleVersions")?)?,
+        versions: MessageSchemaVersionRange::parse(string(&json, "validVersions")?)?,
+        flexible: MessageSchemaVersionRange::parse(string(&json, "flexibleVersions")?)?,
         on_zookeeper_broker: list(&json, "listeners").iter().any(|l| l == "zkBroker"),
         structs: Vec::new(),
     };
@@ -254,7 +256,9 @@ pub fn parse(text: &str) -> Result<MessageSchema, String> {
     add_struct(&mut message, &name, versions, list(&json, "fields"))?;
     for common in list(&json, "commonStructs") {
         let name = string(common, "name")?.to_owned();
-        let common_versions = versions.and(SchemaVersionRange::parse(string(common, "versions")?)?);
+        let common_versions = versions.and(MessageSchemaVersionRange::parse(string(
+            common, "versions",
+        )?)?);
         add_struct(&mut message, &name, common_versions, list(common, "fields"))?;
     }
     Ok(message)
@@ -263,11 +267,11 @@ pub fn parse(text: &str) -> Result<MessageSchema, String> {
 fn add_struct(
     message: &mut MessageSchema,
     name: &str,
-    versions: SchemaVersionRange,
+    versions: MessageSchemaVersionRange,
     fields: &[Value],
 ) -> Result<(), String> {
     let at = message.structs.len();
-    message.structs.push(SchemaStruct {
+    message.structs.push(MessageSchemaStruct {
         name: name.to_owned(),
         versions,
         fields: Vec::new(),
@@ -276,7 +280,7 @@ fn add_struct(
         let field = field(json, versions, message.flexible)?;
         let inner = list(json, "fields");
         if let (Some(struct_name), false) = (field.ty.struct_name(), inner.is_empty()) {
-            let present = versions.and(SchemaVersionRange::parse(versions_text(json)?)?);
+            let present = versions.and(MessageSchemaVersionRange::parse(versions_text(json)?)?);
             add_struct(message, struct_name, present, inner)?;
         }
         message.structs[at].fields.push(field);
@@ -290,15 +294,16 @@ fn versions_text(json: &Value) -> Result<&str, String> {
 
 fn field(
     json: &Value,
-    possible: SchemaVersionRange,
-    flexible: SchemaVersionRange,
-) -> Result<SchemaField, String> {
+    possible: MessageSchemaVersionRange,
+    flexible: MessageSchemaVersionRange,
+) -> Result<MessageSchemaField, String> {
     let name = string(json, "name")?;
-    let present = possible.and(SchemaVersionRange::parse(versions_text(json)?)?);
+    let present = possible.and(MessageSchemaVersionRange::parse(versions_text(json)?)?);
     let optional = |key: &str| {
-        json[key]
-            .as_str()
-            .map_or(Ok(SchemaVersionRange::NONE), SchemaVersionRange::parse)
+        json[key].as_str().map_or(
+            Ok(MessageSchemaVersionRange::NONE),
+            MessageSchemaVersionRange::parse,
+        )
     };
     let tagged = present.and(optional("taggedVersions")?).and(flexible);
     let never_flexible = match json["flexibleVersions"].as_str() {
@@ -306,9 +311,9 @@ fn field(
         Some("none") => true,
         Some(other) => return Err(format!("{name}: flexibleVersions {other} is not handled")),
     };
-    let field = SchemaField {
+    let field = MessageSchemaField {
         name: names::field(name),
-        ty: SchemaFieldType::parse(string(json, "type")?),
+        ty: MessageSchemaFieldType::parse(string(json, "type")?),
         plain: present.before(tagged),
         tagged,
         tag: tag(&json["tag"]).ok_or_else(|| format!("{name}: the tag is not a number"))?,
@@ -322,7 +327,7 @@ fn field(
         never_flexible,
     };
     let both = !field.tagged.is_empty() && !field.plain.is_empty();
-    if both && matches!(field.ty, SchemaFieldType::Struct(_)) && field.is_option() {
+    if both && matches!(field.ty, MessageSchemaFieldType::Struct(_)) && field.is_option() {
         return Err(format!(
             "{name}: a struct that may be null and is tagged later"
         ));
@@ -393,8 +398,8 @@ mod tests {
         assert!(message.on_zookeeper_broker);
         assert_eq!(message.flexible_from(), 3);
         let hard = &message.structs[0].fields[1];
-        assert_eq!(hard.plain, SchemaVersionRange { low: 2, high: 3 });
-        assert_eq!(hard.tagged, SchemaVersionRange { low: 4, high: 4 });
+        assert_eq!(hard.plain, MessageSchemaVersionRange { low: 2, high: 3 });
+        assert_eq!(hard.tagged, MessageSchemaVersionRange { low: 4, high: 4 });
         let door = message.find("Door");
         assert_eq!(door.versions, message.versions);
         assert_eq!(door.fields[0].default, "http://x");

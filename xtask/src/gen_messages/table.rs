@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::GeneratedModuleSchemas;
 use super::emit::MARK;
-use super::schema::{MessageSchema, SchemaMessageKind};
+use super::schema::{MessageSchema, MessageSchemaKind};
 
 /// Adds the generated files to `files`, by path.
 pub fn files(
@@ -27,18 +27,18 @@ pub fn files(
     files.insert(source.join("records/any.rs"), any_record(modules));
 }
 
-struct ApiSchemas<'m> {
+struct ApiRequestAndResponseSchemas<'m> {
     name: &'m str,
     module: &'m str,
     request: &'m MessageSchema,
     response: &'m MessageSchema,
 }
 
-fn apis(modules: &[GeneratedModuleSchemas]) -> Vec<ApiSchemas<'_>> {
-    let mut apis: Vec<ApiSchemas<'_>> = modules
+fn apis(modules: &[GeneratedModuleSchemas]) -> Vec<ApiRequestAndResponseSchemas<'_>> {
+    let mut apis: Vec<ApiRequestAndResponseSchemas<'_>> = modules
         .iter()
         .filter_map(|module| match module.messages.as_slice() {
-            [request, response] if request.kind == SchemaMessageKind::Request => {
+            [request, response] if request.kind == MessageSchemaKind::Request => {
                 assert_eq!(request.key, response.key, "{} differ in key", module.name);
                 assert_eq!(
                     request.versions, response.versions,
@@ -51,7 +51,7 @@ fn apis(modules: &[GeneratedModuleSchemas]) -> Vec<ApiSchemas<'_>> {
                     "{}",
                     module.name
                 );
-                Some(ApiSchemas {
+                Some(ApiRequestAndResponseSchemas {
                     name: request.api_name(),
                     module: &module.name,
                     request,
@@ -97,7 +97,7 @@ pub mod any;\n"
     out
 }
 
-fn table(apis: &[ApiSchemas<'_>]) -> String {
+fn table(apis: &[ApiRequestAndResponseSchemas<'_>]) -> String {
     let mut out = format!(
         "{MARK}//! The APIs of Kafka, one row each.
 
@@ -133,14 +133,14 @@ flexible_from: {3}, on_zookeeper_broker: {4} }},\n",
     out
 }
 
-fn any_messages(apis: &[ApiSchemas<'_>]) -> String {
+fn any_messages(apis: &[ApiRequestAndResponseSchemas<'_>]) -> String {
     let mut out = format!(
         "{MARK}//! A request or response of whatever API: for tools, tests and fuzzing. A server
 //! matches on the key and decodes the one message it expects.
 
 use super::*;
 use crate::api::ApiKey;
-use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
+use crate::wire::{{DecodeError, WireDecoder, EncodeError, WireEncoder}};
 "
     );
     for (any, what, messages) in [
@@ -155,9 +155,9 @@ use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
             apis.iter().map(|a| (a, a.response)).collect(),
         ),
     ] {
-        let variants: Vec<GeneratedEnumVariant> = messages
+        let variants: Vec<CodegenMessageEnumVariant> = messages
             .iter()
-            .map(|(api, message)| GeneratedEnumVariant {
+            .map(|(api, message)| CodegenMessageEnumVariant {
                 name: api.name.to_owned(),
                 ty: format!("{}::{}", api.module, message.name),
                 borrows: super::emit::message_borrows(message),
@@ -179,9 +179,9 @@ fn any_record(modules: &[GeneratedModuleSchemas]) -> String {
     let records = modules
         .iter()
         .flat_map(|module| &module.messages)
-        .filter(|message| message.kind == SchemaMessageKind::Metadata);
-    let variants: Vec<GeneratedEnumVariant> = records
-        .map(|message| GeneratedEnumVariant {
+        .filter(|message| message.kind == MessageSchemaKind::Metadata);
+    let variants: Vec<CodegenMessageEnumVariant> = records
+        .map(|message| CodegenMessageEnumVariant {
             name: message.name.trim_end_matches("Record").to_owned(),
             ty: format!("metadata::{}", message.name),
             borrows: super::emit::message_borrows(message),
@@ -195,7 +195,7 @@ fn any_record(modules: &[GeneratedModuleSchemas]) -> String {
         "{MARK}//! A record of the cluster's metadata, of whatever kind.
 
 use super::metadata;
-use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
+use crate::wire::{{DecodeError, WireDecoder, EncodeError, WireEncoder}};
 "
     );
     any_enum(
@@ -208,7 +208,7 @@ use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
     out
 }
 
-struct GeneratedEnumVariant {
+struct CodegenMessageEnumVariant {
     name: String,
     ty: String,
     borrows: bool,
@@ -220,9 +220,9 @@ fn any_enum(
     any: &str,
     about: &str,
     key_type: &str,
-    variants: &[GeneratedEnumVariant],
+    variants: &[CodegenMessageEnumVariant],
 ) {
-    let arms = |arm: &dyn Fn(&GeneratedEnumVariant) -> String| {
+    let arms = |arm: &dyn Fn(&CodegenMessageEnumVariant) -> String| {
         variants.iter().map(arm).collect::<String>()
     };
     let list = arms(&|v| {
@@ -264,13 +264,13 @@ pub enum {any}<'a> {{
 
 impl<'a> {any}<'a> {{
 /// Reads the message that has this key, as this version.
-pub fn decode(key: {key_type}, d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {{
+pub fn decode(key: {key_type}, d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {{
 match key {{
 {decode}{unknown}}}
 }}
 
 /// Writes the message as this version.
-pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {{
+pub fn encode(&self, e: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {{
 match self {{
 {encode}}}
 }}

@@ -4,19 +4,19 @@
 //! between a broker without an authorizer and one with ACLs, in blocks of the order A B B A, which cancels a steady
 //! drift. Each run has new brokers, because a process keeps its memory layout.
 
-use benches::admin_client::{TopicAcl, TopicAclPermission};
+use benches::admin_client::{BenchAclPermissionType, BenchTopicAcl};
 use benches::clock::Nanos;
 use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{ProduceBenchOptions, SlicedProducer};
+use benches::produce::{PausableProduceBenchRun, ProduceBenchOptions};
 use benches::thread_cpu::ThreadCpuMeter;
-use benches::{BenchError, IoContext, Result};
+use benches::{BenchError, IoErrorContextExt, Result};
 use protocol::error::ErrorCode;
 
-use super::ScenarioRunner;
-use crate::broker::ExtraBrokerSetup;
-use crate::compared_server::ComparedServer;
+use super::BenchScenarioRunner;
+use crate::broker::BenchBrokerExtraConfig;
+use crate::compared_server::BenchServerUnderTest;
 use crate::options::BenchScenario::{Acls, Small};
-use crate::options::ComparisonSide;
+use crate::options::BrokerComparisonBenchParticipant;
 use crate::workloads::{self, NamedMetrics};
 
 const ACLS: usize = 10_000;
@@ -41,13 +41,13 @@ const TICKS_ERROR_SECONDS: f64 = 0.02;
 const DENIED_WITHIN: Nanos = Nanos(10_000_000_000);
 const READING_COST: &str = "reading a broker's cost";
 
-impl ScenarioRunner<'_> {
+impl BenchScenarioRunner<'_> {
     pub(super) fn acls(&mut self) -> Result<()> {
         for run in 0..self.options.runs {
             for side in self.options.broker_sides() {
                 let without = self.start_for_acls(side, "without-acls", "")?;
                 let with = self.start_for_acls(side, "with-acls", AUTHORIZER)?;
-                let acls: Vec<TopicAcl> = (0..ACLS).map(acl).collect();
+                let acls: Vec<BenchTopicAcl> = (0..ACLS).map(acl).collect();
                 with.admin()?.create_acls(&acls)?;
                 let figures = self.compare(&without, &with)?;
                 self.keep(Acls, side, run, figures);
@@ -60,20 +60,25 @@ impl ScenarioRunner<'_> {
 
     fn start_for_acls(
         &self,
-        side: ComparisonSide,
+        side: BrokerComparisonBenchParticipant,
         name: &str,
         settings: &str,
-    ) -> Result<ComparedServer> {
-        let additions = ExtraBrokerSetup {
+    ) -> Result<BenchServerUnderTest> {
+        let additions = BenchBrokerExtraConfig {
             settings: settings.to_owned(),
-            ..ExtraBrokerSetup::default()
+            ..BenchBrokerExtraConfig::default()
         };
-        ComparedServer::start_with(side, self.options, &self.dir.join(name), &additions)
+        BenchServerUnderTest::start_with(side, self.options, &self.dir.join(name), &additions)
     }
 
-    fn compare(&self, without: &ComparedServer, with: &ComparedServer) -> Result<NamedMetrics> {
+    fn compare(
+        &self,
+        without: &BenchServerUnderTest,
+        with: &BenchServerUnderTest,
+    ) -> Result<NamedMetrics> {
         let small = workloads::load(Small, self.options, self.options.seconds);
-        let load = |server: &ComparedServer| server.load_by(&server.plain(), TOPIC, small.clone());
+        let load =
+            |server: &BenchServerUnderTest| server.load_by(&server.plain(), TOPIC, small.clone());
         for server in [without, with] {
             self.warm_up_by(Acls, server, |name| {
                 let seconds = self.options.seconds.min(self.options.warmup);
@@ -86,12 +91,12 @@ impl ScenarioRunner<'_> {
             })?;
         }
         rustix::fs::sync();
-        SlicedProducer::with(load(without), |to_without| {
-            SlicedProducer::with(load(with), |to_with| {
+        PausableProduceBenchRun::with(load(without), |to_without| {
+            PausableProduceBenchRun::with(load(with), |to_with| {
                 to_without.run_for(SETTLE)?;
                 to_with.run_for(SETTLE)?;
-                let mut a = SliceMeter::start(without)?;
-                let mut b = SliceMeter::start(with)?;
+                let mut a = AclBenchBrokerCpuMeter::start(without)?;
+                let mut b = AclBenchBrokerCpuMeter::start(with)?;
                 let blocks = (self.options.seconds / SLICE.seconds() / 2.0).max(2.0) as usize;
                 let mut ratios = Vec::with_capacity(blocks);
                 for _ in 0..blocks {
@@ -112,13 +117,13 @@ impl ScenarioRunner<'_> {
 
 /// The work and the cost of one or more slices.
 #[derive(Clone, Copy, Default)]
-struct SliceCost {
+struct AclBenchRecordsAndCpuTime {
     records: u64,
     seconds: f64,
     cpu_seconds: f64,
 }
 
-impl SliceCost {
+impl AclBenchRecordsAndCpuTime {
     fn plus(self, other: Self) -> Self {
         Self {
             records: self.records + other.records,
@@ -137,27 +142,30 @@ impl SliceCost {
 }
 
 /// Measures one broker. What it uses between its slices counts for the next one.
-struct SliceMeter {
+struct AclBenchBrokerCpuMeter {
     pid: u32,
     threads: ThreadCpuMeter,
     at_start: ProcessResourceUsage,
-    total: SliceCost,
+    total: AclBenchRecordsAndCpuTime,
 }
 
-impl SliceMeter {
-    fn start(server: &ComparedServer) -> Result<Self> {
+impl AclBenchBrokerCpuMeter {
+    fn start(server: &BenchServerUnderTest) -> Result<Self> {
         let pid = server.pid().expect("the server is a broker");
         Ok(Self {
             pid,
             threads: ThreadCpuMeter::start(pid).context(READING_COST)?,
             at_start: ProcessResourceUsage::of(pid).context(READING_COST)?,
-            total: SliceCost::default(),
+            total: AclBenchRecordsAndCpuTime::default(),
         })
     }
 
-    fn run_slice(&mut self, producer: &mut SlicedProducer<'_>) -> Result<SliceCost> {
+    fn run_slice(
+        &mut self,
+        producer: &mut PausableProduceBenchRun<'_>,
+    ) -> Result<AclBenchRecordsAndCpuTime> {
         let begun = Nanos::now();
-        let slice = SliceCost {
+        let slice = AclBenchRecordsAndCpuTime {
             records: producer.run_for(SLICE)?,
             seconds: begun.elapsed().seconds(),
             cpu_seconds: self.threads.take().context(READING_COST)?.seconds(),
@@ -167,18 +175,18 @@ impl SliceMeter {
     }
 
     /// The sum of all slices. If the process's clock ticks show more, threads that have ended used the rest.
-    fn finish(self) -> Result<SliceCost> {
+    fn finish(self) -> Result<AclBenchRecordsAndCpuTime> {
         let at_end = ProcessResourceUsage::of(self.pid).context(READING_COST)?;
         let at_least = at_end.cpu_seconds - self.at_start.cpu_seconds - TICKS_ERROR_SECONDS;
-        Ok(SliceCost {
+        Ok(AclBenchRecordsAndCpuTime {
             cpu_seconds: self.total.cpu_seconds.max(at_least),
             ..self.total
         })
     }
 }
 
-fn acl(number: usize) -> TopicAcl {
-    TopicAcl {
+fn acl(number: usize) -> BenchTopicAcl {
+    BenchTopicAcl {
         user: match number {
             0 => USER.to_owned(),
             _ => format!("user-{}", number % ACL_USERS),
@@ -188,17 +196,20 @@ fn acl(number: usize) -> TopicAcl {
             false => format!("{TOPIC_PREFIX}{number}"),
         },
         is_prefix: number < ACLS_OF_THE_PREFIX || number.is_multiple_of(2),
-        permission: TopicAclPermission::Allow,
+        permission: BenchAclPermissionType::Allow,
     }
 }
 
 /// Checks that the authorizer decides on the requests of the measured connections: a new ACL must stop them.
-fn require_denial(server: &ComparedServer, producer: &mut SlicedProducer<'_>) -> Result<()> {
-    server.admin()?.create_acls(&[TopicAcl {
+fn require_denial(
+    server: &BenchServerUnderTest,
+    producer: &mut PausableProduceBenchRun<'_>,
+) -> Result<()> {
+    server.admin()?.create_acls(&[BenchTopicAcl {
         user: USER.to_owned(),
         topic: TOPIC.to_owned(),
         is_prefix: false,
-        permission: TopicAclPermission::Deny,
+        permission: BenchAclPermissionType::Deny,
     }])?;
     let denied = ErrorCode::TopicAuthorizationFailed.code();
     match producer.run_for(DENIED_WITHIN) {
@@ -210,7 +221,11 @@ fn require_denial(server: &ComparedServer, producer: &mut SlicedProducer<'_>) ->
     }
 }
 
-fn figures(without: SliceCost, with: SliceCost, block_ratios: &[f64]) -> NamedMetrics {
+fn figures(
+    without: AclBenchRecordsAndCpuTime,
+    with: AclBenchRecordsAndCpuTime,
+    block_ratios: &[f64],
+) -> NamedMetrics {
     let (cpu_without, cpu_with) = (without.cpu_us_per_record(), with.cpu_us_per_record());
     let ratio = cpu_with / cpu_without;
     vec![

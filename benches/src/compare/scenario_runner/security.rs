@@ -3,16 +3,18 @@
 use std::thread;
 
 use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{ProduceBenchOptions, ProduceReport};
-use benches::{IoContext, Result, login_burst};
+use benches::produce::{ProduceBenchOptions, ProduceBenchReport};
+use benches::{IoErrorContextExt, Result, login_burst};
 
-use super::ScenarioRunner;
+use super::BenchScenarioRunner;
 use crate::burst_process::during_bursts;
-use crate::compared_server::ComparedServer;
+use crate::compared_server::BenchServerUnderTest;
 use crate::machine;
 use crate::options::BenchScenario::{Acls, LoginBurst, ProduceMax, Quota, SmallPaced, Tls};
-use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
-use crate::secured_server::{self, LIMITED_USER, SecuredServer};
+use crate::options::{
+    BenchScenario, BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant,
+};
+use crate::secured_server::{self, BenchBrokerWithTlsAndSasl, LIMITED_USER};
 use crate::workloads::{self, NamedMetrics, cost};
 
 const QUOTA_BYTES_PER_S: f64 = 10e6;
@@ -28,9 +30,9 @@ const QUOTA_REQUEST_BYTES: usize = 131_072;
 const BURST_SETTINGS: &str = "socket.listen.backlog.size=1024\n";
 
 /// One run or one round of a warm-up. Its topics begin with the given name.
-type SecuredMeasurement<'a> = &'a dyn Fn(&SecuredServer, &str) -> Result<NamedMetrics>;
+type SecuredMeasurement<'a> = &'a dyn Fn(&BenchBrokerWithTlsAndSasl, &str) -> Result<NamedMetrics>;
 
-impl ScenarioRunner<'_> {
+impl BenchScenarioRunner<'_> {
     /// Runs the selected scenarios of security.
     pub(super) fn security(&mut self) -> Result<()> {
         let options = self.options;
@@ -53,7 +55,11 @@ impl ScenarioRunner<'_> {
             })?;
         }
         if options.wants(LoginBurst) {
-            let floor = ComparedServer::start(ComparisonSide::Floor, options, &self.dir)?;
+            let floor = BenchServerUnderTest::start(
+                BrokerComparisonBenchParticipant::Floor,
+                options,
+                &self.dir,
+            )?;
             let run: SecuredMeasurement = &|secured, name| logins(options, secured, &floor, name);
             self.secured(LoginBurst, BURST_SETTINGS, run, run)?;
         }
@@ -69,7 +75,7 @@ impl ScenarioRunner<'_> {
     ) -> Result<()> {
         let options = self.options;
         let memory_bytes = (options.produce_gb * 1.5e9) as u64;
-        let start = |side| SecuredServer::start(side, options, &self.dir, settings);
+        let start = |side| BenchBrokerWithTlsAndSasl::start(side, options, &self.dir, settings);
         let mut servers: Vec<_> = options.broker_sides().map(start).collect::<Result<_>>()?;
         for secured in &servers {
             self.warm_up_by(scenario, &secured.server, |name| {
@@ -90,8 +96,12 @@ impl ScenarioRunner<'_> {
     }
 }
 
-fn tls(options: &ComparisonOptions, secured: &SecuredServer, topic: &str) -> Result<NamedMetrics> {
-    let SecuredServer { server, tls, .. } = secured;
+fn tls(
+    options: &BrokerComparisonBenchOptions,
+    secured: &BenchBrokerWithTlsAndSasl,
+    topic: &str,
+) -> Result<NamedMetrics> {
+    let BenchBrokerWithTlsAndSasl { server, tls, .. } = secured;
     let produced = server.produce_by(tls, topic, workloads::load(ProduceMax, options, 0.0))?;
     let consumed = server.consume_by(tls, topic)?;
     server.delete(topic)?;
@@ -105,7 +115,11 @@ fn tls(options: &ComparisonOptions, secured: &SecuredServer, topic: &str) -> Res
 }
 
 /// The other user is also measured beside the same rate without a quota, which shows what writing those bytes causes.
-fn quota(options: &ComparisonOptions, secured: &SecuredServer, name: &str) -> Result<NamedMetrics> {
+fn quota(
+    options: &BrokerComparisonBenchOptions,
+    secured: &BenchBrokerWithTlsAndSasl,
+    name: &str,
+) -> Result<NamedMetrics> {
     let (server, seconds) = (&secured.server, options.quota_seconds);
     let set_quota = |rate| {
         server
@@ -168,9 +182,9 @@ fn quota(options: &ComparisonOptions, secured: &SecuredServer, name: &str) -> Re
 /// Bursts follow each other while the other client is measured, so that its percentile is that of a burst. The same
 /// load at a bare loop, during bursts at the broker, shows what the competition for cores causes.
 fn logins(
-    options: &ComparisonOptions,
-    secured: &SecuredServer,
-    floor: &ComparedServer,
+    options: &BrokerComparisonBenchOptions,
+    secured: &BenchBrokerWithTlsAndSasl,
+    floor: &BenchServerUnderTest,
     name: &str,
 ) -> Result<NamedMetrics> {
     let (server, access) = (&secured.server, &secured.tls_and_scram);
@@ -203,11 +217,11 @@ fn logins(
 
 /// Runs small-paced over TLS as the user without a quota, and deletes its topic.
 fn other_client(
-    options: &ComparisonOptions,
-    secured: &SecuredServer,
+    options: &BrokerComparisonBenchOptions,
+    secured: &BenchBrokerWithTlsAndSasl,
     topic: &str,
     seconds: f64,
-) -> Result<ProduceReport> {
+) -> Result<ProduceBenchReport> {
     let (server, paced) = (
         &secured.server,
         workloads::load(SmallPaced, options, seconds),
@@ -217,7 +231,7 @@ fn other_client(
 }
 
 /// The 99th percentile of a paced load's latencies from the intended send time.
-fn p99_ms(report: &ProduceReport) -> f64 {
+fn p99_ms(report: &ProduceBenchReport) -> f64 {
     let latencies = report.latency_from_intended.as_ref();
     latencies.expect("the load has a rate").p99_ns.millis()
 }

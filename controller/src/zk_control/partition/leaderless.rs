@@ -2,7 +2,7 @@
 
 use protocol::ids::BrokerId;
 
-use super::{ControlledPartition, PartitionDecisionContext};
+use super::{ControllerPartitionState, LeaderAndIsrDecisionContext};
 use crate::zk_control::live_brokers::ReplicaOfflineReason;
 
 /// Why a partition has no leader. Each variant has the replicas that it waits for.
@@ -32,9 +32,9 @@ pub enum LeaderlessReason {
     LogEnds(Vec<BrokerId>),
 }
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// Why the partition has no leader; `None` if it has or needs none. Nothing must remain to be written.
-    pub fn wait(&self, context: &PartitionDecisionContext<'_>) -> Option<LeaderlessReason> {
+    pub fn wait(&self, context: &LeaderAndIsrDecisionContext<'_>) -> Option<LeaderlessReason> {
         if self.is_deleted || self.leader().is_some() {
             return None;
         }

@@ -27,45 +27,47 @@ use std::cmp::Reverse;
 
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::{ControlledPartition, PartitionDecisionContext, PendingReplicaEvents};
+use super::{ControllerPartitionState, LeaderAndIsrDecisionContext, UnhandledReplicaFailures};
 use crate::zk_control::event::ReplicaLogEnd;
 use crate::zk_control::leader_election::ElectedLeaderAndIsr;
-use crate::zookeeper::{LogCondition, PartitionState};
+use crate::zookeeper::{PartitionState, ReplicaLogDataLossStatus};
 
 /// What is known about the end of a replica's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LogEndQueryState {
+pub(super) enum ReplicaLogEndRequestState {
     Requested,
     At(ReplicaLogEnd),
     /// The broker returned an error.
     Unknown,
 }
 
-impl PartitionDecisionContext<'_> {
+impl LeaderAndIsrDecisionContext<'_> {
     /// The size of the ISR below which a leader with these replicas commits nothing.
     pub(super) fn min_insync(&self, replicas: &[BrokerId]) -> usize {
         self.min_insync_replicas.min(replicas.len()).max(1)
     }
 }
 
-impl PendingReplicaEvents {
+impl UnhandledReplicaFailures {
     /// A broker has started with its log in this condition.
-    pub(super) fn on_start(&mut self, broker: BrokerId, log: LogCondition) {
-        if log >= LogCondition::Unclean {
+    pub(super) fn on_start(&mut self, broker: BrokerId, log: ReplicaLogDataLossStatus) {
+        if log >= ReplicaLogDataLossStatus::Unclean {
             self.unclean.insert(broker);
         }
-        if log == LogCondition::Incomplete {
+        if log == ReplicaLogDataLossStatus::Incomplete {
             self.incomplete.insert(broker);
         }
     }
 }
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// The brokers that have to be queried for the ends of their logs.
-    pub fn query_log_ends(&mut self, context: &PartitionDecisionContext<'_>) -> Vec<BrokerId> {
+    pub fn query_log_ends(&mut self, context: &LeaderAndIsrDecisionContext<'_>) -> Vec<BrokerId> {
         let mut brokers = self.awaited_log_ends(context);
         brokers.retain(|id| !self.log_ends.contains_key(id));
-        let requested = brokers.iter().map(|id| (*id, LogEndQueryState::Requested));
+        let requested = brokers
+            .iter()
+            .map(|id| (*id, ReplicaLogEndRequestState::Requested));
         self.log_ends.extend(requested);
         brokers
     }
@@ -75,14 +77,17 @@ impl ControlledPartition {
         if epoch == self.leader_epoch()
             && let Some(known) = self.log_ends.get_mut(&broker)
         {
-            *known = end.map_or(LogEndQueryState::Unknown, LogEndQueryState::At);
+            *known = end.map_or(
+                ReplicaLogEndRequestState::Unknown,
+                ReplicaLogEndRequestState::At,
+            );
         }
     }
 
     /// The eligible replicas once `isr` has replaced the ISR of `now`.
     pub(super) fn eligible(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
         isr: &[BrokerId],
         replicas: &[BrokerId],
@@ -95,7 +100,10 @@ impl ControlledPartition {
     }
 
     /// The brokers for whose responses the election waits.
-    pub(super) fn awaited_log_ends(&self, context: &PartitionDecisionContext<'_>) -> Vec<BrokerId> {
+    pub(super) fn awaited_log_ends(
+        &self,
+        context: &LeaderAndIsrDecisionContext<'_>,
+    ) -> Vec<BrokerId> {
         let state = self.stored.as_ref().map(|stored| &stored.state);
         let Some(now) = state.filter(|now| now.leader.is_none() && !self.is_deleted) else {
             return Vec::new();
@@ -104,7 +112,7 @@ impl ControlledPartition {
         brokers.retain(|id| {
             matches!(
                 self.log_ends.get(id),
-                None | Some(LogEndQueryState::Requested)
+                None | Some(ReplicaLogEndRequestState::Requested)
             )
         });
         brokers
@@ -134,7 +142,7 @@ impl ControlledPartition {
     /// losses that `min.insync.replicas` allows for, so one candidate less is needed, but at least one.
     pub(super) fn candidates_needed(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> usize {
         let mut candidates = self.assignment.replicas.clone();
@@ -150,7 +158,7 @@ impl ControlledPartition {
     /// not replace an ISR that is only absent: it may have records that were written with acks=1.
     pub(super) fn compared(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Vec<BrokerId> {
         let mut online = self.assignment.replicas.clone();
@@ -173,7 +181,7 @@ impl ControlledPartition {
     /// Elects the longest log of those `compared`; `None` until all have responded.
     pub(super) fn longest_log(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
         compared: &[BrokerId],
     ) -> Option<ElectedLeaderAndIsr> {
@@ -200,17 +208,18 @@ impl ControlledPartition {
     /// The end by which a log is ranked; `None` until its broker has responded.
     fn log_end(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
         id: BrokerId,
     ) -> Option<ReplicaLogEnd> {
-        let is_intact = context.live_brokers.condition(id, context.name) == LogCondition::Intact;
+        let is_intact =
+            context.live_brokers.condition(id, context.name) == ReplicaLogDataLossStatus::Intact;
         let offset = match self.log_ends.get(&id)? {
-            LogEndQueryState::Requested => return None,
-            LogEndQueryState::At(end) => return Some(*end),
-            LogEndQueryState::Unknown if now.isr.contains(&id) => -1,
-            LogEndQueryState::Unknown if now.is_candidate(id) && is_intact => i64::MAX,
-            LogEndQueryState::Unknown => -2,
+            ReplicaLogEndRequestState::Requested => return None,
+            ReplicaLogEndRequestState::At(end) => return Some(*end),
+            ReplicaLogEndRequestState::Unknown if now.isr.contains(&id) => -1,
+            ReplicaLogEndRequestState::Unknown if now.is_candidate(id) && is_intact => i64::MAX,
+            ReplicaLogEndRequestState::Unknown => -2,
         };
         Some(ReplicaLogEnd {
             offset: Offset(offset),

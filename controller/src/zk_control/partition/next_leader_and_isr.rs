@@ -3,8 +3,8 @@
 
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use super::reassignment::ReassignmentWriteEffect;
-use super::{ControlledPartition, ElectionType, PartitionDecisionContext};
+use super::reassignment::CompletedReassignmentStep;
+use super::{ControllerPartitionState, ElectionType, LeaderAndIsrDecisionContext};
 use crate::image::LeaderRecoveryState;
 use crate::zk_control::leader_election::{
     ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose,
@@ -16,14 +16,14 @@ use crate::zookeeper::PartitionState;
 pub(super) struct LeaderAndIsrChange {
     pub state: PartitionState,
     pub recipients: Vec<BrokerId>,
-    pub progress: Option<ReassignmentWriteEffect>,
+    pub progress: Option<CompletedReassignmentStep>,
 }
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// The next change; `None` if the state is as it should be.
     pub(super) fn change(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
     ) -> Option<LeaderAndIsrChange> {
         match self.phase(context).enter(PartitionPhase::Online)? {
             PartitionTransitionEffect::Nothing => None,
@@ -37,7 +37,7 @@ impl ControlledPartition {
         }
     }
 
-    fn phase(&self, context: &PartitionDecisionContext<'_>) -> PartitionPhase {
+    fn phase(&self, context: &LeaderAndIsrDecisionContext<'_>) -> PartitionPhase {
         let is_available = |id| {
             !self.pending.crashed.contains(&id) && context.live_brokers.is_online(id, context.name)
         };
@@ -48,7 +48,7 @@ impl ControlledPartition {
         }
     }
 
-    fn first_state(&self, context: &PartitionDecisionContext<'_>) -> Option<LeaderAndIsrChange> {
+    fn first_state(&self, context: &LeaderAndIsrDecisionContext<'_>) -> Option<LeaderAndIsrChange> {
         let replicas = self.assignment.replicas.iter().copied();
         let isr: Vec<_> = replicas
             .filter(|id| context.live_brokers.is_online(*id, context.name))
@@ -84,7 +84,7 @@ impl ControlledPartition {
 
     fn next_state(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<LeaderAndIsrChange> {
         let intact = now
@@ -135,7 +135,7 @@ impl ControlledPartition {
     /// The same leader and ISR in another epoch, if that is needed.
     fn renew(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<LeaderAndIsrChange> {
         let change = self.change_to(context, now, now.leader, now.isr.clone());
@@ -149,7 +149,7 @@ impl ControlledPartition {
     /// The next leader epoch, with this leader and ISR.
     pub(super) fn change_to(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
         leader: Option<BrokerId>,
         isr: Vec<BrokerId>,
@@ -176,7 +176,7 @@ impl ControlledPartition {
     /// The replicas that are online, and the leader, which may be shutting down.
     pub(super) fn recipients(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         leader: Option<BrokerId>,
     ) -> Vec<BrokerId> {
         let replicas = self.assignment.replicas.iter().copied();
@@ -186,7 +186,7 @@ impl ControlledPartition {
     }
 
     /// Whether having a leader matters more than having all committed records.
-    pub(super) fn accepts_loss(&self, context: &PartitionDecisionContext<'_>) -> bool {
+    pub(super) fn accepts_loss(&self, context: &LeaderAndIsrDecisionContext<'_>) -> bool {
         context.allows_unclean || self.has_election_request(ElectionType::Unclean)
     }
 
@@ -194,7 +194,7 @@ impl ControlledPartition {
     /// present one if its process has not ended.
     fn elect(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         leader: Option<BrokerId>,
         now: &PartitionState,
         among: ElectionCandidates<'_>,
@@ -214,7 +214,7 @@ impl ControlledPartition {
     /// Elects the replica that is most certain to have all committed records.
     fn replace_leader(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
         among: ElectionCandidates<'_>,
     ) -> Option<ElectedLeaderAndIsr> {

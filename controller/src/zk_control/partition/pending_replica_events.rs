@@ -6,7 +6,7 @@ use protocol::ids::BrokerId;
 
 /// What happened since the stored state was decided.
 #[derive(Debug, Default)]
-pub(super) struct PendingReplicaEvents {
+pub(super) struct UnhandledReplicaFailures {
     /// Replicas whose broker has stopped. They leave the ISR, also if their broker is back, unless the ISR
     /// has no other member.
     pub crashed: BTreeSet<BrokerId>,
@@ -24,8 +24,8 @@ pub(super) struct PendingReplicaEvents {
     pub needs_epoch: bool,
 }
 
-impl PendingReplicaEvents {
-    pub fn extend(&mut self, other: PendingReplicaEvents) {
+impl UnhandledReplicaFailures {
+    pub fn extend(&mut self, other: UnhandledReplicaFailures) {
         self.crashed.extend(other.crashed);
         self.unclean.extend(other.unclean);
         self.incomplete.extend(other.incomplete);

@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use super::{ControlledPartition, ElectionType, InFlightStateWrite};
+use super::{ControllerPartitionState, ElectionType, InFlightPartitionZnodeWrite};
 use crate::zk_control::isr_proposal::LeaderIsrProposal;
 use crate::zk_control::pending_responses::{
-    AlterResultPosition, ElectionResult, PartitionResultPosition,
+    AlterPartitionResultPosition, ElectionResult, PartitionResultPosition,
 };
 
 /// What was requested since the write in flight began.
@@ -22,19 +22,19 @@ pub(in crate::zk_control) struct QueuedPartitionRequests {
 /// The positions of the results of requests that were aborted.
 #[derive(Debug)]
 pub(in crate::zk_control) struct AbortedPartitionRequests {
-    pub proposals: Vec<AlterResultPosition>,
+    pub proposals: Vec<AlterPartitionResultPosition>,
     pub elections: Vec<PartitionResultPosition>,
 }
 
 /// A proposal with its origin.
 #[derive(Debug)]
 pub(in crate::zk_control) struct QueuedIsrProposal {
-    pub result_position: AlterResultPosition,
+    pub result_position: AlterPartitionResultPosition,
     pub from: BrokerId,
     pub proposal: LeaderIsrProposal,
 }
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// A leader proposes a state.
     pub fn on_proposal(&mut self, proposed: QueuedIsrProposal) {
         self.waiting.proposals.push_back(proposed);
@@ -81,7 +81,7 @@ impl ControlledPartition {
         let written = self
             .write
             .iter()
-            .filter_map(InFlightStateWrite::result_position);
+            .filter_map(InFlightPartitionZnodeWrite::result_position);
         let proposals = waiting.proposals.iter().map(|it| it.result_position);
         AbortedPartitionRequests {
             proposals: written.chain(proposals).collect(),

@@ -13,21 +13,21 @@
 use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
-use super::{ControlledPartition, PartitionDecisionContext};
+use super::{ControllerPartitionState, LeaderAndIsrDecisionContext};
 use crate::zk_control::leader_election::{ElectionCandidates, ElectionStrategy, choose};
 use crate::zk_control::valid_transitions::ReplicaPhase;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
 /// What the write of a state means for a reassignment.
 #[derive(Debug)]
-pub(super) enum ReassignmentWriteEffect {
+pub(super) enum CompletedReassignmentStep {
     /// A replica that stays leads; some that leave are still in the ISR.
     HandedOver,
     /// Only these replicas remain.
     Reduced(ReplicaAssignment),
 }
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// The topic's znode has this assignment now, which contains all present replicas.
     pub fn reassign(&mut self, assignment: ReplicaAssignment) {
         let before = std::mem::replace(&mut self.assignment, assignment);
@@ -46,9 +46,9 @@ impl ControlledPartition {
         }
     }
 
-    pub(super) fn on_progress(&mut self, progress: ReassignmentWriteEffect) {
-        self.is_handed_over = matches!(progress, ReassignmentWriteEffect::HandedOver);
-        if let ReassignmentWriteEffect::Reduced(assignment) = progress {
+    pub(super) fn on_progress(&mut self, progress: CompletedReassignmentStep) {
+        self.is_handed_over = matches!(progress, CompletedReassignmentStep::HandedOver);
+        if let CompletedReassignmentStep::Reduced(assignment) = progress {
             self.assignment = assignment;
         }
     }
@@ -56,7 +56,7 @@ impl ControlledPartition {
     /// The next step towards the end of a reassignment, if one is possible.
     pub(super) fn reduce(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<LeaderAndIsrChange> {
         let remaining = self.remaining(context, now)?;
@@ -83,10 +83,10 @@ impl ControlledPartition {
         let mut change = self.change_to(context, now, leader, isr);
         let state = &mut change.state;
         change.progress = Some(match state.isr.iter().any(leaves) {
-            true => ReassignmentWriteEffect::HandedOver,
+            true => CompletedReassignmentStep::HandedOver,
             false => {
                 state.eligible = self.eligible(context, now, &state.isr, &remaining.replicas);
-                ReassignmentWriteEffect::Reduced(remaining)
+                CompletedReassignmentStep::Reduced(remaining)
             }
         });
         Some(change)
@@ -95,7 +95,7 @@ impl ControlledPartition {
     /// The assignment without the replicas that can leave now; `None` if it stays as it is.
     fn remaining(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<ReplicaAssignment> {
         if !self.assignment.is_reassigning() || context.awaits_assignment {

@@ -4,10 +4,10 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
-use super::{ControlledPartition, PartitionDecisionContext};
+use super::{ControllerPartitionState, LeaderAndIsrDecisionContext};
 use crate::zk_control::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
 
-impl ControlledPartition {
+impl ControllerPartitionState {
     /// The topic is deleted. The partition loses its leader, and nothing else is decided from now on.
     pub fn delete(&mut self) {
         self.is_deleted = true;
@@ -24,7 +24,7 @@ impl ControlledPartition {
     /// its own.
     pub(super) fn last_state(
         &self,
-        context: &PartitionDecisionContext<'_>,
+        context: &LeaderAndIsrDecisionContext<'_>,
     ) -> Option<LeaderAndIsrChange> {
         let now = &self.stored.as_ref()?.state;
         now.leader?;

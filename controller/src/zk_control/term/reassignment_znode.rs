@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::ids::BrokerId;
 
 use super::reassignments::{RequestedReassignment, check_replicas};
-use super::{ControllerTerm, PendingControllerActions};
-use crate::zk_control::event::{ControllerAction, ReassignmentsSnapshot, ZkTopicPartition};
-use crate::zookeeper::{AdminReassignments, PartitionReassignment};
+use super::{ActiveZkControllerStateMachine, PendingControllerActions};
+use crate::zk_control::event::{ControllerAction, ReassignmentZnodeSnapshot, ZkTopicPartition};
+use crate::zookeeper::{PartitionReassignment, ReassignPartitionsZnode};
 
 /// What is known about the znode.
 #[derive(Debug, Default)]
-pub(super) struct ReassignmentZnode {
+pub(super) struct CachedReassignmentZnodeState {
     /// The czxid and the version; `None` if it does not exist.
     found: Option<(i64, i32)>,
     entries: BTreeMap<ZkTopicPartition, Vec<BrokerId>>,
@@ -21,7 +21,7 @@ pub(super) struct ReassignmentZnode {
     is_writing: bool,
 }
 
-impl ReassignmentZnode {
+impl CachedReassignmentZnodeState {
     /// Has the entry of a partition removed, if it has one.
     pub fn replace(&mut self, name: &ZkTopicPartition) {
         if self.entries.contains_key(name) {
@@ -36,10 +36,10 @@ impl ReassignmentZnode {
     }
 }
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     pub(super) fn on_reassignments(
         &mut self,
-        found: Option<ReassignmentsSnapshot>,
+        found: Option<ReassignmentZnodeSnapshot>,
         next: &mut PendingControllerActions,
     ) {
         let before = std::mem::take(&mut self.requested_by_znode);
@@ -52,10 +52,10 @@ impl ControllerTerm {
             let (topic, index) = (entry.topic.into(), entry.partition);
             (ZkTopicPartition { topic, index }, entry.replicas)
         });
-        let mut znode = ReassignmentZnode {
+        let mut znode = CachedReassignmentZnodeState {
             found: Some((found.created_at, found.version)),
             entries: entries.collect(),
-            ..ReassignmentZnode::default()
+            ..CachedReassignmentZnodeState::default()
         };
         for (name, target) in &znode.entries {
             let stays = match is_same_znode && before.entries.get(name) == Some(target) {
@@ -102,7 +102,7 @@ impl ControllerTerm {
             replicas: replicas.clone(),
         });
         actions.push(ControllerAction::WriteReassignments {
-            remaining: AdminReassignments(remaining.collect()),
+            remaining: ReassignPartitionsZnode(remaining.collect()),
             expected,
         });
         self.requested_by_znode.is_writing = true;

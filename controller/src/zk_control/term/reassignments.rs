@@ -12,17 +12,17 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use super::{ControllerTerm, PendingControllerActions, StateChangeLogEntry};
+use super::{ActiveZkControllerStateMachine, PendingControllerActions, StateChangeLogEntry};
 use crate::decision::{ApiError, ErrorMessageBudget, listed};
 use crate::zk_control::event::{
-    ControllerAction, ControllerRequestId, TopicSnapshot, ZkTopicPartition,
+    ControllerAction, PendingControllerRequestId, TopicZnodeSnapshot, ZkTopicPartition,
 };
 use crate::zk_control::pending_responses::PartitionResultPosition;
 use crate::zookeeper::{ReplicaAssignment, TopicAssignment};
 
 /// A topic's znode, and the changes of it.
 #[derive(Debug, Default)]
-pub(super) struct TopicAssignmentState {
+pub(super) struct CachedTopicZnodeState {
     pub version: i32,
     pub partitions: BTreeMap<PartitionIndex, ReplicaAssignment>,
     /// The partitions that are or were reassigned in this term. Their replicas are written again if a
@@ -51,7 +51,7 @@ pub(super) struct RequestedReassignment {
     pub place: Option<PartitionResultPosition>,
 }
 
-impl TopicAssignmentState {
+impl CachedTopicZnodeState {
     /// Whether the write in flight fulfils a request for this partition.
     pub fn is_assigning(&self, name: &ZkTopicPartition) -> bool {
         self.moves.get(name).is_some_and(|it| it.writing.is_some())
@@ -78,7 +78,7 @@ impl PartitionReassignmentQueue {
     }
 }
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     /// The partitions that are being reassigned, in order, for ListPartitionReassignments. Other
     /// partitions that such a request names are left out of its response.
     pub fn reassignments(&self) -> impl Iterator<Item = (&ZkTopicPartition, &ReplicaAssignment)> {
@@ -91,7 +91,7 @@ impl ControllerTerm {
 
     pub(super) fn on_reassign(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         partitions: Vec<(ZkTopicPartition, Option<Vec<BrokerId>>)>,
         next: &mut PendingControllerActions,
     ) {
@@ -166,7 +166,7 @@ impl ControllerTerm {
     pub(super) fn on_topic_written(
         &mut self,
         topic: &Arc<str>,
-        found: Option<TopicSnapshot>,
+        found: Option<TopicZnodeSnapshot>,
         next: &mut PendingControllerActions,
     ) {
         if !self.topics.get(topic).is_some_and(|it| it.znode.is_writing) {

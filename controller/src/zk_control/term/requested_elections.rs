@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use super::{ControllerTerm, PendingControllerActions};
-use crate::zk_control::event::{ControllerRequestId, ZkTopicPartition};
-use crate::zk_control::partition::{ControlledPartition, ElectionType, LeaderlessReason};
+use super::{ActiveZkControllerStateMachine, PendingControllerActions};
+use crate::zk_control::event::{PendingControllerRequestId, ZkTopicPartition};
+use crate::zk_control::partition::{ControllerPartitionState, ElectionType, LeaderlessReason};
 use crate::zk_control::pending_responses::PartitionResultPosition;
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     /// The partitions that have begun to wait for a leader since the last call, or wait for another reason.
     pub fn take_new_waits(&mut self) -> BTreeMap<LeaderlessReason, Vec<ZkTopicPartition>> {
         let mut by_reason: BTreeMap<LeaderlessReason, Vec<ZkTopicPartition>> = BTreeMap::new();
@@ -38,7 +38,7 @@ impl ControllerTerm {
     /// Elects the leaders of these partitions, or of all that need it.
     pub(super) fn on_elect_leaders(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         election_type: ElectionType,
         partitions: Option<Vec<ZkTopicPartition>>,
         next: &mut PendingControllerActions,
@@ -74,7 +74,11 @@ impl ControllerTerm {
         }
     }
 
-    fn needs_election(&self, partition: &ControlledPartition, election_type: ElectionType) -> bool {
+    fn needs_election(
+        &self,
+        partition: &ControllerPartitionState,
+        election_type: ElectionType,
+    ) -> bool {
         let leader = partition.leader();
         match election_type {
             ElectionType::Preferred => leader != partition.assignment.replicas.first().copied(),

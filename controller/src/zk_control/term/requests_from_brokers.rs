@@ -6,17 +6,17 @@ use std::collections::BTreeSet;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use super::{ControllerTerm, PendingControllerActions};
+use super::{ActiveZkControllerStateMachine, PendingControllerActions};
 use crate::zk_control::event::{
-    ControllerAction, ControllerRequestId, IsrProposalRequest, LogEndQuery, ReplicaLogEnd,
-    TopicNameOrId, ZkTopicPartition,
+    ControllerAction, IsrProposalRequest, PendingControllerRequestId, ReplicaLogEnd,
+    ReplicaLogEndOffsetsRequest, TopicNameOrId, ZkTopicPartition,
 };
 use crate::zk_control::partition::QueuedIsrProposal;
-use crate::zk_control::pending_responses::{AlterResultPosition, PartitionResultPosition};
+use crate::zk_control::pending_responses::{AlterPartitionResultPosition, PartitionResultPosition};
 use crate::zk_control::request_batch::{ControlRequestBatch, StopReplicaEntry};
 use crate::zk_control::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     pub(super) fn on_alter_partition(
         &mut self,
         request: IsrProposalRequest,
@@ -37,7 +37,7 @@ impl ControllerTerm {
         let response = self.responses.begin_alteration(request, partitions.len());
         next.actions.extend(response);
         for (position, (topic, index, proposal)) in partitions.into_iter().enumerate() {
-            let result_position = AlterResultPosition {
+            let result_position = AlterPartitionResultPosition {
                 place: PartitionResultPosition { request, position },
                 is_by_name: matches!(topic, TopicNameOrId::Name(_)),
             };
@@ -74,7 +74,7 @@ impl ControllerTerm {
 
     pub(super) fn on_controlled_shutdown(
         &mut self,
-        request: ControllerRequestId,
+        request: PendingControllerRequestId,
         broker: BrokerId,
         broker_epoch: BrokerEpoch,
         next: &mut PendingControllerActions,
@@ -140,7 +140,7 @@ impl ControllerTerm {
 
     pub(super) fn on_log_ends(
         &mut self,
-        query: LogEndQuery,
+        query: ReplicaLogEndOffsetsRequest,
         ends: &[Option<ReplicaLogEnd>],
         next: &mut PendingControllerActions,
     ) {

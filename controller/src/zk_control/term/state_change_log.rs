@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use super::ControllerTerm;
+use super::ActiveZkControllerStateMachine;
 use crate::image::LeaderRecoveryState;
 use crate::zk_control::event::ZkTopicPartition;
-use crate::zk_control::partition::ControlledPartition;
+use crate::zk_control::partition::ControllerPartitionState;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
 /// Something that an operator may want to know.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StateChangeLogEntry {
     /// The leader or the ISR of a partition changed; it has this leader epoch now.
-    State(ZkTopicPartition, LeaderEpoch, LoggedStateChange),
+    State(ZkTopicPartition, LeaderEpoch, LoggedLeaderAndIsrChange),
     /// A reassignment began, was changed or has ended; the partition has these replicas now.
     Reassigned(ZkTopicPartition, ReplicaAssignment),
     /// Clients can no longer use a topic.
@@ -28,11 +28,11 @@ pub enum StateChangeLogEntry {
 
 /// A change of the leader or the ISR. Many partitions have the same one when a broker fails.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LoggedStateChange {
+pub struct LoggedLeaderAndIsrChange {
     /// Set if the election was unclean.
     pub loss: Option<UncleanElectionReason>,
     /// What caused the change.
-    pub cause: StateChangeCause,
+    pub cause: LeaderAndIsrChangeCause,
     /// The leader before and after the change.
     pub leader: [Option<BrokerId>; 2],
     /// The ISR before and after the change, sorted by id.
@@ -50,7 +50,7 @@ pub enum UncleanElectionReason {
 
 /// The reason for a change. If several replicas failed at once, it names the leader or the first of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum StateChangeCause {
+pub enum LeaderAndIsrChangeCause {
     /// The broker's registration has ended.
     BrokerGone(BrokerId),
     /// The broker has registered again.
@@ -76,28 +76,32 @@ pub enum StateChangeCause {
 }
 
 /// A partition before the end of a write.
-pub(super) struct PartitionBeforeWrite {
+pub(super) struct PartitionStateBeforeZkWrite {
     state: Option<PartitionState>,
     removing: Vec<BrokerId>,
 }
 
-impl PartitionBeforeWrite {
-    pub fn of(partition: &ControlledPartition) -> PartitionBeforeWrite {
-        PartitionBeforeWrite {
+impl PartitionStateBeforeZkWrite {
+    pub fn of(partition: &ControllerPartitionState) -> PartitionStateBeforeZkWrite {
+        PartitionStateBeforeZkWrite {
             state: partition.stored.as_ref().map(|stored| stored.state.clone()),
             removing: partition.assignment.removing.clone(),
         }
     }
 }
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     /// Returns what has happened since the last call, in order.
     pub fn take_reports(&mut self) -> Vec<StateChangeLogEntry> {
         std::mem::take(&mut self.reports)
     }
 
     /// Reports how a write has changed a partition, unless only its epochs have changed.
-    pub(super) fn report_state(&mut self, name: &ZkTopicPartition, before: PartitionBeforeWrite) {
+    pub(super) fn report_state(
+        &mut self,
+        name: &ZkTopicPartition,
+        before: PartitionStateBeforeZkWrite,
+    ) {
         let Some(stored) = &self.partitions[name].stored else {
             return;
         };
@@ -111,7 +115,7 @@ impl ControllerTerm {
         if leader[0] == leader[1] && isr[0] == isr[1] {
             return;
         }
-        let change = LoggedStateChange {
+        let change = LoggedLeaderAndIsrChange {
             loss: old.and_then(|old| self.loss(name, old, new)),
             cause: self.cause(name, &before, new),
             leader,
@@ -148,37 +152,37 @@ impl ControllerTerm {
     fn cause(
         &self,
         name: &ZkTopicPartition,
-        before: &PartitionBeforeWrite,
+        before: &PartitionStateBeforeZkWrite,
         new: &PartitionState,
-    ) -> StateChangeCause {
+    ) -> LeaderAndIsrChangeCause {
         let Some(old) = &before.state else {
-            return StateChangeCause::Created;
+            return LeaderAndIsrChangeCause::Created;
         };
         let left = old.isr.iter().copied().find(|id| !new.isr.contains(id));
         if old.leader_epoch == new.leader_epoch {
-            return left.map_or(StateChangeCause::FollowersCaughtUp, |_| {
-                StateChangeCause::FollowersLag
+            return left.map_or(LeaderAndIsrChangeCause::FollowersCaughtUp, |_| {
+                LeaderAndIsrChangeCause::FollowersLag
             });
         }
         if self.partitions[name].is_deleted() && new.leader.is_none() {
-            return StateChangeCause::Deleted;
+            return LeaderAndIsrChangeCause::Deleted;
         }
         let Some(leader) = old.leader else {
-            return StateChangeCause::NoLeader;
+            return LeaderAndIsrChangeCause::NoLeader;
         };
         let broker = left.filter(|_| new.leader == old.leader).unwrap_or(leader);
         if self.live_brokers.epoch(broker).is_none() {
-            StateChangeCause::BrokerGone(broker)
+            LeaderAndIsrChangeCause::BrokerGone(broker)
         } else if self.live_brokers.is_leaving(broker, name) {
-            StateChangeCause::ControlledShutdown(broker)
+            LeaderAndIsrChangeCause::ControlledShutdown(broker)
         } else if !self.live_brokers.is_online(broker, name) {
-            StateChangeCause::ReplicaFailed(broker)
+            LeaderAndIsrChangeCause::ReplicaFailed(broker)
         } else if new.leader.is_some() && before.removing.contains(&broker) {
-            StateChangeCause::Reassignment
+            LeaderAndIsrChangeCause::Reassignment
         } else if new.leader.is_some() && new.isr.contains(&broker) {
-            StateChangeCause::PreferredElection
+            LeaderAndIsrChangeCause::PreferredElection
         } else {
-            StateChangeCause::BrokerRestarted(broker)
+            LeaderAndIsrChangeCause::BrokerRestarted(broker)
         }
     }
 }

@@ -9,11 +9,13 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex};
 
-use super::{ControllerTerm, PendingControllerActions, StateChangeLogEntry};
+use super::{ActiveZkControllerStateMachine, PendingControllerActions, StateChangeLogEntry};
 use crate::zk_control::event::{
-    ControllerAction, DeletionSkipReason, RequestedDeletions, ZkTopicPartition,
+    ControllerAction, RequestedDeletions, TopicDeletionSkipReason, ZkTopicPartition,
 };
-use crate::zk_control::request_batch::{ControlRequestBatch, DeletedPartition, StopReplicaEntry};
+use crate::zk_control::request_batch::{
+    ControlRequestBatch, StopReplicaEntry, UpdateMetadataDeletedPartition,
+};
 
 /// The leader epoch in StopReplica requests for a topic that is being deleted.
 const DELETED: LeaderEpoch = LeaderEpoch(-2);
@@ -25,7 +27,7 @@ pub(super) struct TopicDeletionProgress {
     partitions: BTreeSet<PartitionIndex>,
 }
 
-impl ControllerTerm {
+impl ActiveZkControllerStateMachine {
     /// Whether a topic is being deleted, or will be after the write of its znode that is in flight.
     pub fn is_deleting(&self, topic: &str) -> bool {
         self.topics.get(topic).is_some_and(|known| {
@@ -46,9 +48,9 @@ impl ControllerTerm {
     }
 
     /// The partitions that are being deleted.
-    pub(super) fn deleted_partitions(&self) -> Vec<DeletedPartition> {
+    pub(super) fn deleted_partitions(&self) -> Vec<UpdateMetadataDeletedPartition> {
         let deleted = self.partitions.iter().filter(|(_, it)| it.is_deleted());
-        let deleted = deleted.map(|(name, _)| DeletedPartition {
+        let deleted = deleted.map(|(name, _)| UpdateMetadataDeletedPartition {
             partition: name.clone(),
             topic_id: self.topics[&name.topic].id,
         });
@@ -64,7 +66,7 @@ impl ControllerTerm {
         for topic in self.deletions.keys().cloned().collect::<Vec<_>>() {
             match self.topics.contains_key(&topic) {
                 true => self.delete_if_requested(&topic, next),
-                false => self.drop_deletion(&topic, DeletionSkipReason::Unknown, next),
+                false => self.drop_deletion(&topic, TopicDeletionSkipReason::Unknown, next),
             }
         }
     }
@@ -72,7 +74,7 @@ impl ControllerTerm {
     fn drop_deletion(
         &self,
         topic: &Arc<str>,
-        why: DeletionSkipReason,
+        why: TopicDeletionSkipReason,
         next: &mut PendingControllerActions,
     ) {
         if let Some(requested_at) = self.deletions.get(topic) {
@@ -95,10 +97,10 @@ impl ControllerTerm {
             return;
         };
         if known.created_at > *requested_at {
-            return self.drop_deletion(topic, DeletionSkipReason::Outdated, next);
+            return self.drop_deletion(topic, TopicDeletionSkipReason::Outdated, next);
         }
         if !self.rules.deletes_topics {
-            return self.drop_deletion(topic, DeletionSkipReason::Disabled, next);
+            return self.drop_deletion(topic, TopicDeletionSkipReason::Disabled, next);
         }
         if known.znode.is_writing {
             return;
@@ -131,10 +133,11 @@ impl ControllerTerm {
             awaited.extend(replicas.filter(|id| !self.live_brokers.is_online(*id, name)));
             next.actions
                 .extend(self.responses.end(partition.end_requests()));
-            next.batch.announce_deletion(DeletedPartition {
-                partition: name.clone(),
-                topic_id,
-            });
+            next.batch
+                .announce_deletion(UpdateMetadataDeletedPartition {
+                    partition: name.clone(),
+                    topic_id,
+                });
         }
         self.reports.push(StateChangeLogEntry::DeletionBegan {
             topic: topic.clone(),
@@ -148,7 +151,7 @@ impl ControllerTerm {
     /// A topic does not exist any more.
     pub(super) fn on_topic_gone(&mut self, topic: &Arc<str>, next: &mut PendingControllerActions) {
         self.forget(topic, next);
-        self.drop_deletion(topic, DeletionSkipReason::Unknown, next);
+        self.drop_deletion(topic, TopicDeletionSkipReason::Unknown, next);
     }
 
     pub(super) fn on_replicas_deleted(

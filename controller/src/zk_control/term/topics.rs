@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
-use super::{ControlledTopic, ControllerTerm, PendingControllerActions};
-use crate::zk_control::event::{TopicSnapshot, ZkTopicPartition};
-use crate::zk_control::partition::ControlledPartition;
+use super::{ActiveZkControllerStateMachine, ControllerTopicState, PendingControllerActions};
+use crate::zk_control::event::{TopicZnodeSnapshot, ZkTopicPartition};
+use crate::zk_control::partition::ControllerPartitionState;
 
-impl ControllerTerm {
-    pub(super) fn on_topic(&mut self, topic: TopicSnapshot, next: &mut PendingControllerActions) {
+impl ActiveZkControllerStateMachine {
+    pub(super) fn on_topic(
+        &mut self,
+        topic: TopicZnodeSnapshot,
+        next: &mut PendingControllerActions,
+    ) {
         let known = self.topics.get(&topic.name);
         let age = (topic.created_at, topic.version);
         if known.is_some_and(|known| (known.created_at, known.znode.version) > age) {
@@ -26,14 +30,14 @@ impl ControllerTerm {
             let topic = found.clone();
             let name = ZkTopicPartition { topic, index };
             if !self.partitions.contains_key(&name) {
-                self.add_partition(name, ControlledPartition::new(replicas));
+                self.add_partition(name, ControllerPartitionState::new(replicas));
             }
         }
         next.concerned.extend(self.of_topic(&found));
         self.delete_if_requested(&found, next);
     }
 
-    pub(super) fn set_topic(&mut self, topic: &TopicSnapshot) -> &mut ControlledTopic {
+    pub(super) fn set_topic(&mut self, topic: &TopicZnodeSnapshot) -> &mut ControllerTopicState {
         let known = self.topics.entry(topic.name.clone()).or_default();
         known.created_at = topic.created_at;
         known.unclean_election = topic.unclean_election;
@@ -64,7 +68,11 @@ impl ControllerTerm {
         }
     }
 
-    pub(super) fn add_partition(&mut self, name: ZkTopicPartition, partition: ControlledPartition) {
+    pub(super) fn add_partition(
+        &mut self,
+        name: ZkTopicPartition,
+        partition: ControllerPartitionState,
+    ) {
         if partition.assignment.is_reassigning() {
             let topic = self.topics.get_mut(&name.topic).expect("it was added");
             topic.znode.moves.entry(name.clone()).or_default();
@@ -77,7 +85,7 @@ impl ControllerTerm {
         &mut self,
         topic: &Arc<str>,
         next: &mut PendingControllerActions,
-        change: impl FnOnce(&mut ControlledTopic),
+        change: impl FnOnce(&mut ControllerTopicState),
     ) {
         if let Some(known) = self.topics.get_mut(topic) {
             change(known);

@@ -88,13 +88,13 @@ fn a_restart_between_two_controllers_is_noticed() {
         .insert(BrokerId(1), BrokerEpoch(cluster.znodes.zxid));
     let states = cluster.znodes.states.iter();
     let states = states.map(|(name, (stored, zxid))| (name.clone(), stored.clone(), *zxid));
-    let found = ClusterSnapshot {
+    let found = ZkClusterMetadataSnapshot {
         brokers: cluster.registered(),
         topics: vec![topic(&[&[1, 2]])],
         states: states.collect(),
-        ..ClusterSnapshot::default()
+        ..ZkClusterMetadataSnapshot::default()
     };
-    let (term, actions) = ControllerTerm::begin(ControllerEpoch(2), RULES, found);
+    let (term, actions) = ActiveZkControllerStateMachine::begin(ControllerEpoch(2), RULES, found);
     let Some(ControllerAction::Send(first)) = actions.first() else {
         panic!("brokers are announced first: {actions:?}");
     };
@@ -116,7 +116,7 @@ fn events_at_the_same_time_share_requests() {
         ControllerAction::Write {
             partition, attempt, ..
         } => {
-            let written = StateWriteOutcome::Written(PartitionEpoch(1));
+            let written = PartitionZnodeWriteOutcome::Written(PartitionEpoch(1));
             Some(ControllerEvent::Written(partition, attempt, written))
         }
         _ => None,

@@ -15,7 +15,7 @@ fn a_deleted_topic_ends_its_requests() {
     let asked = cluster
         .term
         .on([ControllerEvent::AlterPartition(IsrProposalRequest {
-            request: ControllerRequestId(5),
+            request: PendingControllerRequestId(5),
             broker: BrokerId(1),
             broker_epoch: cluster.brokers[&BrokerId(1)],
             partitions: vec![(TopicNameOrId::Id(TOPIC), PartitionIndex(0), proposal)],
@@ -26,12 +26,12 @@ fn a_deleted_topic_ends_its_requests() {
     cluster.on(ControllerEvent::TopicGone("t".into()));
     let unknown = Err(ErrorCode::UnknownTopicOrPartition);
     let response =
-        ControllerAction::AlterPartitionResponse(ControllerRequestId(5), Ok(vec![unknown]));
+        ControllerAction::AlterPartitionResponse(PendingControllerRequestId(5), Ok(vec![unknown]));
     assert_eq!(cluster.responses, [response]);
     // The name is used again, and then the old write ends.
     cluster.znodes = Znodes::default();
     let created = cluster.term.on([ControllerEvent::Topic(topic(&[&[2, 1]]))]);
-    let late = StateWriteOutcome::Written(PartitionEpoch(1));
+    let late = PartitionZnodeWriteOutcome::Written(PartitionEpoch(1));
     assert_eq!(
         cluster
             .term
@@ -58,7 +58,7 @@ fn removed() -> ControllerAction {
     ControllerAction::RemoveTopic("t".into())
 }
 
-fn dropped(topic: &str, requested_at: i64, why: DeletionSkipReason) -> ControllerAction {
+fn dropped(topic: &str, requested_at: i64, why: TopicDeletionSkipReason) -> ControllerAction {
     ControllerAction::DropDeletion {
         topic: topic.into(),
         requested_at,
@@ -143,14 +143,14 @@ fn a_later_controller_continues_the_deletion() {
     let mut cluster = Cluster::new(&[&[1, 2], &[4]]);
     let states = cluster.znodes.states.iter();
     let states = states.map(|(name, (stored, zxid))| (name.clone(), stored.clone(), *zxid));
-    let found = ClusterSnapshot {
+    let found = ZkClusterMetadataSnapshot {
         brokers: cluster.registered(),
         topics: vec![topic(&[&[1, 2], &[4]])],
         states: states.collect(),
         deletions: [("t".into(), 100), ("u".into(), 100)].into(),
         reassignments: None,
     };
-    let (term, actions) = ControllerTerm::begin(ControllerEpoch(2), RULES, found);
+    let (term, actions) = ActiveZkControllerStateMachine::begin(ControllerEpoch(2), RULES, found);
     cluster.term = term;
     cluster.sent.clear();
     cluster.carry_out(actions);
@@ -160,7 +160,7 @@ fn a_later_controller_continues_the_deletion() {
     );
     assert_eq!(
         cluster.responses,
-        [dropped("u", 100, DeletionSkipReason::Unknown)]
+        [dropped("u", 100, TopicDeletionSkipReason::Unknown)]
     );
     cluster.change_brokers(&[], &[4]);
     assert_eq!(cluster.responses, [removed()]);
@@ -179,7 +179,7 @@ fn a_new_topic_of_the_same_name_is_not_deleted() {
     assert_eq!(cluster.state(0), (2, 0, vec![2]));
     // This was requested before.
     cluster.delete();
-    let outdated = dropped("t", cluster.znodes.zxid, DeletionSkipReason::Outdated);
+    let outdated = dropped("t", cluster.znodes.zxid, TopicDeletionSkipReason::Outdated);
     assert_eq!(
         (asked(&cluster), &cluster.responses[..]),
         (vec![], &[outdated][..])
@@ -194,7 +194,7 @@ fn a_deletion_may_be_known_before_its_topic() {
     let mut cluster = Cluster::new(&[]);
     cluster.on(ControllerEvent::TopicGone("t".into()));
     cluster.delete();
-    let unknown = dropped("t", cluster.znodes.zxid, DeletionSkipReason::Unknown);
+    let unknown = dropped("t", cluster.znodes.zxid, TopicDeletionSkipReason::Unknown);
     assert_eq!(cluster.responses, [unknown]);
     cluster.on(ControllerEvent::Topic(topic(&[])));
     assert_eq!(cluster.responses, [removed()]);
@@ -202,17 +202,20 @@ fn a_deletion_may_be_known_before_its_topic() {
 
 #[test]
 fn topics_stay_if_deletion_is_disabled() {
-    let rules = ControllerTermSettings {
+    let rules = ZkControllerDecisionSettings {
         deletes_topics: false,
         ..RULES
     };
-    let found = ClusterSnapshot {
+    let found = ZkClusterMetadataSnapshot {
         topics: vec![topic(&[&[1]])],
         deletions: [("t".into(), 1)].into(),
-        ..ClusterSnapshot::default()
+        ..ZkClusterMetadataSnapshot::default()
     };
-    let (_, actions) = ControllerTerm::begin(ControllerEpoch(1), rules, found);
-    assert_eq!(actions, [dropped("t", 1, DeletionSkipReason::Disabled)]);
+    let (_, actions) = ActiveZkControllerStateMachine::begin(ControllerEpoch(1), rules, found);
+    assert_eq!(
+        actions,
+        [dropped("t", 1, TopicDeletionSkipReason::Disabled)]
+    );
 }
 
 #[test]
@@ -225,6 +228,7 @@ fn requests_about_a_deleted_topic_end() {
         Err(ErrorCode::UnknownTopicOrPartition)
     );
     cluster.shut_down(1);
-    let done = ControllerAction::ControlledShutdownResponse(ControllerRequestId(9), Ok(Vec::new()));
+    let done =
+        ControllerAction::ControlledShutdownResponse(PendingControllerRequestId(9), Ok(Vec::new()));
     assert_eq!(cluster.responses, [done]);
 }

@@ -65,12 +65,12 @@ fn elect(
     partitions: Option<&[i32]>,
 ) -> Vec<(i32, Elected)> {
     cluster.on(ControllerEvent::ElectLeaders {
-        request: ControllerRequestId(5),
+        request: PendingControllerRequestId(5),
         election_type,
         partitions: partitions.map(|indexes| indexes.iter().map(|index| name(*index)).collect()),
     });
     match &cluster.responses[..] {
-        [ControllerAction::ElectLeadersResponse(ControllerRequestId(5), results)] => {
+        [ControllerAction::ElectLeadersResponse(PendingControllerRequestId(5), results)] => {
             let results = results.iter();
             let results = results.map(|(name, result)| (name.index.0, result.map(|id| id.0)));
             results.collect()
@@ -129,7 +129,7 @@ fn an_election_completes_after_the_write_in_flight() {
         .term
         .on([ControllerEvent::Brokers(cluster.registered())]);
     let requested = cluster.term.on([ControllerEvent::ElectLeaders {
-        request: ControllerRequestId(5),
+        request: PendingControllerRequestId(5),
         election_type: ElectionType::Preferred,
         partitions: None,
     }]);
@@ -138,7 +138,7 @@ fn an_election_completes_after_the_write_in_flight() {
     cluster.carry_out(writes);
     assert_eq!(cluster.state(0), (1, 3, vec![2, 1]));
     let elected = ControllerAction::ElectLeadersResponse(
-        ControllerRequestId(5),
+        PendingControllerRequestId(5),
         vec![(name(0), Ok(BrokerId(1)))],
     );
     assert_eq!(cluster.responses, [elected]);

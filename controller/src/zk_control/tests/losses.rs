@@ -1,13 +1,13 @@
 //! Brokers that come back without some of their records (KIP-903, KIP-966).
 
 use super::*;
-use crate::zookeeper::LogCondition::{Incomplete, Intact, Unclean};
+use crate::zookeeper::ReplicaLogDataLossStatus::{Incomplete, Intact, Unclean};
 
 impl Cluster {
     /// Partition 0 is on all brokers, with `min.insync.replicas` 2.
     fn durable() -> Self {
         let mut cluster = Self::new(&[]);
-        cluster.on(ControllerEvent::Topic(TopicSnapshot {
+        cluster.on(ControllerEvent::Topic(TopicZnodeSnapshot {
             min_insync_replicas: Some(2),
             ..topic(&[&[1, 2, 3]])
         }));
@@ -15,19 +15,20 @@ impl Cluster {
     }
 
     fn start_uncleanly(&mut self, id: i32, log_end: i64) {
-        self.start_with(id, LogCondition::Unclean, (0, log_end));
+        self.start_with(id, ReplicaLogDataLossStatus::Unclean, (0, log_end));
     }
 
     /// Starts a broker whose log of partition 0 has this condition, last epoch and end. Its other logs are intact.
-    fn start_with(&mut self, id: i32, log: LogCondition, (epoch, end): (i32, i64)) {
+    fn start_with(&mut self, id: i32, log: ReplicaLogDataLossStatus, (epoch, end): (i32, i64)) {
         let logs = [
             (0, log),
-            (1, LogCondition::Intact),
-            (2, LogCondition::Intact),
+            (1, ReplicaLogDataLossStatus::Intact),
+            (2, ReplicaLogDataLossStatus::Intact),
         ];
         let logs = logs.map(|(index, log)| ("t", PartitionIndex(index), log));
         let registration = BrokerEpoch(self.znodes.zxid + 1);
-        self.unclean.insert(registration, LogConditions::of(&logs));
+        self.unclean
+            .insert(registration, BrokerLogDataLossStatuses::of(&logs));
         let end = ReplicaLogEnd {
             offset: Offset(end),
             epoch: (end > 0).then_some(LeaderEpoch(epoch)),
@@ -136,7 +137,7 @@ fn nothing_waits_where_one_replica_commits() {
     cluster.on(ControllerEvent::MinInsyncReplicas(2));
     cluster.unclean.insert(
         BrokerEpoch(cluster.znodes.zxid + 1),
-        LogConditions::all(LogCondition::Incomplete),
+        BrokerLogDataLossStatuses::all(ReplicaLogDataLossStatus::Incomplete),
     );
     cluster.change_brokers(&[], &[1]);
     assert_eq!(cluster.state(1), (1, 3, vec![1]));

@@ -81,13 +81,13 @@ fn proposals_need_the_current_processes() {
     let now = cluster.brokers[&BrokerId(2)];
     assert!(cluster.propose(&[1, 2], with_epoch(now)).is_ok());
     cluster.on(ControllerEvent::AlterPartition(IsrProposalRequest {
-        request: ControllerRequestId(5),
+        request: PendingControllerRequestId(5),
         broker: BrokerId(2),
         broker_epoch: old,
         partitions: Vec::new(),
     }));
     let rejected = ControllerAction::AlterPartitionResponse(
-        ControllerRequestId(5),
+        PendingControllerRequestId(5),
         Err(ErrorCode::StaleBrokerEpoch),
     );
     assert_eq!(cluster.responses, [rejected]);

@@ -1,11 +1,11 @@
 //! Reassignments, by request and by znode.
 
 use super::*;
-use crate::zookeeper::{AdminReassignments, PartitionReassignment};
+use crate::zookeeper::{PartitionReassignment, ReassignPartitionsZnode};
 
 fn request(index: i32, target: Option<&[i32]>) -> ControllerEvent {
     ControllerEvent::Reassign {
-        request: ControllerRequestId(7),
+        request: PendingControllerRequestId(7),
         partitions: vec![(name(index), target.map(ids))],
     }
 }
@@ -29,7 +29,7 @@ impl Cluster {
             });
         let created = self
             .znodes
-            .request_reassignments(AdminReassignments(entries.collect()));
+            .request_reassignments(ReassignPartitionsZnode(entries.collect()));
         self.on(created);
     }
 
@@ -167,7 +167,7 @@ fn entries_of_the_znode_stay_until_they_end() {
 #[test]
 fn added_partitions_and_reassignments_keep_each_other() {
     let mut cluster = Cluster::new(&[&[1]]);
-    let grown = |version, partitions| TopicSnapshot {
+    let grown = |version, partitions| TopicZnodeSnapshot {
         version,
         ..topic(partitions)
     };
@@ -239,7 +239,7 @@ fn both_ends_of_a_reassignment_are_reported() {
         }
     }
     assert_eq!(replicas, [ids(&[2, 1]), ids(&[2])]);
-    assert_eq!(last_cause, Some(StateChangeCause::Reassignment));
+    assert_eq!(last_cause, Some(LeaderAndIsrChangeCause::Reassignment));
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn a_reassignment_that_is_ending_cannot_be_cancelled() {
     let partitions = vec![(name(0), None)];
     assert_eq!(
         cluster.term.on([ControllerEvent::Reassign {
-            request: ControllerRequestId(8),
+            request: PendingControllerRequestId(8),
             partitions
         }]),
         []

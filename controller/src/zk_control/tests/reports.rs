@@ -3,7 +3,7 @@
 use super::*;
 
 impl Cluster {
-    fn changes(&mut self) -> Vec<LoggedStateChange> {
+    fn changes(&mut self) -> Vec<LoggedLeaderAndIsrChange> {
         let reports = self.term.take_reports().into_iter();
         let changes = reports.filter_map(|report| match report {
             StateChangeLogEntry::State(_, _, change) => Some(change),
@@ -12,7 +12,7 @@ impl Cluster {
         changes.collect()
     }
 
-    fn causes(&mut self) -> Vec<StateChangeCause> {
+    fn causes(&mut self) -> Vec<LeaderAndIsrChangeCause> {
         let changes = self.changes();
         assert!(changes.iter().all(|it| it.loss.is_none()), "{changes:?}");
         changes.iter().map(|change| change.cause).collect()
@@ -23,20 +23,20 @@ impl Cluster {
 fn each_change_is_reported_with_its_cause() {
     let [one, two, three] = [1, 2, 3].map(BrokerId);
     let mut cluster = Cluster::new(&[&[1, 2, 3]]);
-    assert_eq!(cluster.causes(), [StateChangeCause::Created]);
+    assert_eq!(cluster.causes(), [LeaderAndIsrChangeCause::Created]);
     cluster.propose(&[1, 2], |_| ()).unwrap();
     cluster.propose(&[1, 2, 3], |_| ()).unwrap();
     assert_eq!(
         cluster.causes(),
         [
-            StateChangeCause::FollowersLag,
-            StateChangeCause::FollowersCaughtUp
+            LeaderAndIsrChangeCause::FollowersLag,
+            LeaderAndIsrChangeCause::FollowersCaughtUp
         ]
     );
     cluster.change_brokers(&[1], &[1]);
-    let restarted = LoggedStateChange {
+    let restarted = LoggedLeaderAndIsrChange {
         loss: None,
-        cause: StateChangeCause::BrokerRestarted(one),
+        cause: LeaderAndIsrChangeCause::BrokerRestarted(one),
         leader: [Some(one), Some(two)],
         isr: [ids(&[1, 2, 3]), ids(&[2, 3])],
     };
@@ -49,8 +49,8 @@ fn each_change_is_reported_with_its_cause() {
     assert_eq!(
         cluster.causes(),
         [
-            StateChangeCause::FollowersCaughtUp,
-            StateChangeCause::PreferredElection
+            LeaderAndIsrChangeCause::FollowersCaughtUp,
+            LeaderAndIsrChangeCause::PreferredElection
         ]
     );
     cluster.change_brokers(&[3], &[]);
@@ -59,11 +59,11 @@ fn each_change_is_reported_with_its_cause() {
     cluster.change_brokers(&[], &[2]);
     cluster.delete();
     let expected = [
-        StateChangeCause::BrokerGone(three),
-        StateChangeCause::ControlledShutdown(one),
-        StateChangeCause::BrokerGone(two),
-        StateChangeCause::NoLeader,
-        StateChangeCause::Deleted,
+        LeaderAndIsrChangeCause::BrokerGone(three),
+        LeaderAndIsrChangeCause::ControlledShutdown(one),
+        LeaderAndIsrChangeCause::BrokerGone(two),
+        LeaderAndIsrChangeCause::NoLeader,
+        LeaderAndIsrChangeCause::Deleted,
     ];
     assert_eq!(cluster.causes(), expected);
 }
@@ -77,7 +77,7 @@ fn a_change_is_reported_once_whatever_happens_to_its_write() {
         cluster.change_brokers(&[1], &[]);
         assert_eq!(
             cluster.causes(),
-            [StateChangeCause::BrokerGone(BrokerId(1))]
+            [LeaderAndIsrChangeCause::BrokerGone(BrokerId(1))]
         );
     }
 }

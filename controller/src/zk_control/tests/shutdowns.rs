@@ -6,7 +6,7 @@ use super::*;
 fn a_replica_stops_only_in_the_process_that_was_shutting_down() {
     let mut cluster = Cluster::new(&[&[1, 2]]);
     let shutdown = ControllerEvent::ControlledShutdown {
-        request: ControllerRequestId(9),
+        request: PendingControllerRequestId(9),
         broker: BrokerId(2),
         broker_epoch: cluster.brokers[&BrokerId(2)],
     };
@@ -32,7 +32,8 @@ fn a_controlled_shutdown_moves_leaders_and_stops_followers() {
     assert_eq!(cluster.state(1), (2, 1, vec![2]));
     // It has no other replica.
     assert_eq!(cluster.state(2), (1, 0, vec![1]));
-    let done = ControllerAction::ControlledShutdownResponse(ControllerRequestId(9), Ok(Vec::new()));
+    let done =
+        ControllerAction::ControlledShutdownResponse(PendingControllerRequestId(9), Ok(Vec::new()));
     assert_eq!(cluster.responses, [done]);
     let stopped = cluster.sent.iter().flat_map(|requests| {
         let stopped = requests.stopped.iter();
@@ -48,8 +49,10 @@ fn a_controlled_shutdown_reports_partitions_without_another_leader() {
     let mut cluster = Cluster::new(&[&[1, 2]]);
     cluster.change_brokers(&[2], &[]);
     cluster.shut_down(1);
-    let remaining =
-        ControllerAction::ControlledShutdownResponse(ControllerRequestId(9), Ok(vec![name(0)]));
+    let remaining = ControllerAction::ControlledShutdownResponse(
+        PendingControllerRequestId(9),
+        Ok(vec![name(0)]),
+    );
     assert_eq!(cluster.responses, [remaining]);
     assert_eq!(cluster.state(0), (1, 1, vec![1]));
 }
@@ -62,12 +65,12 @@ fn shutdowns_of_other_processes_are_refused() {
         (1, 0, ErrorCode::StaleBrokerEpoch),
     ] {
         cluster.on(ControllerEvent::ControlledShutdown {
-            request: ControllerRequestId(9),
+            request: PendingControllerRequestId(9),
             broker: BrokerId(id),
             broker_epoch: BrokerEpoch(epoch),
         });
         let rejected =
-            ControllerAction::ControlledShutdownResponse(ControllerRequestId(9), Err(code));
+            ControllerAction::ControlledShutdownResponse(PendingControllerRequestId(9), Err(code));
         assert_eq!(cluster.responses, [rejected]);
     }
 }

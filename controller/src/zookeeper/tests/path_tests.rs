@@ -5,35 +5,38 @@ use super::*;
 #[test]
 fn paths_are_written_and_parsed() {
     use ConfigEntity as E;
-    use ConfigEntityGroup as G;
+    use ConfigEntityParentZnode as G;
     let name = |name: &str| Some(name.to_owned());
     let topic = || "t.1".to_owned();
-    let config = Znode::Config;
+    let config = ZnodePath::Config;
     for (node, path) in [
-        (Znode::Consumers, "/consumers"),
-        (Znode::Brokers, "/brokers/ids"),
-        (Znode::Broker(BrokerId(7)), "/brokers/ids/7"),
-        (Znode::BrokerSequence, "/brokers/seqid"),
-        (Znode::Topics, "/brokers/topics"),
-        (Znode::Topic(topic()), "/brokers/topics/t.1"),
-        (Znode::Partitions(topic()), "/brokers/topics/t.1/partitions"),
+        (ZnodePath::Consumers, "/consumers"),
+        (ZnodePath::Brokers, "/brokers/ids"),
+        (ZnodePath::Broker(BrokerId(7)), "/brokers/ids/7"),
+        (ZnodePath::BrokerSequence, "/brokers/seqid"),
+        (ZnodePath::Topics, "/brokers/topics"),
+        (ZnodePath::Topic(topic()), "/brokers/topics/t.1"),
         (
-            Znode::Partition(topic(), PartitionIndex(3)),
+            ZnodePath::Partitions(topic()),
+            "/brokers/topics/t.1/partitions",
+        ),
+        (
+            ZnodePath::Partition(topic(), PartitionIndex(3)),
             "/brokers/topics/t.1/partitions/3",
         ),
         (
-            Znode::PartitionState(topic(), PartitionIndex(3)),
+            ZnodePath::PartitionState(topic(), PartitionIndex(3)),
             "/brokers/topics/t.1/partitions/3/state",
         ),
-        (Znode::Controller, "/controller"),
-        (Znode::ControllerEpoch, "/controller_epoch"),
-        (Znode::ConfigEntities(G::Topics), "/config/topics"),
-        (Znode::ConfigEntities(G::Brokers), "/config/brokers"),
-        (Znode::ConfigEntities(G::Clients), "/config/clients"),
-        (Znode::ConfigEntities(G::Users), "/config/users"),
-        (Znode::ConfigEntities(G::Ips), "/config/ips"),
+        (ZnodePath::Controller, "/controller"),
+        (ZnodePath::ControllerEpoch, "/controller_epoch"),
+        (ZnodePath::ConfigEntities(G::Topics), "/config/topics"),
+        (ZnodePath::ConfigEntities(G::Brokers), "/config/brokers"),
+        (ZnodePath::ConfigEntities(G::Clients), "/config/clients"),
+        (ZnodePath::ConfigEntities(G::Users), "/config/users"),
+        (ZnodePath::ConfigEntities(G::Ips), "/config/ips"),
         (
-            Znode::ConfigEntities(G::ClientsOf(name("a/b"))),
+            ZnodePath::ConfigEntities(G::ClientsOf(name("a/b"))),
             "/config/users/a%2Fb/clients",
         ),
         (config(E::Topic(topic())), "/config/topics/t.1"),
@@ -55,36 +58,36 @@ fn paths_are_written_and_parsed() {
         ),
         (config(E::Ip(name("::1"))), "/config/ips/%3A%3A1"),
         (
-            Znode::Notifications(NotificationKind::ConfigChanges),
+            ZnodePath::Notifications(ZkNotificationKind::ConfigChanges),
             "/config/changes",
         ),
         (
-            Znode::Notification(NotificationKind::ConfigChanges, 12),
+            ZnodePath::Notification(ZkNotificationKind::ConfigChanges, 12),
             "/config/changes/config_change_0000000012",
         ),
         (
-            Znode::Notification(NotificationKind::IsrChanges, 0),
+            ZnodePath::Notification(ZkNotificationKind::IsrChanges, 0),
             "/isr_change_notification/isr_change_0000000000",
         ),
         (
-            Znode::Notification(NotificationKind::LogDirFailures, -1),
+            ZnodePath::Notification(ZkNotificationKind::LogDirFailures, -1),
             "/log_dir_event_notification/log_dir_event_-000000001",
         ),
-        (Znode::DeletedTopics, "/admin/delete_topics"),
-        (Znode::DeletedTopic(topic()), "/admin/delete_topics/t.1"),
-        (Znode::Reassignments, "/admin/reassign_partitions"),
+        (ZnodePath::DeletedTopics, "/admin/delete_topics"),
+        (ZnodePath::DeletedTopic(topic()), "/admin/delete_topics/t.1"),
+        (ZnodePath::Reassignments, "/admin/reassign_partitions"),
         (
-            Znode::PreferredElections,
+            ZnodePath::PreferredElections,
             "/admin/preferred_replica_election",
         ),
-        (Znode::ProducerIds, "/latest_producer_id_block"),
-        (Znode::ClusterId, "/cluster/id"),
-        (Znode::Features, "/feature"),
+        (ZnodePath::ProducerIds, "/latest_producer_id_block"),
+        (ZnodePath::ClusterId, "/cluster/id"),
+        (ZnodePath::Features, "/feature"),
     ] {
         assert_eq!(node.to_string(), path);
-        assert_eq!(Znode::from_path(path).as_ref(), Some(&node), "{path}");
+        assert_eq!(ZnodePath::from_path(path).as_ref(), Some(&node), "{path}");
         let (parent, name) = path.rsplit_once('/').unwrap();
-        if let Some(parent) = Znode::from_path(parent) {
+        if let Some(parent) = ZnodePath::from_path(parent) {
             assert_eq!(parent.child(name), Some(node));
         }
     }
@@ -105,13 +108,15 @@ fn paths_are_written_and_parsed() {
         "/kafka-acl/Topic/a/b",
         "brokers/ids",
     ] {
-        assert_eq!(Znode::from_path(path), None, "{path}");
+        assert_eq!(ZnodePath::from_path(path), None, "{path}");
     }
 }
 
 #[test]
 fn a_broker_creates_the_persistent_znodes_of_kafka() {
-    let mut paths: Vec<String> = Znode::persistent().map(|node| node.to_string()).collect();
+    let mut paths: Vec<String> = ZnodePath::persistent()
+        .map(|node| node.to_string())
+        .collect();
     paths.sort();
     assert_eq!(
         paths,

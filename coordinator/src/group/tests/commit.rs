@@ -7,7 +7,9 @@ use protocol::messages::offset_commit::{
 };
 
 use super::{Harness, STEPS_MAX};
-use crate::group::request::{GroupRequest, GroupResponse, OffsetCommitInput};
+use crate::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, OffsetCommitWithSizeLimit,
+};
 use crate::state_machine::{CoordinatorRequestId, CoordinatorStateMachine};
 
 #[test]
@@ -52,10 +54,12 @@ fn the_last_offset_for_a_partition_is_used() {
         }],
         ..Default::default()
     };
-    harness.ask(GroupRequest::Commit(Box::new(OffsetCommitInput {
-        request,
-        batch_bytes_max: None,
-    })));
+    harness.ask(GroupCoordinatorRequest::Commit(Box::new(
+        OffsetCommitWithSizeLimit {
+            request,
+            batch_bytes_max: None,
+        },
+    )));
     let group = &harness.groups.groups["g"];
     let held = group.offsets.committed("t", 0).expect("a committed offset");
     assert_eq!(
@@ -135,10 +139,10 @@ fn large_groups_are_deleted_in_several_turns() {
     let mut harness = Harness::new();
     harness.begin_commit("", -1, ("t", PARTITIONS), Some(100_000));
     harness.appends.clear();
-    let token = harness.ask(GroupRequest::Delete("g".into()));
+    let token = harness.ask(GroupCoordinatorRequest::Delete("g".into()));
     assert_eq!(
         harness.responses[&token],
-        GroupResponse::Delete(ErrorCode::None)
+        GroupCoordinatorResponse::Delete(ErrorCode::None)
     );
     // One tombstone for each offset; a group without members has no other records.
     assert_eq!(harness.appends.iter().sum::<usize>(), PARTITIONS as usize);

@@ -6,11 +6,11 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use protocol::records::group::GroupMetadataValue;
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use super::{Harness, STEPS_MAX};
 use crate::group::record::{decode_offset, group_key};
-use crate::group::request::{GroupRequest, TxnOffsetCommitInput};
+use crate::group::request::{GroupCoordinatorRequest, TxnOffsetCommitWithSizeLimit};
 use crate::state_machine::{CoordinatorStateMachine, ProducerIdAndEpoch};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -116,10 +116,12 @@ fn a_transaction_replaces_an_extended_offset() {
         }],
         ..Default::default()
     };
-    harness.ask(GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
-        request,
-        batch_bytes_max: None,
-    })));
+    harness.ask(GroupCoordinatorRequest::TxnCommit(Box::new(
+        TxnOffsetCommitWithSizeLimit {
+            request,
+            batch_bytes_max: None,
+        },
+    )));
     harness.pass(1);
     let at = Offset(harness.end);
     let groups = &mut harness.groups;
@@ -130,8 +132,8 @@ fn a_transaction_replaces_an_extended_offset() {
 
 #[test]
 fn offsets_of_groups_from_old_records_expire() {
-    let record = |version: i16, encode: &dyn Fn(&mut Encoder)| {
-        let mut encoder = Encoder::new();
+    let record = |version: i16, encode: &dyn Fn(&mut WireEncoder)| {
+        let mut encoder = WireEncoder::new();
         encoder.i16(version);
         encode(&mut encoder);
         encoder.finish().bytes

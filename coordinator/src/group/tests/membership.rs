@@ -8,7 +8,7 @@ use protocol::messages::offset_delete::{
 };
 
 use super::{Harness, of_consumer};
-use crate::group::request::{GroupRequest, GroupResponse};
+use crate::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use crate::state_machine::CoordinatorStateMachine;
 
 #[test]
@@ -103,15 +103,17 @@ fn subscriptions_with_missing_fields_are_parsed() {
     harness.pass(3000);
     assert_eq!(harness.rejection(token), ErrorCode::None);
     let mut delete = |topic: &'static str| {
-        let token = harness.ask(GroupRequest::DeleteOffsets(Box::new(OffsetDeleteRequest {
-            group_id: "g".into(),
-            topics: vec![OffsetDeleteRequestTopic {
-                name: topic.into(),
-                partitions: vec![OffsetDeleteRequestPartition { partition_index: 0 }],
-            }],
-        })));
+        let token = harness.ask(GroupCoordinatorRequest::DeleteOffsets(Box::new(
+            OffsetDeleteRequest {
+                group_id: "g".into(),
+                topics: vec![OffsetDeleteRequestTopic {
+                    name: topic.into(),
+                    partitions: vec![OffsetDeleteRequestPartition { partition_index: 0 }],
+                }],
+            },
+        )));
         match &harness.responses[&token] {
-            GroupResponse::DeleteOffsets(response_topics) => {
+            GroupCoordinatorResponse::DeleteOffsets(response_topics) => {
                 response_topics.topics[0].partitions[0].error_code
             }
             other => panic!("{other:?}"),
@@ -126,14 +128,16 @@ fn removed_members_have_no_deadlines() {
     let mut harness = Harness::new();
     let deadlines = |harness: &Harness| harness.groups.alarms.len();
     let leave = |harness: &mut Harness, id: &str| {
-        harness.ask(GroupRequest::Leave(Box::new(LeaveGroupRequest {
-            group_id: "g".into(),
-            members: vec![MemberIdentity {
-                member_id: id.to_owned().into(),
+        harness.ask(GroupCoordinatorRequest::Leave(Box::new(
+            LeaveGroupRequest {
+                group_id: "g".into(),
+                members: vec![MemberIdentity {
+                    member_id: id.to_owned().into(),
+                    ..Default::default()
+                }],
                 ..Default::default()
-            }],
-            ..Default::default()
-        })))
+            },
+        )))
     };
     let stays = harness.consumer();
     let before = deadlines(&harness);

@@ -5,7 +5,7 @@ use protocol::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 use super::{Harness, of_consumer};
 use crate::group::logged_events::{RebalanceCauseKind, RebalanceEvent};
-use crate::group::request::GroupRequest;
+use crate::group::request::GroupCoordinatorRequest;
 
 /// A stable group of one member, whose id is returned.
 fn stable() -> (Harness, String) {
@@ -24,15 +24,17 @@ fn stable() -> (Harness, String) {
 #[test]
 fn members_that_leave_or_expire_are_reported() {
     let (mut harness, id) = stable();
-    harness.ask(GroupRequest::Leave(Box::new(LeaveGroupRequest {
-        group_id: "g".into(),
-        members: vec![MemberIdentity {
-            member_id: id.clone().into(),
-            reason: Some("closed".into()),
+    harness.ask(GroupCoordinatorRequest::Leave(Box::new(
+        LeaveGroupRequest {
+            group_id: "g".into(),
+            members: vec![MemberIdentity {
+                member_id: id.clone().into(),
+                reason: Some("closed".into()),
+                ..Default::default()
+            }],
             ..Default::default()
-        }],
-        ..Default::default()
-    })));
+        },
+    )));
     let left =
         RebalanceEvent::Rebalance(RebalanceCauseKind::Left.explained_by(&id, Some("closed")));
     assert_eq!(harness.reports, [left, RebalanceEvent::Empty]);

@@ -8,24 +8,34 @@ fn partitions_are_added_and_verified() {
     let producer = harness.producer();
     let before = harness.done(verify(producer, &[0]));
     assert!(
-        matches!(before, TxnResponse::Verified(of) if of[0].1 == ErrorCode::TransactionAbortable)
+        matches!(before, TxnCoordinatorResponse::Verified(of) if of[0].1 == ErrorCode::TransactionAbortable)
     );
     let token = harness.ask(add(producer, &[0, 1]));
     let waits = harness.done_without_appends(verify(producer, &[0]));
     assert!(
-        matches!(waits, TxnResponse::Verified(of) if of[0].1 == ErrorCode::TransactionAbortable)
+        matches!(waits, TxnCoordinatorResponse::Verified(of) if of[0].1 == ErrorCode::TransactionAbortable)
     );
     let other = harness.ask(add(producer, &[2]));
     let response = harness.response_to(other);
     assert_eq!(response, Some(rejected(ErrorCode::ConcurrentTransactions)));
     harness.settle();
-    assert_eq!(harness.response_to(token), Some(TxnResponse::Done));
+    assert_eq!(
+        harness.response_to(token),
+        Some(TxnCoordinatorResponse::Done)
+    );
     let records = harness.log.len();
-    assert_eq!(harness.done(add(producer, &[1])), TxnResponse::Done);
+    assert_eq!(
+        harness.done(add(producer, &[1])),
+        TxnCoordinatorResponse::Done
+    );
     assert_eq!(harness.log.len(), records, "nothing to record");
-    assert_eq!(harness.done(add(producer, &[1, 2])), TxnResponse::Done);
+    assert_eq!(
+        harness.done(add(producer, &[1, 2])),
+        TxnCoordinatorResponse::Done
+    );
     for mut harness in [harness.reloaded(), harness] {
-        let TxnResponse::Verified(of) = harness.done(verify(producer, &[0, 2, 3])) else {
+        let TxnCoordinatorResponse::Verified(of) = harness.done(verify(producer, &[0, 2, 3]))
+        else {
             panic!("the producer must be accepted");
         };
         let errors: Vec<_> = of.iter().map(|(_, error)| *error).collect();
@@ -60,7 +70,7 @@ fn only_the_current_producer_is_served() {
         ("", ErrorCode::InvalidRequest),
         ("unknown", ErrorCode::InvalidProducerIdMapping),
     ] {
-        let request = TxnRequest::AddPartitions {
+        let request = TxnCoordinatorRequest::AddPartitions {
             transactional_id: id.into(),
             producer,
             partitions: partitions(&[0]),
@@ -74,10 +84,18 @@ fn a_transaction_begins_with_its_first_partition() {
     let mut harness = Harness::new();
     let producer = harness.producer();
     let started = harness.now;
-    assert_eq!(harness.done(add(producer, &[0])), TxnResponse::Done);
+    assert_eq!(
+        harness.done(add(producer, &[0])),
+        TxnCoordinatorResponse::Done
+    );
     harness.now += 50;
-    assert_eq!(harness.done(add(producer, &[1])), TxnResponse::Done);
-    let TxnResponse::Described(of) = harness.done(TxnRequest::Describe("id".into())) else {
+    assert_eq!(
+        harness.done(add(producer, &[1])),
+        TxnCoordinatorResponse::Done
+    );
+    let TxnCoordinatorResponse::Described(of) =
+        harness.done(TxnCoordinatorRequest::Describe("id".into()))
+    else {
         panic!("the id must exist");
     };
     assert_eq!(of.transaction_state, "Ongoing");
@@ -90,7 +108,7 @@ fn a_transaction_begins_with_its_first_partition() {
         ("", ErrorCode::InvalidRequest),
         ("other", ErrorCode::TransactionalIdNotFound),
     ] {
-        let response = harness.done(TxnRequest::Describe(id.into()));
+        let response = harness.done(TxnCoordinatorRequest::Describe(id.into()));
         assert_eq!(response, rejected(error));
     }
 }
@@ -98,14 +116,20 @@ fn a_transaction_begins_with_its_first_partition() {
 #[test]
 fn the_start_time_is_reported_until_a_reload() {
     let mut harness = Harness::new();
-    let started = |harness: &mut Harness| match harness.done(TxnRequest::Describe("id".into())) {
-        TxnResponse::Described(of) => (of.transaction_state, of.transaction_start_time_ms),
-        other => panic!("{other:?}"),
-    };
+    let started =
+        |harness: &mut Harness| match harness.done(TxnCoordinatorRequest::Describe("id".into())) {
+            TxnCoordinatorResponse::Described(of) => {
+                (of.transaction_state, of.transaction_start_time_ms)
+            }
+            other => panic!("{other:?}"),
+        };
     let producer = harness.producer();
     assert_eq!(started(&mut harness), ("Empty".into(), -1));
     let began = harness.now.wall.0;
-    assert_eq!(harness.done(add(producer, &[0])), TxnResponse::Done);
+    assert_eq!(
+        harness.done(add(producer, &[0])),
+        TxnCoordinatorResponse::Done
+    );
     harness.now += 50;
     // Fenced, and with a new epoch.
     assert_eq!(
@@ -122,7 +146,7 @@ fn the_start_time_is_reported_until_a_reload() {
 fn ids_are_listed_by_producer_state_and_age() {
     let mut harness = Harness::new();
     let producer = harness.ongoing();
-    let other = TxnRequest::InitProducerId {
+    let other = TxnCoordinatorRequest::InitProducerId {
         transactional_id: "other".into(),
         timeout_ms: TIMEOUT_MS,
         expected: None,
@@ -133,7 +157,9 @@ fn ids_are_listed_by_producer_state_and_age() {
         let producers = producers.iter().map(|id| ProducerId(*id));
         let states = states.iter().copied();
         let (filter, unknown) = ListTransactionsFilter::new(producers, states, duration_ms);
-        let TxnResponse::Listed(listed) = harness.done(TxnRequest::List(filter, None)) else {
+        let TxnCoordinatorResponse::Listed(listed) =
+            harness.done(TxnCoordinatorRequest::List(filter, None))
+        else {
             panic!("lists are not refused");
         };
         let ids: Vec<_> = listed
@@ -158,7 +184,7 @@ fn ids_are_listed_by_producer_state_and_age() {
 }
 
 impl Harness {
-    fn done_without_appends(&mut self, request: TxnRequest) -> TxnResponse {
+    fn done_without_appends(&mut self, request: TxnCoordinatorRequest) -> TxnCoordinatorResponse {
         let token = self.ask(request);
         self.response_to(token).expect("completed at once")
     }

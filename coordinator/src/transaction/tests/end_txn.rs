@@ -18,7 +18,10 @@ fn a_transaction_ends_in_three_steps() {
     ] {
         let mut harness = Harness::new();
         let producer = harness.ongoing();
-        assert_eq!(harness.done(add(producer, &[3])), TxnResponse::Done);
+        assert_eq!(
+            harness.done(add(producer, &[3])),
+            TxnCoordinatorResponse::Done
+        );
         let token = harness.ask(end(producer, result));
         assert_eq!(harness.response_to(token), None);
         assert!(
@@ -26,7 +29,10 @@ fn a_transaction_ends_in_three_steps() {
             "the decision is not recorded yet"
         );
         harness.appended(Ok(()));
-        assert_eq!(harness.response_to(token), Some(TxnResponse::Done));
+        assert_eq!(
+            harness.response_to(token),
+            Some(TxnCoordinatorResponse::Done)
+        );
         assert_eq!(harness.state_now(), prepared);
         let markers = harness.marked(ErrorCode::None);
         assert_eq!(markers.producer, producer);
@@ -52,7 +58,10 @@ fn repeated_ends_are_confirmed_and_conflicting_ones_refused() {
             rejected(ErrorCode::InvalidTxnState),
             "no transaction is open"
         );
-        assert_eq!(harness.done(add(producer, &[0])), TxnResponse::Done);
+        assert_eq!(
+            harness.done(add(producer, &[0])),
+            TxnCoordinatorResponse::Done
+        );
         harness.ask(end(producer, result));
         for end_again in [end(producer, result), end(producer, other)] {
             let token = harness.ask(end_again);
@@ -71,12 +80,15 @@ fn repeated_ends_are_confirmed_and_conflicting_ones_refused() {
             assert_eq!(response, Some(rejected(ErrorCode::ConcurrentTransactions)));
         }
         harness.settle();
-        assert_eq!(harness.done(end(producer, result)), TxnResponse::Done);
+        assert_eq!(
+            harness.done(end(producer, result)),
+            TxnCoordinatorResponse::Done
+        );
         let response = harness.done(end(producer, other));
         assert_eq!(response, rejected(ErrorCode::InvalidTxnState));
         assert_eq!(
             harness.done(add(producer, &[1])),
-            TxnResponse::Done,
+            TxnCoordinatorResponse::Done,
             "the next transaction"
         );
         assert_eq!(harness.state_now(), TransactionState::Ongoing);
@@ -101,7 +113,10 @@ fn unrecorded_decisions_have_no_effect() {
         assert_eq!(harness.response_to(token), Some(rejected(expected)));
         assert_eq!(harness.state_now(), TransactionState::Ongoing);
     }
-    assert_eq!(harness.done(end(producer, Abort)), TxnResponse::Done);
+    assert_eq!(
+        harness.done(end(producer, Abort)),
+        TxnCoordinatorResponse::Done
+    );
 }
 
 #[test]
@@ -126,7 +141,10 @@ fn decisions_that_may_be_recorded_are_retried() {
 fn failed_markers_are_retried() {
     let mut harness = Harness::new();
     let producer = harness.ongoing();
-    assert_eq!(harness.done(add(producer, &[1, 2, 3])), TxnResponse::Done);
+    assert_eq!(
+        harness.done(add(producer, &[1, 2, 3])),
+        TxnCoordinatorResponse::Done
+    );
     harness.ask(end(producer, Commit));
     harness.appended(Ok(()));
     let markers = harness.markers.remove(0);
@@ -207,7 +225,7 @@ fn waiting_requests_get_a_response_on_unload() {
     let mut harness = Harness::new();
     let producer = harness.ongoing();
     let ending = harness.ask(end(producer, Commit));
-    let other = harness.ask(TxnRequest::InitProducerId {
+    let other = harness.ask(TxnCoordinatorRequest::InitProducerId {
         transactional_id: "other".into(),
         timeout_ms: 1,
         expected: None,
@@ -224,10 +242,10 @@ impl Harness {
     /// The state, without finishing appends first.
     fn state_now(&mut self) -> TransactionState {
         let (appends, markers) = (self.appends.len(), self.markers.len());
-        let token = self.ask(TxnRequest::Describe("id".into()));
+        let token = self.ask(TxnCoordinatorRequest::Describe("id".into()));
         assert_eq!((appends, markers), (self.appends.len(), self.markers.len()));
         match self.response_to(token) {
-            Some(TxnResponse::Described(of)) => {
+            Some(TxnCoordinatorResponse::Described(of)) => {
                 TransactionState::of_name(&of.transaction_state).unwrap()
             }
             other => panic!("{other:?}"),

@@ -25,9 +25,9 @@ fn invalid_timeouts_are_refused() {
     }
     assert!(matches!(
         harness.done(init_with(None, 900_000)),
-        TxnResponse::Producer(_)
+        TxnCoordinatorResponse::Producer(_)
     ));
-    let empty = TxnRequest::InitProducerId {
+    let empty = TxnCoordinatorRequest::InitProducerId {
         transactional_id: "".into(),
         timeout_ms: 1,
         expected: None,
@@ -58,11 +58,17 @@ fn a_producer_can_continue_after_an_error() {
     let mut harness = Harness::new();
     let first = harness.producer();
     let second = harness.init(Some(first));
-    assert_eq!(second, TxnResponse::Producer(with_epoch(first, 1)));
+    assert_eq!(
+        second,
+        TxnCoordinatorResponse::Producer(with_epoch(first, 1))
+    );
     let again = harness.init(Some(first));
     assert_eq!(again, second, "a repeated request gets the same epoch");
     let third = harness.init(Some(with_epoch(first, 1)));
-    assert_eq!(third, TxnResponse::Producer(with_epoch(first, 2)));
+    assert_eq!(
+        third,
+        TxnCoordinatorResponse::Producer(with_epoch(first, 2))
+    );
     let late = harness.init(Some(first));
     assert_eq!(late, rejected(ErrorCode::ProducerFenced));
 }
@@ -94,7 +100,7 @@ fn expired_ids_accept_any_producer() {
         id: ProducerId(1_000),
         epoch: ProducerEpoch(0),
     };
-    assert_eq!(given, TxnResponse::Producer(expected));
+    assert_eq!(given, TxnCoordinatorResponse::Producer(expected));
 }
 
 #[test]
@@ -155,11 +161,14 @@ fn exhausted_epochs_get_a_new_producer_id() {
         id: ProducerId(1_001),
         epoch: ProducerEpoch(0),
     };
-    assert_eq!(harness.init(Some(last)), TxnResponse::Producer(next));
+    assert_eq!(
+        harness.init(Some(last)),
+        TxnCoordinatorResponse::Producer(next)
+    );
     let again = harness.init(Some(last));
     assert_eq!(
         again,
-        TxnResponse::Producer(next),
+        TxnCoordinatorResponse::Producer(next),
         "a repeated request gets the same id"
     );
     let response = harness.done(add(last, &[0]));
@@ -170,7 +179,7 @@ fn exhausted_epochs_get_a_new_producer_id() {
 fn the_last_epoch_can_be_fenced() {
     let mut harness = Harness::new();
     let last = harness.exhausted();
-    assert_eq!(harness.done(add(last, &[0])), TxnResponse::Done);
+    assert_eq!(harness.done(add(last, &[0])), TxnCoordinatorResponse::Done);
     let response = harness.init(None);
     assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
     let next = harness.producer();
@@ -182,14 +191,17 @@ fn the_last_epoch_can_be_fenced() {
 fn an_unassigned_epoch_can_be_fenced() {
     let mut harness = Harness::new();
     let last = harness.exhausted();
-    assert_eq!(harness.done(add(last, &[0])), TxnResponse::Done);
+    assert_eq!(harness.done(add(last, &[0])), TxnCoordinatorResponse::Done);
     let response = harness.init(None);
     assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
     let guessed = ProducerIdAndEpoch {
         epoch: ProducerEpoch(i16::MAX),
         ..last
     };
-    assert_eq!(harness.done(add(guessed, &[0])), TxnResponse::Done);
+    assert_eq!(
+        harness.done(add(guessed, &[0])),
+        TxnCoordinatorResponse::Done
+    );
     let response = harness.init(None);
     assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
     let next = harness.producer();
@@ -216,7 +228,7 @@ fn a_missing_producer_id_fails_the_request() {
         .on_producer_id(now, token, Err(error), &mut out);
     assert!(matches!(
         out.pop(),
-        Some(CoordinatorAction::Response(of, TxnResponse::Rejected(expected))) if of == token && expected == error
+        Some(CoordinatorAction::Response(of, TxnCoordinatorResponse::Rejected(expected))) if of == token && expected == error
     ));
     assert_eq!(harness.producer().epoch, ProducerEpoch(0));
 }

@@ -104,12 +104,15 @@ fn unused_ids_expire_in_limited_batches() {
     let mut harness = Harness::new();
     harness.ongoing();
     for n in 0..20 {
-        let request = TxnRequest::InitProducerId {
+        let request = TxnCoordinatorRequest::InitProducerId {
             transactional_id: format!("unused {n} {}", "x".repeat(100)).into(),
             timeout_ms: 1,
             expected: None,
         };
-        assert!(matches!(harness.done(request), TxnResponse::Producer(_)));
+        assert!(matches!(
+            harness.done(request),
+            TxnCoordinatorResponse::Producer(_)
+        ));
     }
     harness.later(EXPIRATION_MS - 1);
     harness.settle(); // The transaction times out.

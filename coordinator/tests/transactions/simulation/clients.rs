@@ -35,7 +35,7 @@ impl TxnSimulation {
         &mut self,
         token: CoordinatorRequestId,
         (client, call): (usize, ProducerCall),
-        request: TxnRequest,
+        request: TxnCoordinatorRequest,
     ) {
         let tag = (client, self.clients[client].transactions);
         self.in_flight.insert(token, (client, call, tag));
@@ -62,16 +62,16 @@ impl TxnSimulation {
         client: usize,
         token: CoordinatorRequestId,
         call: &ProducerCall,
-    ) -> Option<TxnRequest> {
+    ) -> Option<TxnCoordinatorRequest> {
         let tag = (client, self.clients[client].transactions);
         let transactional_id = name(id_of(client));
         Some(match call {
-            ProducerCall::Init(expected) => TxnRequest::InitProducerId {
+            ProducerCall::Init(expected) => TxnCoordinatorRequest::InitProducerId {
                 transactional_id,
                 timeout_ms: TIMEOUT_MS,
                 expected: *expected,
             },
-            ProducerCall::Add(producer, indexes) => TxnRequest::AddPartitions {
+            ProducerCall::Add(producer, indexes) => TxnCoordinatorRequest::AddPartitions {
                 transactional_id,
                 producer: *producer,
                 partitions: indexes.iter().copied().map(topic_partition).collect(),
@@ -96,14 +96,14 @@ impl TxnSimulation {
                     return None;
                 }
                 self.verifications.insert(token, verification);
-                TxnRequest::VerifyPartitions {
+                TxnCoordinatorRequest::VerifyPartitions {
                     transactional_id,
                     producer: *producer,
                     partitions: [topic_partition(*index)].into(),
                 }
             }
             ProducerCall::End(producer, result) | ProducerCall::EndOtherwise(producer, result) => {
-                TxnRequest::EndTransaction {
+                TxnCoordinatorRequest::EndTransaction {
                     transactional_id,
                     producer: *producer,
                     result: *result,
@@ -117,7 +117,11 @@ impl TxnSimulation {
         self.clients[client].waits_for = None;
     }
 
-    pub(super) fn responded(&mut self, token: CoordinatorRequestId, response: TxnResponse) {
+    pub(super) fn responded(
+        &mut self,
+        token: CoordinatorRequestId,
+        response: TxnCoordinatorResponse,
+    ) {
         let (client, call, tag) = self.in_flight.remove(&token).expect("one response");
         let id = id_of(client);
         let verification = self.verifications.remove(&token);
@@ -125,7 +129,7 @@ impl TxnSimulation {
             .waits_for
             .take_if(|(of, _)| *of == token);
         match response {
-            TxnResponse::Rejected(error) => {
+            TxnCoordinatorResponse::Rejected(error) => {
                 if error == ErrorCode::ProducerFenced {
                     self.note(CoverageEvent::Fenced);
                 }
@@ -134,7 +138,7 @@ impl TxnSimulation {
                 }
                 return;
             }
-            TxnResponse::Producer(given) => {
+            TxnCoordinatorResponse::Producer(given) => {
                 self.require_a_newer_producer(id, &call, given);
                 if waits.is_some() {
                     self.clients[client].begin_another();
@@ -142,12 +146,14 @@ impl TxnSimulation {
                 }
                 return;
             }
-            TxnResponse::Done | TxnResponse::Verified(_) => {}
-            TxnResponse::Described(_) | TxnResponse::Listed(_) => unreachable!("never requested"),
+            TxnCoordinatorResponse::Done | TxnCoordinatorResponse::Verified(_) => {}
+            TxnCoordinatorResponse::Described(_) | TxnCoordinatorResponse::Listed(_) => {
+                unreachable!("never requested")
+            }
         }
         self.require_the_newest_producer(id, &call);
         match (call, response) {
-            (ProducerCall::End(_, result), TxnResponse::Done) => {
+            (ProducerCall::End(_, result), TxnCoordinatorResponse::Done) => {
                 self.note(match result {
                     TransactionResult::Commit => CoverageEvent::Committed,
                     TransactionResult::Abort => CoverageEvent::Aborted,
@@ -162,15 +168,15 @@ impl TxnSimulation {
                     self.clients[client].ended = Some(result);
                 }
             }
-            (ProducerCall::EndOtherwise(..), TxnResponse::Done) => {
+            (ProducerCall::EndOtherwise(..), TxnCoordinatorResponse::Done) => {
                 panic!("both results were reported: {tag:?}")
             }
-            (ProducerCall::Add(_, added), TxnResponse::Done) => {
+            (ProducerCall::Add(_, added), TxnCoordinatorResponse::Done) => {
                 if waits.is_some() {
                     self.clients[client].added.extend(added);
                 }
             }
-            (ProducerCall::Verify(..), TxnResponse::Verified(of)) => {
+            (ProducerCall::Verify(..), TxnCoordinatorResponse::Verified(of)) => {
                 let verification = verification.expect("a started verification");
                 if of[0].1 == ErrorCode::None {
                     self.verified.push(verification);

@@ -104,7 +104,7 @@ impl TxnSimulation {
             transaction_start_timestamp_ms: -1,
             ..Default::default()
         };
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         encoder.i16(0);
         value.encode(&mut encoder, 0).unwrap();
         let keys = self.log.iter().map(|record| &record.key);

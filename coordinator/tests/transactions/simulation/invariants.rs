@@ -154,7 +154,7 @@ impl TxnSimulation {
                 .insert(token, (client, call.clone(), (client, u64::MAX)));
             self.clients[client].waits_for = Some((token, call));
             let (now, transactional_id) = (self.clock(), name(client));
-            let request = TxnRequest::InitProducerId {
+            let request = TxnCoordinatorRequest::InitProducerId {
                 transactional_id,
                 timeout_ms: 1,
                 expected: None,
@@ -180,7 +180,7 @@ impl TxnSimulation {
 }
 
 fn recorded(bytes: &[u8]) -> RecordedTxnMetadata {
-    let value = TransactionLogValue::decode(&mut Decoder::new(&bytes[2..]), 0).unwrap();
+    let value = TransactionLogValue::decode(&mut WireDecoder::new(&bytes[2..]), 0).unwrap();
     let topics = value.transaction_partitions.into_iter().flatten();
     let indexes = topics.flat_map(|topic| topic.partition_ids);
     RecordedTxnMetadata {

@@ -4,16 +4,16 @@
 
 /// A limit on the memory of arrays.
 #[derive(Clone, Debug)]
-pub struct DecodeBudget {
+pub struct DecodeMemoryBudget {
     left_bytes: usize,
     times: usize,
     beyond_bytes: usize,
 }
 
-impl DecodeBudget {
+impl DecodeMemoryBudget {
     /// A budget in bytes. Each element uses its own size.
-    pub fn new(bytes: usize) -> DecodeBudget {
-        DecodeBudget {
+    pub fn new(bytes: usize) -> DecodeMemoryBudget {
+        DecodeMemoryBudget {
             left_bytes: bytes,
             times: 1,
             beyond_bytes: 0,
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn arrays_beyond_the_budget_are_refused() {
-        let mut budget = DecodeBudget::new(100);
+        let mut budget = DecodeMemoryBudget::new(100);
         assert!(budget.admit(2, 20));
         budget.weigh(4, 10);
         assert!(!budget.admit(3, 5));

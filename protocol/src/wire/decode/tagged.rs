@@ -1,7 +1,7 @@
 //! Reads the tagged fields of a struct (KIP-482). Known ones are returned to the caller, unknown
 //! ones are skipped, and their number per frame is limited.
 
-use super::Decoder;
+use super::WireDecoder;
 use crate::wire::{DecodeError, Layout};
 
 /// The maximum number of unknown tagged fields in a frame. Known clients send none, or a few in
@@ -17,7 +17,7 @@ pub struct TaggedFieldsReader {
     end: usize,
 }
 
-impl Decoder<'_> {
+impl WireDecoder<'_> {
     /// Begins the tagged fields of a struct; the fixed layout has none.
     #[inline]
     pub fn tags(&mut self) -> TaggedFieldsReader {
@@ -93,18 +93,18 @@ impl Decoder<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Encoder;
+    use crate::wire::WireEncoder;
 
     #[test]
     fn no_field_beyond_the_limit_is_read() {
-        let mut encoder = Encoder::new();
+        let mut encoder = WireEncoder::new();
         encoder.unsigned_varint(2 * UNKNOWN_TAGS_MAX);
         for tag in 0..2 * UNKNOWN_TAGS_MAX {
             encoder.unsigned_varint(tag);
             encoder.unsigned_varint(0);
         }
         let frame = encoder.finish().bytes;
-        let mut decoder = Decoder::new(&frame);
+        let mut decoder = WireDecoder::new(&frame);
         decoder.layout = Layout::Flexible;
         decoder.skip_tags();
         assert_eq!(decoder.status(), Err(DecodeError::TooManyTags));

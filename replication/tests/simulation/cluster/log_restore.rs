@@ -1,11 +1,11 @@
 //! The fault "a broker returns with an older copy of its logs", with chiplog's controller. The broker judges what
-//! it finds by the server's rules (`controller::zk_broker::LogAtStartup`).
+//! it finds by the server's rules (`controller::zk_broker::ReplicaLogStateAtStartup`).
 //!
 //! Any number of brokers may do so at the same time. No committed record may be lost while a complete replica
 //! exists, and a schedule ends early when none does.
 
-use controller::zk_broker::{LogAtStartup, is_older_copy};
-use controller::zookeeper::LogCondition;
+use controller::zk_broker::{ReplicaLogStateAtStartup, is_older_copy};
+use controller::zookeeper::ReplicaLogDataLossStatus;
 use protocol::ids::{BrokerId, Offset};
 
 use super::{Cluster, CoverageEvent, StepPrinting};
@@ -96,7 +96,7 @@ impl Cluster {
     pub(super) fn judge_log(&mut self, id: BrokerId) {
         let registered = *self.change_count(id);
         let broker = self.broker(id);
-        let found = LogAtStartup {
+        let found = ReplicaLogStateAtStartup {
             end: broker.log.end(),
             high_watermark: Some(broker.checkpoint),
             recovery_point: Some(broker.flushed),
@@ -105,9 +105,11 @@ impl Cluster {
             was_incomplete: broker.is_incomplete,
         };
         let found = (!std::mem::take(&mut broker.is_missing)).then_some(found);
-        let condition = found.map_or(LogCondition::Incomplete, |it| it.judge().condition());
-        broker.is_unclean = condition >= LogCondition::Unclean;
-        broker.is_incomplete = condition == LogCondition::Incomplete;
+        let condition = found.map_or(ReplicaLogDataLossStatus::Incomplete, |it| {
+            it.judge().condition()
+        });
+        broker.is_unclean = condition >= ReplicaLogDataLossStatus::Unclean;
+        broker.is_incomplete = condition == ReplicaLogDataLossStatus::Incomplete;
         broker.flushed = broker.flushed.min(broker.log.end());
         if found.is_none_or(|it| !it.trusts_high_watermark()) {
             broker.checkpoint = broker.log.start();

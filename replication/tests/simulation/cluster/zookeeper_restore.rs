@@ -1,13 +1,13 @@
 //! The fault "ZooKeeper goes back in time", with chiplog's controller. Brokers check the restored ZooKeeper by the
-//! server's rule (`controller::zk_broker::LastSeenZkState`). If all accept it, the cluster goes on with it. Otherwise leaders and
+//! server's rule (`controller::zk_broker::LastSeenZkClusterAndCounter`). If all accept it, the cluster goes on with it. Otherwise leaders and
 //! followers work without ZooKeeper, until the right one is back or an operator recovers the restored one from the logs
 //! (`controller::zookeeper::recover_from_logs`).
 //!
 //! A known limit is left out (docs/cluster_protocol.md): some brokers use the restored ZooKeeper, and
 //! others reject it.
 
-use controller::zk_broker::LastSeenZkState;
-use controller::zookeeper::{MetadataChangeCount, ReportedLog};
+use controller::zk_broker::LastSeenZkClusterAndCounter;
+use controller::zookeeper::{BrokerZkChangeCounter, ZkRebuildReplicaLogSummary};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::{Cluster, CoverageEvent};
@@ -102,7 +102,7 @@ impl Cluster {
 
     /// A known limit (docs/cluster_protocol.md): a leader has committed records of an earlier epoch in place of
     /// another log's, and no record or checkpoint on any disk shows that.
-    fn hides_commit(&mut self, logs: &[(BrokerId, ReportedLog)]) -> bool {
+    fn hides_commit(&mut self, logs: &[(BrokerId, ZkRebuildReplicaLogSummary)]) -> bool {
         let is_complete =
             |(id, _): &&(BrokerId, _)| self.invariants.is_complete(&self.brokers[id.0 as usize]);
         let (complete, others): (Vec<_>, Vec<_>) = logs.iter().partition(is_complete);
@@ -138,22 +138,22 @@ impl Cluster {
 }
 
 fn accepts(broker: &Broker, zookeeper: &ZooKeeper) -> bool {
-    let seen = LastSeenZkState {
+    let seen = LastSeenZkClusterAndCounter {
         cluster_id: CLUSTER_ID.to_owned(),
         broker: broker.me,
-        count: MetadataChangeCount(broker.change_count),
+        count: BrokerZkChangeCounter(broker.change_count),
     };
-    let count = MetadataChangeCount(zookeeper.change_counts[broker.me.0 as usize]);
+    let count = BrokerZkChangeCounter(zookeeper.change_counts[broker.me.0 as usize]);
     broker.lacks(Fault::TrustsOlderZooKeeper) || seen.check(Some(CLUSTER_ID), count).is_ok()
 }
 
 /// What the files of a stopped broker show.
-fn reported(broker: &Broker) -> (BrokerId, ReportedLog) {
+fn reported(broker: &Broker) -> (BrokerId, ZkRebuildReplicaLogSummary) {
     let log = &broker.log;
     let last_epoch = log.epoch_of_last_record().unwrap_or(LeaderEpoch::NONE);
     let records = log.read(log.range());
     let earlier = records.iter().take_while(|it| it.epoch < last_epoch);
-    let reported = ReportedLog {
+    let reported = ZkRebuildReplicaLogSummary {
         topic: partition().topic.to_string(),
         topic_id: Some(TOPIC),
         partition: partition().index,

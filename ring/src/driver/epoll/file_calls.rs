@@ -7,9 +7,9 @@
 
 use super::socket::result_or_errno;
 use crate::descriptor::{SharedFd, owned_or_errno};
-use crate::disk::{Disk, DiskCallKind};
+use crate::disk::{DiskCallKind, FileSystemHandle};
 use crate::driver::syscall::Syscall;
-use crate::in_flight::OperationKey;
+use crate::in_flight::IoOperationKey;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -20,38 +20,38 @@ use std::sync::{Arc, Mutex};
 const WRITES_PER_JOB_MAX: usize = 128;
 
 /// The calls on files of one runtime.
-pub(super) struct FileCallDispatcher {
+pub(super) struct EpollFileSyscallDispatcher {
     /// The writes of this turn.
-    writes: Vec<(Disk, Vec<BlockingFileCall>)>,
-    results: Arc<FileCallResults>,
+    writes: Vec<(FileSystemHandle, Vec<BlockingFileSyscall>)>,
+    results: Arc<EpollFileSyscallResults>,
 }
 
 /// The results of helper threads for one runtime.
-struct FileCallResults {
-    completions: Mutex<Vec<(OperationKey, i32)>>,
+struct EpollFileSyscallResults {
+    completions: Mutex<Vec<(IoOperationKey, i32)>>,
     /// Whether the eventfd was written since the results were taken.
     has_signalled: AtomicBool,
     eventfd: OwnedFd,
 }
 
 /// A call for a helper thread.
-struct BlockingFileCall {
-    key: OperationKey,
+struct BlockingFileSyscall {
+    key: IoOperationKey,
     descriptor: RawFd,
     call: Syscall,
 }
 
 // SAFETY: the pointers lead into the operation's slot, which nothing else reads, writes or frees until
 // the call completes.
-unsafe impl Send for BlockingFileCall {}
+unsafe impl Send for BlockingFileSyscall {}
 
-impl FileCallDispatcher {
+impl EpollFileSyscallDispatcher {
     pub(super) fn new() -> io::Result<Self> {
         // SAFETY: eventfd takes no pointers.
         let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
         Ok(Self {
             writes: Vec::new(),
-            results: Arc::new(FileCallResults {
+            results: Arc::new(EpollFileSyscallResults {
                 completions: Mutex::default(),
                 has_signalled: AtomicBool::new(false),
                 eventfd: owned_or_errno(fd)?,
@@ -59,14 +59,16 @@ impl FileCallDispatcher {
         })
     }
 
-    /// Starts a call on a helper thread; a write only with [`FileCallDispatcher::start_writes`].
-    pub(super) fn add(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) {
-        let file_call = BlockingFileCall {
+    /// Starts a call on a helper thread; a write only with [`EpollFileSyscallDispatcher::start_writes`].
+    pub(super) fn add(&mut self, key: IoOperationKey, descriptor: &SharedFd, call: Syscall) {
+        let file_call = BlockingFileSyscall {
             key,
             descriptor: descriptor.raw(),
             call,
         };
-        let disk = descriptor.disk().unwrap_or_else(|| Disk::of_device(0));
+        let disk = descriptor
+            .disk()
+            .unwrap_or_else(|| FileSystemHandle::of_device(0));
         if call.work() != DiskCallKind::Write {
             return self.results.collect(disk, call.work(), vec![file_call]);
         }
@@ -90,7 +92,7 @@ impl FileCallDispatcher {
     }
 
     /// Moves the results to `out`.
-    pub(super) fn take_completions(&self, out: &mut VecDeque<(OperationKey, i32)>) {
+    pub(super) fn take_completions(&self, out: &mut VecDeque<(IoOperationKey, i32)>) {
         // Cleared before the list is taken: a result after this signals again.
         self.results.has_signalled.store(false, Ordering::SeqCst);
         let mut completions = self.results.completions.lock().expect("lock poisoned");
@@ -98,17 +100,22 @@ impl FileCallDispatcher {
     }
 }
 
-impl FileCallResults {
+impl EpollFileSyscallResults {
     /// Makes the calls on one helper thread, and adds their results.
-    fn collect(self: &Arc<Self>, disk: Disk, work: DiskCallKind, calls: Vec<BlockingFileCall>) {
+    fn collect(
+        self: &Arc<Self>,
+        disk: FileSystemHandle,
+        work: DiskCallKind,
+        calls: Vec<BlockingFileSyscall>,
+    ) {
         let results = self.clone();
         disk.start(work, move || {
-            let execute_one = |it: BlockingFileCall| (it.key, execute(it.descriptor, it.call));
+            let execute_one = |it: BlockingFileSyscall| (it.key, execute(it.descriptor, it.call));
             results.add(calls.into_iter().map(execute_one).collect());
         });
     }
 
-    fn add(&self, completions: Vec<(OperationKey, i32)>) {
+    fn add(&self, completions: Vec<(IoOperationKey, i32)>) {
         self.completions
             .lock()
             .expect("lock poisoned")

@@ -4,9 +4,9 @@
 //! not. An edge in between is reported again, so none is missed; a wrong one only costs a call that
 //! would block.
 
-use crate::descriptor::{FdOwner, SharedFd};
+use crate::descriptor::{CloseOnDropFd, SharedFd};
 use crate::driver::syscall::Syscall;
-use crate::in_flight::OperationKey;
+use crate::in_flight::IoOperationKey;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::RawFd;
@@ -14,14 +14,14 @@ use std::sync::Weak;
 
 pub(super) struct EpollSocket {
     /// The descriptor, since the number of a closed one is reused.
-    owner: Weak<FdOwner>,
+    owner: Weak<CloseOnDropFd>,
     number: RawFd,
     is_readable: bool,
     is_writable: bool,
     /// The peer has closed its side, or the socket has failed. It then stays readable.
     has_ended: bool,
     /// Waiting calls, in order.
-    parked: Vec<(OperationKey, Syscall)>,
+    parked: Vec<(IoOperationKey, Syscall)>,
 }
 
 impl EpollSocket {
@@ -43,7 +43,7 @@ impl EpollSocket {
     }
 
     /// Returns the result of the call, or stores the call until the socket is ready.
-    pub(super) fn try_or_park(&mut self, key: OperationKey, call: Syscall) -> Option<i32> {
+    pub(super) fn try_or_park(&mut self, key: IoOperationKey, call: Syscall) -> Option<i32> {
         let outcome = self.attempt(call);
         if outcome.is_none() {
             self.parked.push((key, call));
@@ -52,7 +52,7 @@ impl EpollSocket {
     }
 
     /// Removes a waiting call. Returns whether it existed.
-    pub(super) fn unpark(&mut self, key: OperationKey) -> bool {
+    pub(super) fn unpark(&mut self, key: IoOperationKey) -> bool {
         let before = self.parked.len();
         self.parked.retain(|(parked, _)| *parked != key);
         self.parked.len() < before
@@ -62,7 +62,7 @@ impl EpollSocket {
     pub(super) fn on_events(
         &mut self,
         events: u32,
-        completions: &mut VecDeque<(OperationKey, i32)>,
+        completions: &mut VecDeque<(IoOperationKey, i32)>,
     ) {
         let has = |flags: i32| events & flags as u32 != 0;
         self.has_ended |= has(libc::EPOLLRDHUP | libc::EPOLLHUP | libc::EPOLLERR);

@@ -7,8 +7,8 @@
 //! (Linux 5.17 and newer, and not on a ring with `IORING_SETUP_DEFER_TASKRUN`). The submitting
 //! thread then makes no attempt of its own, and all writes of a turn cost one wake-up of a worker.
 
-use crate::disk::{Disk, DiskCallKind};
-use crate::in_flight::OperationKey;
+use crate::disk::{DiskCallKind, FileSystemHandle};
+use crate::in_flight::IoOperationKey;
 use io_uring::{opcode, squeue};
 use std::collections::VecDeque;
 
@@ -26,19 +26,19 @@ pub(super) struct DiskOperationQueues {
 }
 
 struct DiskOperationQueue {
-    disk: Disk,
+    disk: FileSystemHandle,
     work: DiskCallKind,
-    waiting: VecDeque<(OperationKey, squeue::Entry)>,
+    waiting: VecDeque<(IoOperationKey, squeue::Entry)>,
     /// The last operation of each chain in the kernel.
-    ends: Vec<OperationKey>,
+    ends: Vec<IoOperationKey>,
 }
 
 impl DiskOperationQueues {
     pub(super) fn add(
         &mut self,
-        disk: Disk,
+        disk: FileSystemHandle,
         work: DiskCallKind,
-        key: OperationKey,
+        key: IoOperationKey,
         entry: squeue::Entry,
     ) {
         let is_it = |queue: &DiskOperationQueue| queue.disk == disk && queue.work == work;
@@ -55,7 +55,7 @@ impl DiskOperationQueues {
     }
 
     /// Removes an operation that is not submitted yet. Returns whether it was found.
-    pub(super) fn remove(&mut self, key: OperationKey) -> bool {
+    pub(super) fn remove(&mut self, key: IoOperationKey) -> bool {
         self.queues.iter_mut().any(|queue| {
             let at = queue.waiting.iter().position(|(known, _)| *known == key);
             at.and_then(|at| queue.waiting.remove(at)).is_some()
@@ -97,7 +97,7 @@ impl DiskOperationQueues {
     }
 
     /// Any operation of the ring has ended.
-    pub(super) fn on_completion(&mut self, key: OperationKey) {
+    pub(super) fn on_completion(&mut self, key: IoOperationKey) {
         for queue in &mut self.queues {
             queue.ends.retain(|end| *end != key);
         }
@@ -122,8 +122,13 @@ mod tests {
 
     fn add_write(chains: &mut DiskOperationQueues, device: u64, number: u64) {
         let entry = opcode::Nop::new().build().user_data(number);
-        let key = OperationKey::from_user_data(number);
-        chains.add(Disk::of_device(device), DiskCallKind::Write, key, entry);
+        let key = IoOperationKey::from_user_data(number);
+        chains.add(
+            FileSystemHandle::of_device(device),
+            DiskCallKind::Write,
+            key,
+            entry,
+        );
     }
 
     fn next(chains: &mut DiskOperationQueues, room: usize) -> Vec<u64> {
@@ -138,7 +143,7 @@ mod tests {
         for number in 0..7 {
             add_write(&mut chains, number % 2, number);
         }
-        assert!(chains.remove(OperationKey::from_user_data(3)));
+        assert!(chains.remove(IoOperationKey::from_user_data(3)));
         assert_eq!(next(&mut chains, 4), [HEAD, 0, 2, 4]);
         assert_eq!(next(&mut chains, 4), [HEAD, 6]);
         assert_eq!(next(&mut chains, 4), [HEAD, 1, 5]);
@@ -156,7 +161,7 @@ mod tests {
         add_write(&mut chains, 1, 101);
         assert_eq!(next(&mut chains, 256), [HEAD, 101]);
         assert!(!chains.has_next());
-        chains.on_completion(OperationKey::from_user_data(0));
+        chains.on_completion(IoOperationKey::from_user_data(0));
         assert_eq!(next(&mut chains, 256), [HEAD, 100]);
     }
 }

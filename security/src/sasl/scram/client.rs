@@ -8,10 +8,10 @@ use protocol::base64;
 use protocol::scram_formatter::ScramMechanism;
 use subtle::ConstantTimeEq;
 
-use super::messages::{ServerFirstMessage, escape, server_signature};
+use super::messages::{ScramServerFirstMessage, escape, server_signature};
 use super::{ITERATIONS_MIN, random_text, xor};
 use crate::sasl::client_settings::UserAndPassword;
-use crate::sasl::error::LoginError;
+use crate::sasl::error::SaslClientLoginError;
 
 /// Limits the work that a server can demand. Kafka's API stores at most 16,384.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -33,7 +33,7 @@ struct CachedSaltedPassword {
 }
 
 /// One login.
-pub struct ScramClient {
+pub struct ScramClientExchange {
     credentials: Arc<ScramClientCredentials>,
     nonce: String,
     bare: String,
@@ -68,16 +68,16 @@ impl ScramClientCredentials {
     }
 }
 
-impl ScramClient {
+impl ScramClientExchange {
     /// Returns the login and its first message.
-    pub fn begin(credentials: Arc<ScramClientCredentials>) -> (ScramClient, Vec<u8>) {
+    pub fn begin(credentials: Arc<ScramClientCredentials>) -> (ScramClientExchange, Vec<u8>) {
         let nonce = random_text();
         let mut bare = format!("n={},r={nonce}", escape(&credentials.login.user));
         if credentials.login.is_token {
             bare.push_str(",tokenauth=true");
         }
         let message = format!("{HEADER}{bare}").into_bytes();
-        let client = ScramClient {
+        let client = ScramClientExchange {
             credentials,
             nonce,
             bare,
@@ -87,29 +87,30 @@ impl ScramClient {
     }
 
     /// Returns the next message, or `None` if the login is complete.
-    pub fn on_message(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, LoginError> {
+    pub fn on_message(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, SaslClientLoginError> {
         let Some(expected) = &self.server_signature else {
             return self.final_message(message).map(Some);
         };
-        let signature = server_signature(message).map_err(LoginError::InvalidResponse)?;
+        let signature = server_signature(message).map_err(SaslClientLoginError::InvalidResponse)?;
         match bool::from(signature.ct_eq(expected)) {
             true => Ok(None),
-            false => Err(LoginError::invalid(
+            false => Err(SaslClientLoginError::invalid(
                 "its signature is wrong, so it does not have this user's credential",
             )),
         }
     }
 
-    fn final_message(&mut self, message: &[u8]) -> Result<Vec<u8>, LoginError> {
-        let first = ServerFirstMessage::parse(message).map_err(LoginError::InvalidResponse)?;
+    fn final_message(&mut self, message: &[u8]) -> Result<Vec<u8>, SaslClientLoginError> {
+        let first = ScramServerFirstMessage::parse(message)
+            .map_err(SaslClientLoginError::InvalidResponse)?;
         let server_nonce = first.nonce.strip_prefix(&self.nonce);
         if server_nonce.is_none_or(str::is_empty) {
-            return Err(LoginError::invalid(
+            return Err(SaslClientLoginError::invalid(
                 "its nonce does not extend the client's",
             ));
         }
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&first.iterations) {
-            return Err(LoginError::invalid(format!(
+            return Err(SaslClientLoginError::invalid(format!(
                 "it requires {} iterations, not {ITERATIONS_MIN} to {ITERATIONS_MAX}",
                 first.iterations
             )));
@@ -132,13 +133,13 @@ mod tests {
     use super::*;
     use crate::secret::Secret;
 
-    fn begin() -> ScramClient {
+    fn begin() -> ScramClientExchange {
         let login = UserAndPassword {
             user: "user".to_owned(),
             password: Secret("pencil".to_owned()),
             is_token: false,
         };
-        ScramClient::begin(Arc::new(ScramClientCredentials::new(
+        ScramClientExchange::begin(Arc::new(ScramClientCredentials::new(
             ScramMechanism::Sha256,
             login,
         )))

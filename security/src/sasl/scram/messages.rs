@@ -5,7 +5,7 @@ use protocol::base64;
 /// A server keeps the first message until the final one arrives.
 const MESSAGE_BYTES_MAX: usize = 8 * 1024;
 
-pub struct ClientFirstMessage<'m> {
+pub struct ScramClientFirstMessage<'m> {
     pub authorization_id: Option<String>,
     pub user: String,
     pub nonce: &'m str,
@@ -14,14 +14,14 @@ pub struct ClientFirstMessage<'m> {
     pub bare: &'m str,
 }
 
-pub struct ServerFirstMessage<'m> {
+pub struct ScramServerFirstMessage<'m> {
     pub nonce: &'m str,
     pub salt: Vec<u8>,
     pub iterations: u32,
     pub whole: &'m str,
 }
 
-pub struct ClientFinalMessage<'m> {
+pub struct ScramClientFinalMessage<'m> {
     pub nonce: &'m str,
     pub proof: Vec<u8>,
     pub without_proof: &'m str,
@@ -30,7 +30,7 @@ pub struct ClientFinalMessage<'m> {
 /// The attributes of a message: `NAME=VALUE`, separated by commas.
 struct ScramAttributes<'m>(std::str::Split<'m, char>);
 
-impl<'m> ClientFirstMessage<'m> {
+impl<'m> ScramClientFirstMessage<'m> {
     pub fn parse(message: &'m [u8]) -> Result<Self, String> {
         let rest = text(message)?.strip_prefix("n,");
         let rest = rest.ok_or("it does not begin with n, (there is no channel binding)")?;
@@ -43,7 +43,7 @@ impl<'m> ClientFirstMessage<'m> {
         let user = unescape(attributes.next("n")?)?;
         let nonce = attributes.nonce()?;
         let is_token = attributes.extension("tokenauth")?;
-        Ok(ClientFirstMessage {
+        Ok(ScramClientFirstMessage {
             authorization_id,
             user,
             nonce,
@@ -53,14 +53,14 @@ impl<'m> ClientFirstMessage<'m> {
     }
 }
 
-impl<'m> ServerFirstMessage<'m> {
+impl<'m> ScramServerFirstMessage<'m> {
     pub fn parse(message: &'m [u8]) -> Result<Self, String> {
         let whole = text(message)?;
         let mut attributes = ScramAttributes::of(whole);
         let nonce = attributes.nonce()?;
         let salt = attributes.bytes("s")?;
         let iterations = attributes.next("i")?.parse();
-        Ok(ServerFirstMessage {
+        Ok(ScramServerFirstMessage {
             nonce,
             salt,
             iterations: iterations.map_err(|_| "its iterations are not a number")?,
@@ -69,13 +69,13 @@ impl<'m> ServerFirstMessage<'m> {
     }
 }
 
-impl<'m> ClientFinalMessage<'m> {
+impl<'m> ScramClientFinalMessage<'m> {
     pub fn parse(message: &'m [u8]) -> Result<Self, String> {
         let (without_proof, proof) = text(message)?.rsplit_once(',').ok_or("it has no proof")?;
         let mut attributes = ScramAttributes::of(without_proof);
         // It should repeat the header. Kafka does not compare them, and some clients send a constant.
         attributes.bytes("c")?;
-        Ok(ClientFinalMessage {
+        Ok(ScramClientFinalMessage {
             nonce: attributes.nonce()?,
             proof: ScramAttributes::of(proof).bytes("p")?,
             without_proof,

@@ -8,13 +8,13 @@ use protocol::base64;
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 use subtle::ConstantTimeEq;
 
-use super::messages::{ClientFinalMessage, ClientFirstMessage};
-use super::{CredentialQuery, ITERATIONS_MIN, ScramCredential, letters, random_text, xor};
-use crate::sasl::error::AuthenticationFailure;
+use super::messages::{ScramClientFinalMessage, ScramClientFirstMessage};
+use super::{ITERATIONS_MIN, ScramCredential, ScramCredentialQuery, letters, random_text, xor};
+use crate::sasl::error::SaslServerRejectionReason;
 
 /// A client's first message, whose credential is being looked up.
 pub struct PendingScramLookup {
-    pub query: CredentialQuery,
+    pub query: ScramCredentialQuery,
     client_nonce: String,
     bare: String,
 }
@@ -29,15 +29,20 @@ pub struct ScramAwaitingClientFinal {
 }
 
 impl PendingScramLookup {
-    pub fn parse(mechanism: ScramMechanism, message: &[u8]) -> Result<Self, AuthenticationFailure> {
-        let first = ClientFirstMessage::parse(message).map_err(|cause| {
-            AuthenticationFailure::because(format!("the first message is invalid: {cause}"))
+    pub fn parse(
+        mechanism: ScramMechanism,
+        message: &[u8],
+    ) -> Result<Self, SaslServerRejectionReason> {
+        let first = ScramClientFirstMessage::parse(message).map_err(|cause| {
+            SaslServerRejectionReason::because(format!("the first message is invalid: {cause}"))
         })?;
         if first.authorization_id.is_some_and(|id| id != first.user) {
-            return Err(AuthenticationFailure::other_authorization_id(&first.user));
+            return Err(SaslServerRejectionReason::other_authorization_id(
+                &first.user,
+            ));
         }
         Ok(PendingScramLookup {
-            query: CredentialQuery {
+            query: ScramCredentialQuery {
                 mechanism,
                 name: first.user,
                 is_token: first.is_token,
@@ -88,12 +93,12 @@ impl ScramAwaitingClientFinal {
     pub fn verify(
         self,
         message: &[u8],
-    ) -> Result<(Vec<u8>, ScramCredential), AuthenticationFailure> {
-        let CredentialQuery {
+    ) -> Result<(Vec<u8>, ScramCredential), SaslServerRejectionReason> {
+        let ScramCredentialQuery {
             mechanism, name, ..
         } = &self.request.query;
-        let fail = |cause: &str| AuthenticationFailure::because(cause).of_user(name);
-        let last = ClientFinalMessage::parse(message)
+        let fail = |cause: &str| SaslServerRejectionReason::because(cause).of_user(name);
+        let last = ScramClientFinalMessage::parse(message)
             .map_err(|cause| fail(&format!("the final message is invalid: {cause}")))?;
         // The nonce binds the proof to this login (CVE-2024-56128). Older versions of librdkafka send
         // their part twice.
@@ -123,7 +128,7 @@ fn is_proof(mechanism: ScramMechanism, keys: &ScramKeys, signed: &str, proof: &[
 
 /// The salt of a user who does not exist. Like a real one it is the same at each attempt, as long as
 /// the process runs.
-fn invented_salt(query: &CredentialQuery) -> String {
+fn invented_salt(query: &ScramCredentialQuery) -> String {
     static KEY: LazyLock<String> = LazyLock::new(random_text);
     let parts = [&[u8::from(query.is_token)][..], query.name.as_bytes()];
     letters(&query.mechanism.hmac(KEY.as_bytes(), &parts))

@@ -13,7 +13,7 @@ fn damaged_logins_give_no_other_principal() {
     for seed in 0..4000 {
         let mut rng = Rng::scrambled(seed);
         let mut connection = TestConnection::to(&server);
-        let (mut login, mut request) = ClientLogin::begin(rng.of(&clients), "test");
+        let (mut login, mut request) = SaslClientLoginStateMachine::begin(rng.of(&clients), "test");
         let damaged_step = rng.below(4);
         for step in 0.. {
             let mut frame = without_size(&request).to_vec();
@@ -33,7 +33,9 @@ fn damaged_logins_give_no_other_principal() {
                 response = mutated_text(&response, &mut rng);
             }
             match login.on_response(&response) {
-                Ok(LoginStep::Send(next)) if !connection.session.is_open() => request = next,
+                Ok(SaslClientLoginStepResult::Send(next)) if !connection.session.is_open() => {
+                    request = next
+                }
                 _ => break,
             }
         }

@@ -40,7 +40,7 @@ fn each_mechanism_gives_the_principal() {
         let session = connection.log_in(&client(mechanism, options)).unwrap();
         assert_eq!(session.lifetime.is_some(), mechanism == "OAUTHBEARER");
         assert_eq!(connection.principal, Some(KafkaPrincipal::user(user)));
-        assert_eq!(connection.step(&metadata()), SaslSessionStep::Serve);
+        assert_eq!(connection.step(&metadata()), SaslServerFrameAction::Serve);
     }
 }
 
@@ -66,7 +66,7 @@ fn clients_cannot_tell_an_unknown_user_from_a_wrong_password() {
             assert_eq!(error.to_string(), expected);
             assert!(matches!(
                 connection.step(&metadata()),
-                SaslSessionStep::Fail(None, _)
+                SaslServerFrameAction::Fail(None, _)
             ));
             let failure = connection.failure.unwrap();
             assert_eq!(failure.user.as_deref(), Some(user));
@@ -124,7 +124,7 @@ fn clients_name_a_mechanism_that_is_not_enabled() {
     let mechanism = "PLAIN";
     assert_eq!(
         error,
-        LoginError::MechanismNotEnabled { mechanism, enabled }
+        SaslClientLoginError::MechanismNotEnabled { mechanism, enabled }
     );
 }
 
@@ -138,18 +138,18 @@ fn sessions_expire_unless_the_client_reauthenticates() {
     // A session that has expired can be renewed, as long as no other request came first.
     for now_ms in [0, 1000, 9000] {
         connection.node.elapsed_ms.set(now_ms);
-        let again = ClientLogin::reauthenticate(&alice, "test", &session);
+        let again = SaslClientLoginStateMachine::reauthenticate(&alice, "test", &session);
         connection.run(again).unwrap();
         connection.node.elapsed_ms.set(now_ms + 999);
         assert_eq!(
             connection.step(&handshake(1, "PLAIN")),
-            SaslSessionStep::Serve
+            SaslServerFrameAction::Serve
         );
     }
     connection.node.elapsed_ms.set(10_999);
-    assert_eq!(connection.step(&metadata()), SaslSessionStep::Serve);
+    assert_eq!(connection.step(&metadata()), SaslServerFrameAction::Serve);
     connection.node.elapsed_ms.set(11_000);
-    let expired = SaslSessionStep::Expired(KafkaPrincipal::user("alice"));
+    let expired = SaslServerFrameAction::Expired(KafkaPrincipal::user("alice"));
     assert_eq!(connection.step(&metadata()), expired);
     assert_eq!(connection.ask(&handshake(1, "PLAIN")), None);
 }
@@ -172,8 +172,12 @@ fn reauthentication_keeps_principal_and_mechanism() {
     ] {
         let mut connection = TestConnection::to(&server);
         let session = connection.log_in(&client("PLAIN", ALICE)).unwrap();
-        let again = ClientLogin::reauthenticate(&client(mechanism, options), "test", &session);
-        let Err(LoginError::Rejected { error, message }) = connection.run(again) else {
+        let again = SaslClientLoginStateMachine::reauthenticate(
+            &client(mechanism, options),
+            "test",
+            &session,
+        );
+        let Err(SaslClientLoginError::Rejected { error, message }) = connection.run(again) else {
             panic!("{options} is accepted");
         };
         assert_eq!(error, ErrorCode::SaslAuthenticationFailed);
@@ -201,9 +205,10 @@ fn a_reauthentication_has_a_deadline() {
         let mut connection = TestConnection::to(&server);
         let session = connection.log_in(&alice).unwrap();
         connection.node.elapsed_ms.set(60_000);
-        let (mut login, request) = ClientLogin::reauthenticate(&alice, "test", &session);
+        let (mut login, request) =
+            SaslClientLoginStateMachine::reauthenticate(&alice, "test", &session);
         let response = connection.ask(without_size(&request)).unwrap();
-        let Ok(LoginStep::Send(request)) = login.on_response(&response) else {
+        let Ok(SaslClientLoginStepResult::Send(request)) = login.on_response(&response) else {
             panic!("the handshake is rejected");
         };
         connection.node.elapsed_ms.set(60_000 + took_ms);
@@ -231,7 +236,7 @@ fn sessions_end_with_their_delegation_token() {
         connection.node.elapsed_ms.set(now_ms + lifetime_ms);
         assert_eq!(
             connection.step(&metadata()),
-            SaslSessionStep::Expired(owner)
+            SaslServerFrameAction::Expired(owner)
         );
     }
 }

@@ -1,7 +1,7 @@
 //! Where settings and JAAS entries are found, and what is rejected.
 
 use super::*;
-use crate::sasl::client_settings::CredentialSettings;
+use crate::sasl::client_settings::SaslClientCredentialSettings;
 
 const OPTIONS: &str = "-Djava.security.auth.login.config=/jaas -Dword=expanded";
 
@@ -30,7 +30,7 @@ fn the_setting_comes_before_the_sections() {
         let settings = parse(lines, &file(content)).unwrap();
         let lacks_prefix = !lines.is_empty() && lines != setting;
         assert_eq!(settings.warnings.len(), usize::from(lacks_prefix));
-        let server = SaslServer::load(&settings).unwrap();
+        let server = SharedSaslListenerMechanisms::load(&settings).unwrap();
         let client = client("PLAIN", &format!("username=a password='{password}'"));
         let login = TestConnection::to(&server).log_in(&client);
         assert!(login.is_ok(), "{lines} {content}: {login:?}");
@@ -143,7 +143,8 @@ fn brokers_log_in_with_the_entry_of_their_mechanism() {
     );
     let user = |settings: Result<SaslClientSettings, SaslSettingsError>| match settings {
         Ok(SaslClientSettings(
-            CredentialSettings::Plain(login) | CredentialSettings::Scram(_, login),
+            SaslClientCredentialSettings::Plain(login)
+            | SaslClientCredentialSettings::Scram(_, login),
         )) => login.user,
         other => other.unwrap_err().0,
     };
@@ -183,7 +184,7 @@ fn debug_output_has_no_password() {
     let text = format!(
         "{:?} {settings:?} {:?}",
         server(""),
-        SaslClient::load(&settings)
+        SaslMechanismAndCredentials::load(&settings)
     );
     assert!(!text.contains("secret"), "{text}");
 }
@@ -192,7 +193,8 @@ fn debug_output_has_no_password() {
 fn a_plain_password_matches_in_both_encodings() {
     for stored in ["bär", "bÃ¤r"] {
         let setting = format!("$L.plain.sasl.jaas.config=$PLAIN user_a=\"{stored}\";");
-        let server = SaslServer::load(&parse(&setting, &file("")).unwrap()).unwrap();
+        let server =
+            SharedSaslListenerMechanisms::load(&parse(&setting, &file("")).unwrap()).unwrap();
         for (password, expected) in [("bär", true), ("bÃ¤r", true), ("bar", false)] {
             let client = client("PLAIN", &format!("username=a password='{password}'"));
             let login = TestConnection::to(&server).log_in(&client);

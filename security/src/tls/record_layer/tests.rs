@@ -14,14 +14,14 @@ use crate::tls::tests::ends_with_suite;
 
 const TLS13: &str = "TLS_AES_256_GCM_SHA384";
 const TLS12: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
-const ROLES: [PeerRole; 2] = [PeerRole::Client, PeerRole::Server];
+const ROLES: [TlsPeerRole; 2] = [TlsPeerRole::Client, TlsPeerRole::Server];
 
 /// The record layer after a handshake with rustls in the role `peer`. rustls sends tickets as a server.
-fn connected(suite: &str, peer: PeerRole) -> (TlsRecordLayer, Connection) {
+fn connected(suite: &str, peer: TlsPeerRole) -> (TlsRecordLayer, Connection) {
     let (client, server) = ends_with_suite(suite);
     let name = client.server_name("kafka.test").unwrap();
     let mut input = Vec::new();
-    if peer == PeerRole::Client {
+    if peer == TlsPeerRole::Client {
         let mut peer = ClientConnection::new(client.config(), name).unwrap().into();
         let mut ours = UnbufferedServerConnection::new(server.config()).unwrap();
         while let Some((used, next)) = step(ours.process_tls_records(&mut input), &mut peer) {
@@ -100,12 +100,12 @@ fn decrypt(layer: &mut TlsRecordLayer, mut records: Vec<u8>) -> Result<Vec<u8>, 
 }
 
 /// Takes the sending key from rustls, to encrypt any content.
-fn sending_key(mut peer: Connection, layer: &mut TlsRecordLayer) -> RecordCipher {
+fn sending_key(mut peer: Connection, layer: &mut TlsRecordLayer) -> TlsRecordCipher {
     decrypt(layer, output_of(&mut peer)).unwrap();
-    RecordCipher::new(peer.dangerous_extract_secrets().unwrap().tx, layer.version).unwrap()
+    TlsRecordCipher::new(peer.dangerous_extract_secrets().unwrap().tx, layer.version).unwrap()
 }
 
-fn sealed(key: &mut RecordCipher, kind: u8, plaintext: &[u8]) -> Vec<u8> {
+fn sealed(key: &mut TlsRecordCipher, kind: u8, plaintext: &[u8]) -> Vec<u8> {
     let mut record = vec![0; plaintext.len() + OVERHEAD_BYTES];
     let size = key.seal(kind.into(), plaintext, &mut record).unwrap();
     record[..size].to_vec()
@@ -150,7 +150,7 @@ fn data_key_updates_and_the_close_agree_with_rustls() {
 
 #[test]
 fn a_key_is_not_used_beyond_its_limit() {
-    let (mut layer, mut peer) = connected(TLS13, PeerRole::Client);
+    let (mut layer, mut peer) = connected(TLS13, TlsPeerRole::Client);
     assert!(layer.records_per_key_max <= 1 << 24);
     layer.records_per_key_max = 5;
     for size in [1, 20_000].repeat(10) {
@@ -159,7 +159,7 @@ fn a_key_is_not_used_beyond_its_limit() {
         assert!(layer.sending.records() < 5);
     }
 
-    let (mut layer, _) = connected(TLS12, PeerRole::Client);
+    let (mut layer, _) = connected(TLS12, TlsPeerRole::Client);
     layer.records_per_key_max = layer.sending.records() + 2;
     encrypt(&mut layer, b"x").unwrap();
     assert!(matches!(
@@ -176,7 +176,7 @@ fn a_changed_repeated_or_missing_record_ends_the_connection() {
         "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
     ] {
         for seed in 0..40 {
-            let (mut layer, mut peer) = connected(suite, PeerRole::Client);
+            let (mut layer, mut peer) = connected(suite, TlsPeerRole::Client);
             let [first, second] = [b"a", b"b"].map(|data| {
                 peer.writer().write_all(data).unwrap();
                 output_of(&mut peer)
@@ -209,7 +209,7 @@ fn a_changed_repeated_or_missing_record_ends_the_connection() {
 fn a_malformed_header_ends_the_connection_with_a_fatal_alert() {
     for suite in [TLS13, TLS12] {
         for header in [[0, 3, 3, 0, 1], [23, 0, 3, 0, 1], [23, 3, 3, 255, 255]] {
-            let (mut layer, mut peer) = connected(suite, PeerRole::Client);
+            let (mut layer, mut peer) = connected(suite, TlsPeerRole::Client);
             let failure = decrypt(&mut layer, header.to_vec()).unwrap_err();
             assert!(failure.explain(layer.peer()).contains("malformed header"));
             assert!(matches!(encrypt(&mut layer, b"x"), Err(TlsFailure::Ended)));
@@ -221,7 +221,7 @@ fn a_malformed_header_ends_the_connection_with_a_fatal_alert() {
 
 #[test]
 fn each_sent_record_allows_one_more_record_without_data() {
-    let (mut layer, peer) = connected(TLS13, PeerRole::Client);
+    let (mut layer, peer) = connected(TLS13, TlsPeerRole::Client);
     let mut key = sending_key(peer, &mut layer);
     encrypt(&mut layer, &vec![7; 3 * PLAINTEXT_BYTES_MAX]).unwrap();
     for _ in 0..RECORDS_WITHOUT_DATA_MAX + 3 {
@@ -233,11 +233,11 @@ fn each_sent_record_allows_one_more_record_without_data() {
 
 #[test]
 fn content_that_the_protocol_forbids_is_rejected() {
-    use PeerRole::{Client, Server};
+    use TlsPeerRole::{Client, Server};
     type Records<'r> = &'r [(u8, &'r [u8])];
     let (alert, handshake, data) = (21, 22, 23);
     let empty_records = vec![(data, &[][..]); RECORDS_WITHOUT_DATA_MAX as usize + 1];
-    let cases: &[(&str, PeerRole, Records<'_>, &str)] = &[
+    let cases: &[(&str, TlsPeerRole, Records<'_>, &str)] = &[
         (TLS13, Client, &[(0, b"x\x17\0\0")], "Ok([120])"),
         (TLS13, Client, &[(0, b"\0\0")], "IllegalTlsInnerPlaintext"),
         (TLS13, Client, &[(data, &[7; 16_385])], "Oversized"),
@@ -343,7 +343,7 @@ fn content_that_the_protocol_forbids_is_rejected() {
 #[test]
 fn changed_handshake_messages_cause_no_panic_and_need_little_memory() {
     let messages = [4, 0, 0, 3, 1, 2, 3, 4, 0, 0, 0, 24, 0, 0, 1, 1];
-    let (mut layer, _) = connected(TLS13, PeerRole::Server);
+    let (mut layer, _) = connected(TLS13, TlsPeerRole::Server);
     for seed in 0..3000 {
         let mut rng = Rng::scrambled(seed);
         let changed = mutated(&messages, &mut rng);

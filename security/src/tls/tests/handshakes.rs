@@ -19,7 +19,7 @@ const STRICTER_THAN_JAVA: [(&str, &str); 4] = [
     ("of-v1,v1", "v1"),
 ];
 
-fn verify(chain: &str, trusted: &str, peer: PeerRole) -> Result<(), CertificateRejection> {
+fn verify(chain: &str, trusted: &str, peer: TlsPeerRole) -> Result<(), CertificateRejection> {
     let chain: Vec<_> = chain.split(',').map(der).collect();
     let trusted = TrustedCertificates::new(&trusted.split(',').map(der).collect::<Vec<_>>());
     trusted.verify((&chain[0], &chain[1..]), peer, None, UnixTime::now())
@@ -106,7 +106,7 @@ fn rejections_name_the_rule() {
         (&long_chain, "root", "more than 10 certificates"),
         ("plain", &format!("{same_names},root"), "with the same name"),
     ] {
-        assert_fails(verify(chain, trusted, PeerRole::Client), expected);
+        assert_fails(verify(chain, trusted, TlsPeerRole::Client), expected);
     }
     let plain = TestSettings::stores("plain", "root");
     assert_fails(
@@ -118,14 +118,21 @@ fn rejections_name_the_rule() {
 /// Java's clients do not send it, but others do.
 #[test]
 fn a_client_certificate_in_the_trust_store_needs_no_issuer() {
-    assert_eq!(verify("plain", "plain", PeerRole::Client), Ok(()));
-    assert_eq!(verify("v1,root", "v1", PeerRole::Client), Ok(()));
+    assert_eq!(verify("plain", "plain", TlsPeerRole::Client), Ok(()));
+    assert_eq!(verify("v1,root", "v1", TlsPeerRole::Client), Ok(()));
 }
 
 #[test]
 fn public_authorities_cannot_sign_with_sha1() {
     let public = TrustedCertificates::public(&[der("rsa-root")]);
-    let verify = |name| public.verify((&der(name), &[]), PeerRole::Server, None, UnixTime::now());
+    let verify = |name| {
+        public.verify(
+            (&der(name), &[]),
+            TlsPeerRole::Server,
+            None,
+            UnixTime::now(),
+        )
+    };
     assert_eq!(verify("rsa"), Ok(()));
     assert_fails(verify("sha1"), "SHA-1");
 }
@@ -142,12 +149,12 @@ fn a_certificate_without_its_private_key_is_rejected() {
                 .set("ssl.client.auth", "required");
             let copied = CertifiedKey::new(vec![der(name)], other_key.clone());
             let copied = Arc::new(SingleCertAndKey::from(copied));
-            for impostor in [PeerRole::Client, PeerRole::Server] {
+            for impostor in [TlsPeerRole::Client, TlsPeerRole::Server] {
                 let mut client = Arc::unwrap_or_clone(given.client().unwrap().config());
                 let mut server = Arc::unwrap_or_clone(given.server().unwrap().config());
                 match impostor {
-                    PeerRole::Client => client.client_auth_cert_resolver = copied.clone(),
-                    PeerRole::Server => server.cert_resolver = copied.clone(),
+                    TlsPeerRole::Client => client.client_auth_cert_resolver = copied.clone(),
+                    TlsPeerRole::Server => server.cert_resolver = copied.clone(),
                 }
                 let client = ClientConnection::new(client.into(), HOST.try_into().unwrap());
                 let server = ServerConnection::new(server.into());
@@ -297,11 +304,11 @@ fn the_rejected_side_explains_the_alert() {
         let mut server = server.unwrap().into();
         reload_check::shake_hands(&mut client, &mut server).unwrap_err();
         let alert = reload_check::transfer(&mut server, &mut client).unwrap_err();
-        let text = explain_io(&std::io::Error::other(alert), PeerRole::Server).unwrap();
+        let text = explain_io(&std::io::Error::other(alert), TlsPeerRole::Server).unwrap();
         assert!(text.starts_with(expected), "{text}");
     }
     assert_eq!(
-        explain_io(&std::io::Error::other("closed"), PeerRole::Server),
+        explain_io(&std::io::Error::other("closed"), TlsPeerRole::Server),
         None
     );
 }
@@ -313,5 +320,5 @@ fn a_plain_request_is_recognised() {
     let api_versions = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
     server.read_tls(&mut api_versions.as_slice()).unwrap();
     let error = server.process_new_packets().unwrap_err();
-    assert!(explain(&error, PeerRole::Client).starts_with("it does not use TLS"));
+    assert!(explain(&error, TlsPeerRole::Client).starts_with("it does not use TLS"));
 }

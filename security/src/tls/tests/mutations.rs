@@ -25,7 +25,7 @@ fn changed_certificates_are_rejected() {
         let at = rng.below(chain.len());
         chain[at] = mutated(&chain[at], &mut rng).into();
         let (host, now) = (Some("kafka.test"), UnixTime::now());
-        let verdict = trusted.verify((&chain[0], &chain[1..]), PeerRole::Server, host, now);
+        let verdict = trusted.verify((&chain[0], &chain[1..]), TlsPeerRole::Server, host, now);
         assert_eq!(verdict.is_ok(), chain == *original, "seed {seed}");
         let _ = server.principal(Some(&chain));
     }

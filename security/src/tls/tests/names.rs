@@ -9,7 +9,7 @@ fn name(hexadecimal: &str) -> X500Name {
     X500Name::parse(&HEXLOWER.decode(hexadecimal.as_bytes()).unwrap()).unwrap()
 }
 
-fn mapped(rules: &str, subject: &str) -> Result<String, PrincipalError> {
+fn mapped(rules: &str, subject: &str) -> Result<String, SslPrincipalMappingError> {
     SslPrincipalMapper::parse(rules).unwrap().name(subject)
 }
 
@@ -54,7 +54,7 @@ fn rules_give_the_names_that_kafka_gives() {
     for [rules, subject, expected] in rows(include_str!("../../../samples/tls/rules.txt")) {
         let outcome = match SslPrincipalMapper::parse(rules).map(|it| it.name(subject)) {
             Ok(Ok(name)) => format!("[{name}]"),
-            Ok(Err(PrincipalError::NoRule(_))) => "no rule".to_owned(),
+            Ok(Err(SslPrincipalMappingError::NoRule(_))) => "no rule".to_owned(),
             Ok(Err(other)) => other.to_string(),
             Err(_) => "invalid".to_owned(),
         };

@@ -31,7 +31,7 @@ const DIFFERENCES: [&str; 16] = [
 /// With a host the chain is a server's, and otherwise a client's.
 fn verify(chain: &str, trusted: &str, host: Option<&str>) -> Result<(), CertificateRejection> {
     let chain: Vec<_> = chain.split(',').map(der).collect();
-    let peer = host.map_or(PeerRole::Client, |_| PeerRole::Server);
+    let peer = host.map_or(TlsPeerRole::Client, |_| TlsPeerRole::Server);
     let trusted = TrustedCertificates::new(&[der(trusted)]);
     trusted.verify((&chain[0], &chain[1..]), peer, host, UnixTime::now())
 }
@@ -92,7 +92,7 @@ fn comparisons_with_name_constraints_are_limited() {
     // Two alternative names and the subject, and one constraint.
     let path = ["in-network", "network"].map(|name| Certificate::parse(&der(name)).unwrap());
     let mut left = 5;
-    let mut check = || name_constraints::check(&path.each_ref(), 0, PeerRole::Client, &mut left);
+    let mut check = || name_constraints::check(&path.each_ref(), 0, TlsPeerRole::Client, &mut left);
     assert_eq!(check(), Ok(()));
     assert_fails(check(), "too many names");
 }

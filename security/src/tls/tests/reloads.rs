@@ -48,7 +48,7 @@ fn brokers_with_old_and_new_stores_must_accept_each_other() {
         let given = TestSettings::stores(chain, trusted).set("ssl.client.auth", "required");
         given.server().unwrap()
     };
-    let alone = |tls: ServerTls| tls.check_inter_broker(&tls);
+    let alone = |tls: TlsServerContext| tls.check_inter_broker(&tls);
     alone(broker("fewer-names", "root")).unwrap();
     assert_fails(
         alone(broker("plain", "other-root")),

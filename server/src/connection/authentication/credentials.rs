@@ -3,12 +3,12 @@
 use controller::MetadataImage;
 use protocol::scram_formatter::ScramKeys;
 use security::principal::KafkaPrincipal;
-use security::sasl::{CredentialQuery, ScramCredential};
+use security::sasl::{ScramCredential, ScramCredentialQuery};
 
 use crate::delegation_tokens;
 use crate::shard::Shard;
 
-pub async fn find(shard: &Shard, query: &CredentialQuery) -> Option<ScramCredential> {
+pub async fn find(shard: &Shard, query: &ScramCredentialQuery) -> Option<ScramCredential> {
     let image = shard.image();
     if !query.is_token {
         return of_user(&image, query);
@@ -23,7 +23,7 @@ pub async fn find(shard: &Shard, query: &CredentialQuery) -> Option<ScramCredent
     })
 }
 
-fn of_user(image: &MetadataImage, query: &CredentialQuery) -> Option<ScramCredential> {
+fn of_user(image: &MetadataImage, query: &ScramCredentialQuery) -> Option<ScramCredential> {
     let stored = image.scram_credential(&query.name, query.mechanism)?;
     Some(ScramCredential {
         principal: KafkaPrincipal::user(&query.name),

@@ -8,12 +8,12 @@ use protocol::ids::Uuid;
 /// node or cluster), `damaged` (an invalid identity), `begun` and `metadata` (an empty or used
 /// metadata log), `cut` (a damaged one), and names of partitions. An empty text is an empty
 /// directory.
-fn found(words: &str) -> Result<Option<DirectoryContents>, String> {
-    let mut contents = DirectoryContents {
+fn found(words: &str) -> Result<Option<LogDirectoryContentsSummary>, String> {
+    let mut contents = LogDirectoryContentsSummary {
         real_path: PathBuf::new(),
         identity: None,
         was_used: false,
-        metadata_log: MetadataLogStatus::None,
+        metadata_log: MetadataLogPresenceOnDisk::None,
         partitions: Vec::new(),
     };
     let identity = |version, node, cluster: &str| {
@@ -35,11 +35,11 @@ fn found(words: &str) -> Result<Option<DirectoryContents>, String> {
             "node-2" => contents.identity = identity(MetaPropertiesVersion::V1, 2, "c"),
             "cluster-d" => contents.identity = identity(MetaPropertiesVersion::V1, 1, "d"),
             "damaged" => contents.identity = Some(Err("/a/meta.properties: no version".to_owned())),
-            "begun" => contents.metadata_log = MetadataLogStatus::Empty,
-            "metadata" => contents.metadata_log = MetadataLogStatus::Used,
+            "begun" => contents.metadata_log = MetadataLogPresenceOnDisk::Empty,
+            "metadata" => contents.metadata_log = MetadataLogPresenceOnDisk::Used,
             "cut" => {
                 contents.metadata_log =
-                    MetadataLogStatus::Damaged("it ends at offset 7".to_owned());
+                    MetadataLogPresenceOnDisk::Damaged("it ends at offset 7".to_owned());
             }
             partition => contents.partitions.push(partition.to_owned()),
         }
@@ -48,16 +48,16 @@ fn found(words: &str) -> Result<Option<DirectoryContents>, String> {
 }
 
 /// Directories `/a`, `/b` and so on, with these contents.
-pub fn survey(directories: &[&str]) -> DirectoryScan {
+pub fn survey(directories: &[&str]) -> LogDirsScanResult {
     let directory = |(n, words): (usize, &&str)| {
         let path = PathBuf::from(format!("/{}", char::from(b'a' + n as u8)));
         let mut contents = found(words);
         if let Ok(Some(found)) = &mut contents {
             found.real_path.clone_from(&path);
         }
-        ScannedDirectory { path, contents }
+        ScannedLogDir { path, contents }
     };
-    DirectoryScan {
+    LogDirsScanResult {
         node: BrokerId(1),
         directories: directories.iter().enumerate().map(directory).collect(),
         log_dirs: directories.len(),
@@ -170,7 +170,7 @@ fn metadata_log_dir_applies_to_new_metadata_logs() {
         (["lock id metadata t-0", "", ""], 0, false),
         (["zk t-0", "zk", ""], 2, true),
     ] {
-        let survey = DirectoryScan {
+        let survey = LogDirsScanResult {
             log_dirs: 2,
             metadata_log_dir: Some(2),
             ..survey(&directories)

@@ -16,7 +16,7 @@ use protocol::messages::alter_replica_log_dirs::{
 
 use crate::directories::LogDirStatus;
 use crate::handle::request_fields::partition_key;
-use crate::log_dir_moves::{RequestedLogDir, StartLogDirMoves};
+use crate::log_dir_moves::{LogDirMovesShardRequest, RequestedLogDirMove};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -46,7 +46,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
                         directories.request_directory(TopicPartition::new(&topic.name, index), to);
                         Err(unknown)
                     }
-                    (LogDirStatus::Usable(to), Ok(key)) => Ok(RequestedLogDir { key, to }),
+                    (LogDirStatus::Usable(to), Ok(key)) => Ok(RequestedLogDirMove { key, to }),
                 };
                 match planned {
                     Err(error) => scatter.add_result(error),
@@ -55,7 +55,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             }
         }
     }
-    let errors = scatter.gather(&shard, |moves| StartLogDirMoves { moves });
+    let errors = scatter.gather(&shard, |moves| LogDirMovesShardRequest { moves });
     let mut errors = errors.await.into_iter();
     let topics = body.dirs.iter().flat_map(|dir| &dir.topics);
     let results = topics.map(|topic| {

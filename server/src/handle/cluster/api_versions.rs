@@ -12,7 +12,7 @@ use protocol::messages::api_versions::{
 };
 
 use crate::handle;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -87,7 +87,7 @@ fn supported(version: i16) -> Vec<SupportedFeatureKey<'static>> {
         .collect()
 }
 
-fn enabled(node: &Node) -> Vec<ApiVersion> {
+fn enabled(node: &SharedNodeState) -> Vec<ApiVersion> {
     let enabled = API_TABLE
         .iter()
         .filter(|spec| handle::is_enabled(spec.key, node));

@@ -16,20 +16,20 @@ use protocol::messages::describe_log_dirs::{
 use crate::directories::LogDirDescription;
 use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::LogDirMoves;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
 /// The requested replicas; `None` is all.
-type LogDirPartitionFilter = Option<Arc<HashSet<PartitionKey>>>;
+type LogDirPartitionFilter = Option<Arc<HashSet<TopicIdAndPartitionIndex>>>;
 
 /// Requests from a shard the sizes of its replicas.
 struct ReplicaSizesShardRequest {
     requested: LogDirPartitionFilter,
 }
 
-struct ReplicaSize {
+struct DescribeLogDirsReplicaEntry {
     directory: Uuid,
     topic: Arc<str>,
     partition: PartitionIndex,
@@ -41,11 +41,12 @@ struct ReplicaSize {
 }
 
 impl ShardRequest for ReplicaSizesShardRequest {
-    type Response = Vec<ReplicaSize>;
+    type Response = Vec<DescribeLogDirsReplicaEntry>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ReplicaSize>>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<DescribeLogDirsReplicaEntry>>) {
         let requested = self.requested.as_ref();
-        let is_requested = |key: &PartitionKey| requested.is_none_or(|keys| keys.contains(key));
+        let is_requested =
+            |key: &TopicIdAndPartitionIndex| requested.is_none_or(|keys| keys.contains(key));
         let mut sizes = Vec::new();
         for partition in shard.partitions() {
             let Ok(log) = partition.log() else {
@@ -55,7 +56,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
                 continue;
             }
             let high_watermark = partition.high_watermark();
-            sizes.push(ReplicaSize {
+            sizes.push(DescribeLogDirsReplicaEntry {
                 directory: shard.node.directories.id_of(&log),
                 topic: partition.topic.clone(),
                 partition: partition.key.partition,
@@ -69,7 +70,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
                 continue;
             }
             let log_end = partition.log().map(|log| log.log_end_offset());
-            sizes.push(ReplicaSize {
+            sizes.push(DescribeLogDirsReplicaEntry {
                 directory: copy.checkpoint.directory,
                 topic: partition.topic.clone(),
                 partition: partition.key.partition,
@@ -91,7 +92,8 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             shard.send_request(ShardId(to), ReplicaSizesShardRequest { requested })
         })
         .collect();
-    let mut by_place: BTreeMap<(Uuid, Arc<str>), Vec<ReplicaSize>> = BTreeMap::new();
+    let mut by_place: BTreeMap<(Uuid, Arc<str>), Vec<DescribeLogDirsReplicaEntry>> =
+        BTreeMap::new();
     for shard_response in asked {
         for size in shard_response.await {
             let place = (size.directory, size.topic.clone());
@@ -121,7 +123,7 @@ fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> LogDirPartitio
 
 fn described(
     state: LogDirDescription,
-    by_place: &BTreeMap<(Uuid, Arc<str>), Vec<ReplicaSize>>,
+    by_place: &BTreeMap<(Uuid, Arc<str>), Vec<DescribeLogDirsReplicaEntry>>,
 ) -> DescribeLogDirsResult<'_> {
     let log_dir = Cow::Owned(state.path.display().to_string());
     let Some((id, space)) = state.usable else {
@@ -132,7 +134,7 @@ fn described(
         };
     };
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-    let partition = |size: &ReplicaSize| DescribeLogDirsPartition {
+    let partition = |size: &DescribeLogDirsReplicaEntry| DescribeLogDirsPartition {
         partition_index: size.partition.0,
         partition_size: bytes(size.bytes),
         offset_lag: size.offset_lag,

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::zk_broker::{AssignedTopic, ControlRequestEpochs, assigned_topics};
+use controller::zk_broker::{ControlRequestEpochs, ReceivedLeaderAndIsrTopic, assigned_topics};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::leader_and_isr::{
@@ -24,7 +24,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         Ok((ControlRequestEpochs::from(&body), assigned_topics(&body)))
     });
     let (epochs, topics) = decoded.await?;
-    let topics: Arc<[AssignedTopic]> = topics.into();
+    let topics: Arc<[ReceivedLeaderAndIsrTopic]> = topics.into();
     let assignment = QueueLeaderAndIsrShardRequest {
         epochs,
         topics: topics.clone(),
@@ -36,7 +36,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 
 /// If the whole request is rejected, each partition has the error too.
 fn response<'a>(
-    topics: &'a [AssignedTopic],
+    topics: &'a [ReceivedLeaderAndIsrTopic],
     results: &Result<Vec<ErrorCode>, ErrorCode>,
     version: i16,
 ) -> LeaderAndIsrResponse<'a> {
@@ -86,7 +86,7 @@ mod tests {
 
     use super::*;
 
-    fn topics() -> Vec<AssignedTopic> {
+    fn topics() -> Vec<ReceivedLeaderAndIsrTopic> {
         let state = |partition_index| LeaderAndIsrPartitionState {
             partition_index,
             ..Default::default()

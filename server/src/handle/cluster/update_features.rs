@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::features::{FeatureUpdate, FeatureUpdateResults, FeatureUpgradeType, update};
-use controller::{ErrorMessageBudget, MetadataDecision};
+use controller::{ErrorMessageBudget, MetadataRecordsAndResponse};
 use protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
@@ -56,7 +56,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 }
 
 /// Clusters with ZooKeeper have no features.
-fn reject_all(updates: &[FeatureUpdate]) -> MetadataDecision<FeatureUpdateResults> {
+fn reject_all(updates: &[FeatureUpdate]) -> MetadataRecordsAndResponse<FeatureUpdateResults> {
     let mut messages = ErrorMessageBudget::default();
     let results = updates.iter().map(|update| {
         let text = match update.level {
@@ -66,7 +66,7 @@ fn reject_all(updates: &[FeatureUpdate]) -> MetadataDecision<FeatureUpdateResult
         let rejected = Err(invalid_request(text));
         (update.feature.clone(), messages.admit(rejected))
     });
-    MetadataDecision {
+    MetadataRecordsAndResponse {
         records: Vec::new(),
         outcome: results.collect(),
     }

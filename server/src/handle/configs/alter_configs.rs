@@ -12,24 +12,24 @@ use controller::alter_configs::{
 };
 use controller::image::ConfigResourceType;
 use controller::zookeeper::ConfigEntity;
-use controller::{ApiError, MetadataDecision, MetadataImage, MetadataRecord};
+use controller::{ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse};
 use protocol::ids::BrokerId;
 use protocol::messages::alter_configs::{self as whole, AlterConfigsResponse};
 use protocol::messages::incremental_alter_configs::{
     self as single, IncrementalAlterConfigsResponse,
 };
-use protocol::wire::{Elements, Encoder};
+use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::dynamic::{self, DynamicConfigScope};
-use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::config_resource;
 use crate::logging::levels;
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -67,11 +67,16 @@ trait AlterableConfigResource<'a>: Clone {
     fn configs_len(&self) -> usize;
     /// The changes, up to [`CONFIGS_MAX`].
     fn changes(&self) -> FullOrIncrementalConfigs;
-    fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16);
+    fn write_result(
+        self,
+        result: AlterConfigsResourceResult,
+        encoder: &mut WireEncoder,
+        version: i16,
+    );
 }
 
 /// The result for a resource. The message is omitted if the response is too long.
-struct ConfigResourceResult {
+struct AlterConfigsResourceResult {
     error_code: i16,
     error_message: Option<Cow<'static, str>>,
 }
@@ -124,13 +129,13 @@ pub async fn alter_configs(
 async fn alter_each<'a, R: AlterableConfigResource<'a>>(
     shard: &Rc<Shard>,
     (request, authorizer): (&ApiRequest, &RequestAuthorizer),
-    resources: &Elements<'a, R>,
+    resources: &LazilyDecodedWireArray<'a, R>,
     validate_only: bool,
-    encoder: &mut Encoder,
+    encoder: &mut WireEncoder,
 ) {
     let (begins_at, mut responded) = (encoder.len(), 0);
     let cost = |resource: &R| 1 + resource.configs_len().min(CONFIGS_MAX);
-    let mut chunks = MetadataChangeChunks::new(resources, R::key, cost).await;
+    let mut chunks = AdminRequestChunkIterator::new(resources, R::key, cost).await;
     while let Some(chunk) = chunks.next().await {
         let authorize = |resource: &R| {
             let (kind, name) = resource.clone().key();
@@ -153,7 +158,7 @@ async fn alter_each<'a, R: AlterableConfigResource<'a>>(
                 Ok(()) => results.next().expect("one result for each resource"),
                 Err(denied) => Err(ApiError::silent(denied)),
             };
-            let result = ConfigResourceResult {
+            let result = AlterConfigsResourceResult {
                 error_code: code_of(&result),
                 error_message: message_of(result).filter(|_| request.has_room_for_texts(encoder)),
             };
@@ -182,7 +187,12 @@ impl<'a> AlterableConfigResource<'a> for single::in_frame::AlterConfigsResource<
         FullOrIncrementalConfigs::Single(changes.collect())
     }
 
-    fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16) {
+    fn write_result(
+        self,
+        result: AlterConfigsResourceResult,
+        encoder: &mut WireEncoder,
+        version: i16,
+    ) {
         let result = single::AlterConfigsResourceResponse {
             error_code: result.error_code,
             error_message: result.error_message,
@@ -211,7 +221,12 @@ impl<'a> AlterableConfigResource<'a> for whole::in_frame::AlterConfigsResource<'
         FullOrIncrementalConfigs::Whole(changes.collect())
     }
 
-    fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16) {
+    fn write_result(
+        self,
+        result: AlterConfigsResourceResult,
+        encoder: &mut WireEncoder,
+        version: i16,
+    ) {
         let result = whole::AlterConfigsResourceResponse {
             error_code: result.error_code,
             error_message: result.error_message,
@@ -272,7 +287,7 @@ async fn alter(
         if validate_only {
             records.clear();
         }
-        Ok(MetadataDecision { records, outcome })
+        Ok(MetadataRecordsAndResponse { records, outcome })
     });
     let change = change.of_settings(entities);
     let results = shard.send_request(METADATA_SHARD, change).await;
@@ -301,7 +316,7 @@ async fn check_listeners(
 
 /// Changes the log levels of this process, which are not part of the metadata.
 fn alter_log_levels(
-    node: &Node,
+    node: &SharedNodeState,
     resource: &ResourceConfigChanges,
     validate_only: bool,
 ) -> Result<(), ApiError> {
@@ -329,7 +344,7 @@ fn alter_log_levels(
 }
 
 fn decide(
-    node: &Arc<Node>,
+    node: &Arc<SharedNodeState>,
     image: &MetadataImage,
     resource: &ResourceConfigChanges,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
@@ -362,7 +377,7 @@ fn decide(
 }
 
 /// Checks that the name is this broker's id, or empty for the default of all brokers.
-fn check_broker_name(node: &Node, name: &str) -> Result<(), String> {
+fn check_broker_name(node: &SharedNodeState, name: &str) -> Result<(), String> {
     let me = node.broker_id.0;
     match name.parse::<i32>() {
         _ if name.is_empty() => Ok(()),

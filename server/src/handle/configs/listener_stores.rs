@@ -12,7 +12,7 @@ use crate::config::listener_security::prefix_of;
 use crate::config::listeners::SecurityProtocol;
 use crate::handle::error_fields::invalid_request;
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::transport::reload_stores::{self, ReloadStoresShardRequest};
+use crate::transport::reload_stores::{self, ReloadTlsKeystoresShardRequest};
 
 /// Checks the listeners that a change of this broker's settings concerns, and returns their names. `keys` are
 /// the keys in the request, and `records` those of the change.
@@ -51,7 +51,7 @@ pub async fn check(
 /// Returns when these listeners use the stores of the present settings.
 pub async fn reload(shard: &Rc<Shard>, listeners: Vec<String>) {
     if !listeners.is_empty() {
-        let reload = ReloadStoresShardRequest(listeners);
+        let reload = ReloadTlsKeystoresShardRequest(listeners);
         shard.send_request(METADATA_SHARD, reload).await;
     }
 }

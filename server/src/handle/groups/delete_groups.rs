@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
@@ -12,8 +12,8 @@ use protocol::messages::delete_groups::{
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
@@ -35,17 +35,18 @@ pub async fn handle(
             error_code: ErrorCode::GroupAuthorizationFailed.code(),
         }));
         let requested = ids.iter().map(ToString::to_string).collect();
-        let responses = groups::send_to_each(&shard, requested, GroupRequest::Delete).await;
+        let responses =
+            groups::send_to_each(&shard, requested, GroupCoordinatorRequest::Delete).await;
         results.extend(ids.iter().zip(responses).map(|(id, (_, result))| {
             let error = match result {
-                Ok(GroupResponse::Delete(error)) | Err(error) => error,
+                Ok(GroupCoordinatorResponse::Delete(error)) | Err(error) => error,
                 Ok(_) => unreachable!("unexpected response to a deletion"),
             };
-            static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
+            static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 5);
             if error == ErrorCode::None
                 && let Some(more) = LINES.due(id)
             {
-                let (group, peer) = (QuotedText(id), request.peer);
+                let (group, peer) = (QuotedTextForLogging(id), request.peer);
                 tracing::info!(%group, %peer, "deleted a group with its offsets at a client's request{more}");
             }
             DeletableGroupResult {

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
@@ -36,7 +36,7 @@ pub async fn handle(
             |id: &String| authorizer.allows(AclOperation::Describe, AclResource::Group(id));
         let (ids, denied): (Vec<_>, Vec<_>) =
             ids.into_iter().map(str::to_owned).partition(is_allowed);
-        let responses = groups::send_to_each(&shard, ids, GroupRequest::Describe).await;
+        let responses = groups::send_to_each(&shard, ids, GroupCoordinatorRequest::Describe).await;
         let mut of_id = HashMap::with_capacity(responses.len());
         let denied = denied
             .into_iter()
@@ -67,11 +67,11 @@ pub async fn handle(
 fn described(
     authorizer: &RequestAuthorizer,
     id: &str,
-    result: Result<GroupResponse, ErrorCode>,
+    result: Result<GroupCoordinatorResponse, ErrorCode>,
     with_operations: bool,
 ) -> DescribedGroup<'static> {
     let mut described = match result {
-        Ok(GroupResponse::Describe(described)) => described,
+        Ok(GroupCoordinatorResponse::Describe(described)) => described,
         Ok(_) => unreachable!("unexpected response to a description"),
         Err(error) => DescribedGroup {
             error_code: error.code(),

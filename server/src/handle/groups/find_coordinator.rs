@@ -11,11 +11,11 @@ use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse}
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::internal_topic;
-use crate::handle::duplicates::{DuplicateElementFinder, ElementOccurrence};
+use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
-use crate::node::BrokerAddress;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
+use crate::node::AdvertisedBrokerAddress;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
@@ -67,13 +67,14 @@ async fn find_all(
     let response = FindCoordinatorResponse::default();
     response.begin(&mut encoder, version, keys.len());
     let begins_at = encoder.len();
-    let mut names = (keys.len() > STEPS_MAX).then(|| DuplicateElementFinder::new(keys.len()));
+    let mut names =
+        (keys.len() > STEPS_MAX).then(|| DuplicateRequestElementFinder::new(keys.len()));
     let (mut each, mut described) = (keys.iter(), 0);
     for n in 0..keys.len() {
         let place = each.bytes_left();
         let key = each.next().expect("there are more keys");
         let is_new = names.as_mut().is_none_or(|names| {
-            names.add(place, &key, |at| keys.at(at)) == ElementOccurrence::First
+            names.add(place, &key, |at| keys.at(at)) == DuplicateElementLookupResult::First
         });
         if is_new {
             let found = find(shard, request, authorizer, body.key_type, &key).await;
@@ -91,7 +92,7 @@ async fn find_all(
 fn coordinator(
     key: Cow<'_, str>,
     key_type: i8,
-    found: Result<BrokerAddress, ErrorCode>,
+    found: Result<AdvertisedBrokerAddress, ErrorCode>,
 ) -> Coordinator<'_> {
     match found {
         Ok(broker) => Coordinator {
@@ -124,7 +125,7 @@ async fn find(
     authorizer: &RequestAuthorizer,
     key_type: i8,
     key: &str,
-) -> Result<BrokerAddress, ErrorCode> {
+) -> Result<AdvertisedBrokerAddress, ErrorCode> {
     let topic = match key_type {
         GROUP => {
             authorizer.check(AclOperation::Describe, AclResource::Group(key))?;
@@ -159,10 +160,10 @@ async fn find(
         }
         None => "its partition has no leader",
     };
-    static LINES: LogLineLimiter = LogLineLimiter::few();
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
     let is_new = state.is_none_or(|state| state.leader_epoch.0 < 0);
     if let Some(more) = LINES.due((topic, reason, is_new)) {
-        let key = QuotedText(key);
+        let key = QuotedTextForLogging(key);
         let partition = TopicPartition::new(topic, partition.partition);
         match is_new {
             true => {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
@@ -20,11 +20,18 @@ pub async fn handle(
     let requested = Box::new(body.into_owned());
     let group_id = requested.group_id.to_string();
     let result = match authorizer.check(AclOperation::Read, AclResource::Group(&group_id)) {
-        Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Heartbeat(requested)).await,
+        Ok(()) => {
+            groups::send_request(
+                &shard,
+                &group_id,
+                GroupCoordinatorRequest::Heartbeat(requested),
+            )
+            .await
+        }
         Err(denied) => Err(denied),
     };
     let error = match result {
-        Ok(GroupResponse::Heartbeat(error)) => error,
+        Ok(GroupCoordinatorResponse::Heartbeat(error)) => error,
         Ok(_) => unreachable!("unexpected response to a heartbeat"),
         // The group with the member's session will be loaded in a moment.
         Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,

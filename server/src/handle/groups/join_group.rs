@@ -7,15 +7,17 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use coordinator::group::request::{GroupRequest, GroupResponse, JoinGroupInput};
+use coordinator::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, JoinGroupRequestWithClient,
+};
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::entropy::random_uuid;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -41,7 +43,7 @@ pub async fn handle(
     }
     let group_id = requested.group_id.to_string();
     let member_id = requested.member_id.to_string();
-    let join = JoinGroupInput {
+    let join = JoinGroupRequestWithClient {
         client_id: request.client_id(),
         client_host: request.client_host(),
         random_id: random_uuid(),
@@ -55,11 +57,18 @@ pub async fn handle(
     request.frame = Bytes::new();
     drop((request.permit.take(), authorizer));
     let joined = match authorized {
-        Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Join(Box::new(join))).await,
+        Ok(()) => {
+            groups::send_request(
+                &shard,
+                &group_id,
+                GroupCoordinatorRequest::Join(Box::new(join)),
+            )
+            .await
+        }
         Err(denied) => Err(denied),
     };
     let mut response = match joined {
-        Ok(GroupResponse::Join(response)) => response,
+        Ok(GroupCoordinatorResponse::Join(response)) => response,
         Ok(_) => unreachable!("unexpected response to a join"),
         Err(error) => JoinGroupResponse {
             error_code: error.code(),
@@ -68,12 +77,15 @@ pub async fn handle(
             ..Default::default()
         },
     };
-    static REJECTIONS: LogLineLimiter = LogLineLimiter::few();
+    static REJECTIONS: LoggingRateLimiter = LoggingRateLimiter::few();
     if let Some(reason) = lasting_rejection(response.error_code)
         && let Some(more) = REJECTIONS.due((&group_id, reason))
     {
-        let (group, client_id, peer) =
-            (QuotedText(&group_id), QuotedText(&client_id), request.peer);
+        let (group, client_id, peer) = (
+            QuotedTextForLogging(&group_id),
+            QuotedTextForLogging(&client_id),
+            request.peer,
+        );
         tracing::warn!(%group, %client_id, %peer, "a client cannot join a group: {reason}{more}");
     }
     if version < NULL_PROTOCOL_SINCE {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
@@ -28,11 +28,13 @@ pub async fn handle(
     }
     let group_id = requested.group_id.to_string();
     let result = match authorizer.check(AclOperation::Read, AclResource::Group(&group_id)) {
-        Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Leave(requested)).await,
+        Ok(()) => {
+            groups::send_request(&shard, &group_id, GroupCoordinatorRequest::Leave(requested)).await
+        }
         Err(denied) => Err(denied),
     };
     let mut response = match result {
-        Ok(GroupResponse::Leave(response)) => response,
+        Ok(GroupCoordinatorResponse::Leave(response)) => response,
         Ok(_) => unreachable!("unexpected response to a leave"),
         Err(error) => LeaveGroupResponse {
             error_code: error.code(),

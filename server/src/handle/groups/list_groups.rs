@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::group::request::{GroupRequest, GroupResponse, ListGroupsFilter};
+use coordinator::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, ListGroupsFilter,
+};
 use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
@@ -40,12 +42,12 @@ pub async fn handle(
     while !parts.is_empty() {
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
         let requested = parts.drain(..);
-        let requested =
-            requested.map(|(key, after)| (key, GroupRequest::List(filter.clone(), after)));
+        let requested = requested
+            .map(|(key, after)| (key, GroupCoordinatorRequest::List(filter.clone(), after)));
         let responses = call_coordinators::<GroupCoordinator>(&shard, requested.collect()).await;
         for (key, result) in keys.into_iter().zip(responses) {
             match result {
-                Ok(GroupResponse::List(page)) => {
+                Ok(GroupCoordinatorResponse::List(page)) => {
                     let listed = page.listed.into_iter();
                     response
                         .groups

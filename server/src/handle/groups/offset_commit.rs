@@ -5,8 +5,10 @@ use std::rc::Rc;
 
 use controller::MetadataImage;
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::group::request::{GroupRequest, GroupResponse, OffsetCommitInput};
-use engine::config::StoredCompression;
+use coordinator::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, OffsetCommitWithSizeLimit,
+};
+use engine::config::TopicCompressionConfig;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 use protocol::messages::offset_commit::{
@@ -49,13 +51,18 @@ pub async fn handle(
     let known_results = topic_results(&known, ErrorCode::None).await;
     let partitions = known.iter().map(|topic| topic.partitions.len()).sum();
     body.topics = known;
-    let requested = Box::new(OffsetCommitInput {
+    let requested = Box::new(OffsetCommitWithSizeLimit {
         batch_bytes_max: batch_bytes_max(&shard, partitions),
         request: body,
     });
-    let committed = groups::send_request(&shard, &group_id, GroupRequest::Commit(requested)).await;
+    let committed = groups::send_request(
+        &shard,
+        &group_id,
+        GroupCoordinatorRequest::Commit(requested),
+    )
+    .await;
     results.extend(match committed {
-        Ok(GroupResponse::Commit(response)) => response.topics,
+        Ok(GroupCoordinatorResponse::Commit(response)) => response.topics,
         Ok(_) => unreachable!("unexpected response to a commit"),
         Err(error) => failed(known_results, error).await,
     });
@@ -71,8 +78,8 @@ pub fn batch_bytes_max(shard: &Shard, partitions: usize) -> Option<usize> {
     }
     let settings = shard.node.topic_settings(&shard.image(), CONSUMER_OFFSETS);
     match settings.log.compression {
-        StoredCompression::Producer => Some(settings.log.batch_bytes_max as usize),
-        StoredCompression::Always(_) => None,
+        TopicCompressionConfig::Producer => Some(settings.log.batch_bytes_max as usize),
+        TopicCompressionConfig::Always(_) => None,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
@@ -13,8 +13,8 @@ use protocol::messages::offset_delete::{
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -59,17 +59,17 @@ pub async fn handle(
         .topics
         .retain(|topic| !topic.partitions.is_empty());
     let group_id = requested.group_id.to_string();
-    let delete = GroupRequest::DeleteOffsets(requested);
+    let delete = GroupCoordinatorRequest::DeleteOffsets(requested);
     let result = groups::send_request(&shard, &group_id, delete).await;
     let mut response = match result {
-        Ok(GroupResponse::DeleteOffsets(response)) => response,
+        Ok(GroupCoordinatorResponse::DeleteOffsets(response)) => response,
         Ok(_) => unreachable!("unexpected response to a deletion of offsets"),
         Err(error) => OffsetDeleteResponse {
             error_code: error.code(),
             ..Default::default()
         },
     };
-    static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 5);
     let results = response.topics.iter().flat_map(|topic| &topic.partitions);
     let partitions = results
         .filter(|it| it.error_code == ErrorCode::None.code())
@@ -77,7 +77,7 @@ pub async fn handle(
     if partitions > 0
         && let Some(more) = LINES.due(&group_id)
     {
-        let (group, peer) = (QuotedText(&group_id), request.peer);
+        let (group, peer) = (QuotedTextForLogging(&group_id), request.peer);
         tracing::info!(%group, partitions, %peer, "deleted offsets of a group at a client's request{more}");
     }
     if response.error_code == ErrorCode::None.code() {

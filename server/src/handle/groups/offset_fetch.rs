@@ -6,7 +6,9 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse, OffsetFetchInput};
+use coordinator::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, SingleGroupOffsetFetchRequest,
+};
 use protocol::error::ErrorCode;
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -39,11 +41,11 @@ pub async fn handle(
         let mut requested_before = HashMap::new();
         let mut response_bytes = 0;
         for mut requested in body.groups {
-            let before: &mut RequestedGroupOffsets = requested_before
+            let before: &mut OffsetFetchRequestedPartitions = requested_before
                 .entry(requested.group_id.clone())
                 .or_default();
             if response_bytes < REPEATS_BYTES_MAX {
-                *before = RequestedGroupOffsets::default();
+                *before = OffsetFetchRequestedPartitions::default();
             }
             if !before.add(&mut requested) {
                 continue;
@@ -59,7 +61,7 @@ pub async fn handle(
         return request.respond(&response, OffsetFetchResponse::encode);
     }
     let mut requested = single(body);
-    RequestedGroupOffsets::default().add(&mut requested);
+    OffsetFetchRequestedPartitions::default().add(&mut requested);
     let described = match version {
         // Kafka stores these offsets in ZooKeeper.
         0 => failed(&requested, version, ErrorCode::UnsupportedVersion),
@@ -82,12 +84,12 @@ fn bytes_of(described: &OffsetFetchResponseGroup<'_>) -> usize {
 
 /// The offsets that were requested of one group.
 #[derive(Default)]
-struct RequestedGroupOffsets<'a> {
+struct OffsetFetchRequestedPartitions<'a> {
     all: bool,
     partitions: HashMap<Cow<'a, str>, HashSet<i32>>,
 }
 
-impl<'a> RequestedGroupOffsets<'a> {
+impl<'a> OffsetFetchRequestedPartitions<'a> {
     /// Removes from `group` what was requested before. Returns false if nothing remains.
     fn add(&mut self, group: &mut OffsetFetchRequestGroup<'a>) -> bool {
         let Some(topics) = &mut group.topics else {
@@ -148,13 +150,13 @@ async fn from_coordinator(
     require_stable: bool,
 ) -> OffsetFetchResponseGroup<'static> {
     let requested = requested.into_owned();
-    let request = GroupRequest::Fetch(OffsetFetchInput {
+    let request = GroupCoordinatorRequest::Fetch(SingleGroupOffsetFetchRequest {
         group: requested.group_id.to_string(),
         topics: requested.topics.clone(),
         require_stable,
     });
     match groups::send_request(shard, &requested.group_id, request).await {
-        Ok(GroupResponse::Fetch(described)) => described,
+        Ok(GroupCoordinatorResponse::Fetch(described)) => described,
         Ok(_) => unreachable!("unexpected response to a fetch of offsets"),
         Err(error) => failed(&requested, version, error),
     }

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
@@ -34,11 +34,11 @@ pub async fn handle(
             let group_id = requested.group_id.to_string();
             request.frame = Bytes::new();
             drop((request.permit.take(), authorizer));
-            groups::send_request(&shard, &group_id, GroupRequest::Sync(requested)).await
+            groups::send_request(&shard, &group_id, GroupCoordinatorRequest::Sync(requested)).await
         }
     };
     let response = match result {
-        Ok(GroupResponse::Sync(response)) => response,
+        Ok(GroupCoordinatorResponse::Sync(response)) => response,
         Ok(_) => unreachable!("unexpected response to a sync"),
         Err(error) => SyncGroupResponse {
             error_code: match error {

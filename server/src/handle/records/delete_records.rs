@@ -12,13 +12,13 @@ use protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsResponse,
     DeleteRecordsTopicResult,
 };
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
+use crate::handle::partition_walker::{RequestTopicOrPartitionItem, RequestTopicPartitionIterator};
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::maintenance::checkpoints::WriteCheckpoints;
-use crate::partition::PartitionKey;
+use crate::maintenance::checkpoints::WriteCheckpointsShardRequest;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -42,7 +42,7 @@ pub async fn handle(
     response.begin(&mut encoder, version, body.topics.len());
     let timeout = Duration::from_millis(body.timeout_ms.max(0) as u64);
     let deadline = ring::timer::now() + timeout;
-    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
+    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
         |topic| authorized_topic(&authorizer, AclOperation::Delete, &image, &topic.name),
@@ -56,7 +56,7 @@ pub async fn handle(
             Ok((key, DeleteRecordsTarget { key, before }))
         },
         |partitions| {
-            DeleteRecordsAndCheckpoint(DeleteRecordsShardRequest {
+            DurableDeleteRecordsShardRequest(DeleteRecordsShardRequest {
                 deadline,
                 partitions,
             })
@@ -69,9 +69,9 @@ pub async fn handle(
 }
 
 /// Deletes records. Completes when the checkpoints of the partitions' log directories are written too.
-struct DeleteRecordsAndCheckpoint(DeleteRecordsShardRequest);
+struct DurableDeleteRecordsShardRequest(DeleteRecordsShardRequest);
 
-impl ShardRequest for DeleteRecordsAndCheckpoint {
+impl ShardRequest for DurableDeleteRecordsShardRequest {
     type Response = Vec<Result<Offset, ErrorCode>>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
@@ -89,7 +89,7 @@ impl ShardRequest for DeleteRecordsAndCheckpoint {
 /// is not written gets an error.
 async fn wait_for_checkpoints(
     shard: &Rc<Shard>,
-    keys: &[PartitionKey],
+    keys: &[TopicIdAndPartitionIndex],
     results: &mut [Result<Offset, ErrorCode>],
 ) {
     let directories = &shard.node.directories;
@@ -102,7 +102,8 @@ async fn wait_for_checkpoints(
             continue;
         };
         let (_, slots) = by_directory.entry(directory).or_insert_with(|| {
-            let written = shard.send_request(METADATA_SHARD, WriteCheckpoints { directory });
+            let written =
+                shard.send_request(METADATA_SHARD, WriteCheckpointsShardRequest { directory });
             (written, Vec::new())
         });
         slots.push(slot);
@@ -120,22 +121,22 @@ async fn wait_for_checkpoints(
 }
 
 fn write(
-    step: TopicPartitionStep<
+    step: RequestTopicOrPartitionItem<
         DeleteRecordsTopic<'_>,
         (DeleteRecordsPartition, Result<Offset, ErrorCode>),
     >,
-    encoder: &mut Encoder,
+    encoder: &mut WireEncoder,
     version: i16,
 ) {
     match step {
-        TopicPartitionStep::Topic(topic) => {
+        RequestTopicOrPartitionItem::Topic(topic) => {
             let result = DeleteRecordsTopicResult {
                 name: topic.name,
                 ..Default::default()
             };
             result.begin_partitions(encoder, version, topic.partitions.len());
         }
-        TopicPartitionStep::Partition((part, deleted_to)) => {
+        RequestTopicOrPartitionItem::Partition((part, deleted_to)) => {
             let result = DeleteRecordsPartitionResult {
                 partition_index: part.partition_index,
                 low_watermark: deleted_to.map_or(NO_LOW_WATERMARK, |offset| offset.0),
@@ -143,7 +144,7 @@ fn write(
             };
             result.write(encoder, version);
         }
-        TopicPartitionStep::End => {
+        RequestTopicOrPartitionItem::End => {
             DeleteRecordsTopicResult::default().end_partitions(encoder, version)
         }
     }

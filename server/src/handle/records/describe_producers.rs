@@ -17,7 +17,7 @@ use protocol::messages::describe_producers::{
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -26,7 +26,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 
 /// Requests from a shard the producers of its partitions.
-struct DescribeProducersShardRequest(Vec<PartitionKey>);
+struct DescribeProducersShardRequest(Vec<TopicIdAndPartitionIndex>);
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -91,7 +91,7 @@ fn plan(
     image: &MetadataImage,
     body: &DescribeProducersRequest<'_>,
 ) -> (
-    PartitionsByShard<PartitionKey, ActiveProducersResult>,
+    PartitionsByShard<TopicIdAndPartitionIndex, ActiveProducersResult>,
     HashSet<(Uuid, i32)>,
 ) {
     let mut scatter = PartitionsByShard::new(shard.count());

@@ -16,7 +16,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use byte_budget::{AvailableRecords, FetchByteBudget};
+use byte_budget::{FetchByteBudget, PartitionFetchableByteCounts};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::legacy_record_set::LegacyMagic;
@@ -26,20 +26,21 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
 use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
-    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, RequestedFetchPartition,
-    TopicNaming,
+    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, FetchTopicIdentifierKind,
+    RequestedFetchPartition,
 };
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
-    ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
-    FirstBatchLimit, LogReadResult, PartitionToRead, available_bytes,
+    ClientSupportedRecordFormats, FetchIsolation, FetchShardRequest, FetchingReplica,
+    FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
+    available_bytes,
 };
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
-use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers};
+use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
+use crate::shard_requests::fetch_watchers::{DelayedFetchId, DelayedFetchWakeConditions};
 use crate::shard_requests::leader_throttle::count_sent;
-use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The first version with fetch sessions.
@@ -62,15 +63,15 @@ const STORAGE_ERROR_SINCE: i16 = 6;
 /// The parameters of a fetch that apply to all its partitions.
 struct FetchParams {
     isolation: FetchIsolation,
-    supports: ClientRecordFormats,
+    supports: ClientSupportedRecordFormats,
     max_bytes: usize,
     min_bytes: usize,
-    first_batch: FirstBatchLimit,
+    first_batch: OversizedFirstBatchPolicy,
     wait: Duration,
     deadline: Instant,
     /// The broker that fetches; `None` for a consumer.
     follower: Option<FetchingReplica>,
-    replicas: ReadableReplicas,
+    replicas: ReplicasAllowedToServeFetch,
 }
 
 pub async fn handle(
@@ -81,8 +82,8 @@ pub async fn handle(
     let body = request.body(FetchRequest::decode)?;
     let version = request.version();
     let naming = match version {
-        ..BY_ID_SINCE => TopicNaming::ByName,
-        _ => TopicNaming::ById,
+        ..BY_ID_SINCE => FetchTopicIdentifierKind::ByName,
+        _ => FetchTopicIdentifierKind::ById,
     };
     let has_sessions = version >= SESSIONS_SINCE;
     let claim = FetchSessionMetadata {
@@ -151,7 +152,7 @@ pub async fn handle(
 fn forgotten_targets(
     shard: &Shard,
     body: &FetchRequest<'_>,
-    naming: TopicNaming,
+    naming: FetchTopicIdentifierKind,
 ) -> Vec<FetchPartitionKey> {
     let mut targets = Vec::new();
     for topic in &body.forgotten_topics_data {
@@ -199,22 +200,22 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
     };
     FetchParams {
         isolation,
-        supports: ClientRecordFormats {
+        supports: ClientSupportedRecordFormats {
             batches: request.version() >= FORMAT_2_SINCE,
             zstd: request.version() >= ZSTD_SINCE,
         },
         max_bytes,
         min_bytes: (body.min_bytes.max(0) as usize).min(max_bytes),
         first_batch: match request.version() {
-            ..3 => FirstBatchLimit::Limited,
-            _ => FirstBatchLimit::Whole,
+            ..3 => OversizedFirstBatchPolicy::Limited,
+            _ => OversizedFirstBatchPolicy::Whole,
         },
         wait,
         deadline: ring::timer::now() + wait,
         follower,
         replicas: match isolation {
-            FetchIsolation::LogEnd => ReadableReplicas::Leader,
-            FetchIsolation::OwnLogEnd => ReadableReplicas::Any,
+            FetchIsolation::LogEnd => ReplicasAllowedToServeFetch::Leader,
+            FetchIsolation::OwnLogEnd => ReplicasAllowedToServeFetch::Any,
             FetchIsolation::ReadUncommitted | FetchIsolation::ReadCommitted => {
                 preferred_read_replica::replicas_for(shard, request, &body.rack_id)
             }
@@ -231,7 +232,7 @@ async fn read_until_enough(
     partitions: &[RequestedFetchPartition],
 ) -> Vec<LogReadResult> {
     let fixed = authorization::rejections(shard, authorizer, partitions);
-    let waits = shard.service::<FetchWakeups>();
+    let waits = shard.service::<DelayedFetchWakeupRegistry>();
     let may_wait = !limits.wait.is_zero()
         && waits.may_wait()
         && limits.min_bytes > 0
@@ -241,13 +242,13 @@ async fn read_until_enough(
         connection_shard: shard.id,
         number: waiting.number,
     };
-    let _watching = may_wait.then(|| FetchWatchGuard::new(shard, partitions, ticket));
+    let _watching = may_wait.then(|| DelayedFetchWatchGuard::new(shard, partitions, ticket));
     let mut missing = may_wait.then_some(limits.min_bytes as u64);
-    let mut attempt = FetchAttempt::First;
+    let mut attempt = FirstOrRepeatedFetchRead::First;
     loop {
         let watch = missing.map(|bytes| (ticket, bytes));
         let reads = read_once(shard, partitions, &fixed, limits, (attempt, watch)).await;
-        attempt = FetchAttempt::Repeated;
+        attempt = FirstOrRepeatedFetchRead::Repeated;
         let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
             Some(error) => !is_unavailable(*error),
             None => read.is_urgent(),
@@ -286,13 +287,13 @@ fn is_unavailable(error: ErrorCode) -> bool {
 }
 
 /// The watches of a waiting fetch on all shards. They are cancelled on drop.
-struct FetchWatchGuard {
+struct DelayedFetchWatchGuard {
     shard: Rc<Shard>,
     owners: Vec<ShardId>,
     ticket: DelayedFetchId,
 }
 
-impl FetchWatchGuard {
+impl DelayedFetchWatchGuard {
     fn new(
         shard: &Rc<Shard>,
         partitions: &[RequestedFetchPartition],
@@ -302,7 +303,7 @@ impl FetchWatchGuard {
         let mut owners: Vec<ShardId> = keys.map(|key| shard.owner(&key)).collect();
         owners.sort_unstable();
         owners.dedup();
-        FetchWatchGuard {
+        DelayedFetchWatchGuard {
             shard: shard.clone(),
             owners,
             ticket,
@@ -310,12 +311,12 @@ impl FetchWatchGuard {
     }
 }
 
-impl Drop for FetchWatchGuard {
+impl Drop for DelayedFetchWatchGuard {
     fn drop(&mut self) {
         let ticket = self.ticket;
         for owner in self.owners.drain(..) {
             self.shard.post_to(owner, move |there| {
-                there.service::<FetchWatchers>().cancel(ticket)
+                there.service::<DelayedFetchWakeConditions>().cancel(ticket)
             });
         }
     }
@@ -344,7 +345,7 @@ async fn read_once(
     partitions: &[RequestedFetchPartition],
     fixed: &[Option<ErrorCode>],
     limits: &FetchParams,
-    (attempt, watch): (FetchAttempt, Option<(DelayedFetchId, u64)>),
+    (attempt, watch): (FirstOrRepeatedFetchRead, Option<(DelayedFetchId, u64)>),
 ) -> Vec<LogReadResult> {
     let mut scatter = PartitionsByShard::new(shard.count());
     for (part, rejected) in partitions.iter().zip(fixed) {
@@ -377,8 +378,8 @@ async fn read_once(
     reads
 }
 
-fn read_part(key: PartitionKey, part: &RequestedFetchPartition) -> PartitionToRead {
-    PartitionToRead {
+fn read_part(key: TopicIdAndPartitionIndex, part: &RequestedFetchPartition) -> PartitionToFetch {
+    PartitionToFetch {
         key,
         fetch_offset: part.fetch_offset,
         current_leader_epoch: part.current_leader_epoch,
@@ -393,7 +394,7 @@ fn limit(allowance: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResu
     let Some(slice) = &mut read.slice else {
         return;
     };
-    slice.len = allowance.take(AvailableRecords {
+    slice.len = allowance.take(PartitionFetchableByteCounts {
         bytes: slice.len,
         first_batch_bytes: slice.first_batch_bytes,
         max_bytes,

@@ -13,20 +13,20 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use super::list_offsets_v0::list_segment_offsets;
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::duplicates::{DuplicateElementFinder, ElementOccurrence};
+use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::partition_walker::{
-    TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
+    RequestTopicOrPartitionItem, RequestTopicPartitionIterator, yield_between_steps,
 };
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::FetchIsolation;
-use crate::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
+use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
 
 /// The id in place of a broker's. Tools that compare replicas have another negative one.
 const CONSUMER: i32 = -1;
@@ -60,7 +60,7 @@ pub async fn handle(
     let mut encoder = request.begin_response();
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
+    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
     let mut place = 0;
     walk.send_request(
         &shard,
@@ -69,7 +69,7 @@ pub async fn handle(
             let is_duplicate = duplicates.contains(place);
             place += 1;
             let (key, query) = target(known?, &part, version, is_duplicate)?;
-            let lookup = OffsetLookupPartition {
+            let lookup = ListOffsetsPartitionQuery {
                 key,
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
                 query,
@@ -93,7 +93,7 @@ pub(super) fn target(
     part: &ListOffsetsPartition,
     version: i16,
     is_duplicate: bool,
-) -> Result<(PartitionKey, ListOffsetsQuery), ErrorCode> {
+) -> Result<(TopicIdAndPartitionIndex, ListOffsetsQuery), ErrorCode> {
     if is_duplicate {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -102,22 +102,25 @@ pub(super) fn target(
 }
 
 fn write(
-    step: TopicPartitionStep<ListOffsetsTopic<'_>, (ListOffsetsPartition, OffsetLookupResult)>,
-    encoder: &mut Encoder,
+    step: RequestTopicOrPartitionItem<
+        ListOffsetsTopic<'_>,
+        (ListOffsetsPartition, OffsetLookupResult),
+    >,
+    encoder: &mut WireEncoder,
     version: i16,
 ) {
     match step {
-        TopicPartitionStep::Topic(topic) => {
+        RequestTopicOrPartitionItem::Topic(topic) => {
             let response = ListOffsetsTopicResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partitions(encoder, version, topic.partitions.len());
         }
-        TopicPartitionStep::Partition((part, found)) => {
+        RequestTopicOrPartitionItem::Partition((part, found)) => {
             partition_response(&part, version, found).write(encoder, version)
         }
-        TopicPartitionStep::End => {
+        RequestTopicOrPartitionItem::End => {
             ListOffsetsTopicResponse::default().end_partitions(encoder, version)
         }
     }
@@ -125,9 +128,9 @@ fn write(
 
 /// The partitions that occur more than once, by their index in the request: one bit each.
 #[derive(Default)]
-pub struct DuplicatePartitions(Vec<u64>);
+pub struct ListOffsetsDuplicateBitmap(Vec<u64>);
 
-impl DuplicatePartitions {
+impl ListOffsetsDuplicateBitmap {
     pub(super) fn contains(&self, place: usize) -> bool {
         let word = self.0.get(place / 64).copied().unwrap_or(0);
         word >> (place % 64) & 1 != 0
@@ -143,16 +146,16 @@ impl DuplicatePartitions {
 
 /// Finds duplicate partitions. Topics may be duplicated too, so a partition is identified by the
 /// first position of its topic.
-async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicatePartitions {
-    let mut duplicates = DuplicatePartitions::default();
+async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> ListOffsetsDuplicateBitmap {
+    let mut duplicates = ListOffsetsDuplicateBitmap::default();
     let mut topics = body.topics.iter();
-    let mut names = DuplicateElementFinder::new(body.topics.len());
+    let mut names = DuplicateRequestElementFinder::new(body.topics.len());
     let count: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count < 2 {
         return duplicates;
     }
     let mut keys: Vec<(u32, i32)> = Vec::with_capacity(count);
-    let mut partitions = DuplicateElementFinder::new(count);
+    let mut partitions = DuplicateRequestElementFinder::new(count);
     loop {
         let topic_place = topics.bytes_left();
         let Some(topic) = topics.next() else {
@@ -160,13 +163,13 @@ async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicatePartitions {
         };
         let same = names.add(topic_place, &topic.name, |at| body.topics.at(at).name);
         let topic_place = match same {
-            ElementOccurrence::First => topic_place,
-            ElementOccurrence::Repeated(first) => first,
+            DuplicateElementLookupResult::First => topic_place,
+            DuplicateElementLookupResult::Repeated(first) => first,
         };
         for part in &topic.partitions {
             let (place, key) = (keys.len(), (topic_place, part.partition_index));
             keys.push(key);
-            if let ElementOccurrence::Repeated(first) =
+            if let DuplicateElementLookupResult::Repeated(first) =
                 partitions.add(place as u32, &key, |at| keys[at as usize])
             {
                 duplicates.insert(first as usize);

@@ -10,15 +10,17 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
-use super::list_offsets::{DuplicatePartitions, target};
+use super::list_offsets::{ListOffsetsDuplicateBitmap, target};
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
+use crate::handle::partition_walker::{RequestTopicOrPartitionItem, RequestTopicPartitionIterator};
 use crate::handle::request_fields::authorized_topic;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
-use crate::shard_requests::segment_offsets::{SegmentOffsetsPartition, SegmentOffsetsShardRequest};
+use crate::shard_requests::segment_offsets::{
+    ListOffsetsV0PartitionQuery, ListOffsetsV0ShardRequest,
+};
 
 type SegmentOffsetsResult = Result<Vec<Offset>, ErrorCode>;
 
@@ -29,13 +31,13 @@ pub async fn list_segment_offsets(
     request: &ApiRequest,
     authorizer: &RequestAuthorizer,
     body: &ListOffsetsRequest<'_>,
-    duplicates: &DuplicatePartitions,
+    duplicates: &ListOffsetsDuplicateBitmap,
 ) -> RequestOutcome {
     let image = shard.image();
     let mut encoder = request.begin_response();
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, 0, body.topics.len());
-    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
+    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
     let mut place = 0;
     walk.send_request(
         &shard,
@@ -44,14 +46,14 @@ pub async fn list_segment_offsets(
             let is_duplicate = duplicates.contains(place);
             place += 1;
             let (key, query) = target(known?, &part, 0, is_duplicate)?;
-            let lookup = SegmentOffsetsPartition {
+            let lookup = ListOffsetsV0PartitionQuery {
                 key,
                 query,
                 count_max: usize::try_from(part.max_num_offsets).unwrap_or(0),
             };
             Ok((key, lookup))
         },
-        |partitions| SegmentOffsetsShardRequest { partitions },
+        |partitions| ListOffsetsV0ShardRequest { partitions },
         |step| write(step, &mut encoder),
     )
     .await;
@@ -60,18 +62,21 @@ pub async fn list_segment_offsets(
 }
 
 fn write(
-    step: TopicPartitionStep<ListOffsetsTopic<'_>, (ListOffsetsPartition, SegmentOffsetsResult)>,
-    encoder: &mut Encoder,
+    step: RequestTopicOrPartitionItem<
+        ListOffsetsTopic<'_>,
+        (ListOffsetsPartition, SegmentOffsetsResult),
+    >,
+    encoder: &mut WireEncoder,
 ) {
     match step {
-        TopicPartitionStep::Topic(topic) => {
+        RequestTopicOrPartitionItem::Topic(topic) => {
             let response = ListOffsetsTopicResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partitions(encoder, 0, topic.partitions.len());
         }
-        TopicPartitionStep::Partition((part, found)) => {
+        RequestTopicOrPartitionItem::Partition((part, found)) => {
             let error = found.as_ref().err().copied().unwrap_or(ErrorCode::None);
             let offsets = found.unwrap_or_default().into_iter();
             let result = ListOffsetsPartitionResponse {
@@ -82,6 +87,8 @@ fn write(
             };
             result.write(encoder, 0);
         }
-        TopicPartitionStep::End => ListOffsetsTopicResponse::default().end_partitions(encoder, 0),
+        RequestTopicOrPartitionItem::End => {
+            ListOffsetsTopicResponse::default().end_partitions(encoder, 0)
+        }
     }
 }

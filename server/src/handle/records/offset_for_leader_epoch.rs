@@ -12,14 +12,16 @@ use protocol::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopicResult,
 };
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
+use crate::handle::partition_walker::{RequestTopicOrPartitionItem, RequestTopicPartitionIterator};
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
-use crate::shard_requests::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
+use crate::shard_requests::offset_lookup::{
+    EpochEndOffsetPartitionQuery, EpochEndOffsetsShardRequest,
+};
 
 type EpochEndResult = Result<Option<LeaderEpochEnd>, ErrorCode>;
 
@@ -35,20 +37,20 @@ pub async fn handle(
     let mut encoder = request.begin_response();
     let response = OffsetForLeaderEpochResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
+    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
         |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.topic),
         |known, part| {
             let key = partition_key(known?, part.partition)?;
-            let lookup = EpochLookupPartition {
+            let lookup = EpochEndOffsetPartitionQuery {
                 key,
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
                 leader_epoch: LeaderEpoch(part.leader_epoch),
             };
             Ok((key, lookup))
         },
-        |partitions| EpochEndsShardRequest { partitions },
+        |partitions| EpochEndOffsetsShardRequest { partitions },
         |step| write(step, &mut encoder, version),
     )
     .await;
@@ -57,19 +59,22 @@ pub async fn handle(
 }
 
 fn write(
-    step: TopicPartitionStep<OffsetForLeaderTopic<'_>, (OffsetForLeaderPartition, EpochEndResult)>,
-    encoder: &mut Encoder,
+    step: RequestTopicOrPartitionItem<
+        OffsetForLeaderTopic<'_>,
+        (OffsetForLeaderPartition, EpochEndResult),
+    >,
+    encoder: &mut WireEncoder,
     version: i16,
 ) {
     match step {
-        TopicPartitionStep::Topic(topic) => {
+        RequestTopicOrPartitionItem::Topic(topic) => {
             let result = OffsetForLeaderTopicResult {
                 topic: topic.topic,
                 ..Default::default()
             };
             result.begin_partitions(encoder, version, topic.partitions.len());
         }
-        TopicPartitionStep::Partition((part, end)) => {
+        RequestTopicOrPartitionItem::Partition((part, end)) => {
             let mut epoch_end = EpochEndOffset {
                 partition: part.partition,
                 ..Default::default()
@@ -84,7 +89,7 @@ fn write(
             }
             epoch_end.write(encoder, version);
         }
-        TopicPartitionStep::End => {
+        RequestTopicOrPartitionItem::End => {
             OffsetForLeaderTopicResult::default().end_partitions(encoder, version)
         }
     }

@@ -8,7 +8,7 @@
 //! 4. `partition/write_appends` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
 //! 5. The followers append the records and fetch again (`inter_broker/replica_fetcher` lists those steps).
 //! 6. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
-//! 7. `partition/pending_appends` gets the result from `LeaderState::outcome`. The response follows the last partition's.
+//! 7. `partition/pending_appends` gets the result from `LocalLeaderReplicaState::outcome`. The response follows the last partition's.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -27,19 +27,19 @@ use protocol::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceResponse,
     TopicProduceResponse,
 };
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactional_append;
-use crate::coordination::transactional_append::ProduceTransaction;
+use crate::coordination::transactional_append::ProduceRequestTxnIdentity;
 use crate::handle::partition_walker::{
-    TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
+    RequestTopicOrPartitionItem, RequestTopicPartitionIterator, yield_between_steps,
 };
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
-use crate::node::rejected_first_batches::PartitionBatchBytes;
-use crate::partition::{Acks, AppendOutcome, PartitionKey};
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
+use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
+use crate::partition::{Acks, AppendOutcome, TopicIdAndPartitionIndex};
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
@@ -75,7 +75,7 @@ pub async fn handle(
     }
     let mut failed = None;
     append(&shard, (&request, &authorizer), &body, acks, |step| {
-        if let TopicPartitionStep::Partition((_, outcome)) = step
+        if let RequestTopicOrPartitionItem::Partition((_, outcome)) = step
             && outcome.error != ErrorCode::None
         {
             failed.get_or_insert(outcome.error);
@@ -101,31 +101,31 @@ fn acks_of(acks: i16) -> Option<Acks> {
 }
 
 type ProduceResponseStep<'a> =
-    TopicPartitionStep<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
+    RequestTopicOrPartitionItem<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
 
 /// Appends to all partitions, or rejects all. `write` gets the outcomes in the order of the request.
 async fn append<'a>(
     shard: &Rc<Shard>,
     (request, authorizer): (&'a ApiRequest, &RequestAuthorizer),
     body: &ProduceRequest<'a>,
-    accepted: Result<(Acks, Option<ProduceTransaction>), ErrorCode>,
+    accepted: Result<(Acks, Option<ProduceRequestTxnIdentity>), ErrorCode>,
     mut write: impl FnMut(ProduceResponseStep<'a>),
 ) {
     let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
     let image = shard.image();
     let (mut name, mut known) = (Cow::Borrowed(""), Ok(None));
-    let walk = TopicPartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
+    let walk = RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
     let rejected = accepted.as_ref().err().copied();
     let origin = origin_of(shard, &accepted);
     let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
-        TopicPartitionStep::Topic(topic) => {
+        RequestTopicOrPartitionItem::Topic(topic) => {
             let topic: TopicProduceData<'a> = topic;
             let find = || authorized_topic(authorizer, AclOperation::Write, &image, &topic.name);
             known = rejected.map_or_else(find, Err);
             name = topic.name;
         }
-        TopicPartitionStep::End => {}
-        TopicPartitionStep::Partition(part) => {
+        RequestTopicOrPartitionItem::End => {}
+        RequestTopicOrPartitionItem::Partition(part) => {
             match known.and_then(|known| key_of(request, known, &part)) {
                 Err(error) => scatter.add_result(reject_partition(shard, &name, &part, error)),
                 Ok(key) => match usable_records(request.version(), &part) {
@@ -172,11 +172,13 @@ async fn append<'a>(
     let mut current_topic = Cow::Borrowed("");
     let log_and_write = |step: ProduceResponseStep<'a>| {
         match &step {
-            TopicPartitionStep::Topic(topic) => current_topic = topic.name.clone(),
-            TopicPartitionStep::Partition((part, outcome)) if outcome.error != ErrorCode::None => {
+            RequestTopicOrPartitionItem::Topic(topic) => current_topic = topic.name.clone(),
+            RequestTopicOrPartitionItem::Partition((part, outcome))
+                if outcome.error != ErrorCode::None =>
+            {
                 log_rejection(request, (&current_topic, part.index), outcome);
             }
-            TopicPartitionStep::Partition(_) | TopicPartitionStep::End => {}
+            RequestTopicOrPartitionItem::Partition(_) | RequestTopicOrPartitionItem::End => {}
         }
         write(step);
     };
@@ -185,7 +187,7 @@ async fn append<'a>(
 }
 
 fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome: &AppendOutcome) {
-    static LINES: LogLineLimiter = LogLineLimiter::few();
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
     // The client finds the new leader by itself, or the partition logs the cause.
     let is_explained = matches!(
         outcome.error,
@@ -195,12 +197,12 @@ fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome:
         let details = outcome.details.as_ref();
         let message = details.and_then(|it| it.message.as_deref());
         tracing::info!(
-            topic = %QuotedText(topic),
+            topic = %QuotedTextForLogging(topic),
             partition,
-            client_id = %QuotedText(&request.client_id()),
+            client_id = %QuotedTextForLogging(&request.client_id()),
             peer = %request.peer,
             error = outcome.error.name(),
-            reason = %QuotedText(message.unwrap_or(outcome.error.message())),
+            reason = %QuotedTextForLogging(message.unwrap_or(outcome.error.message())),
             "refused a producer's records{more}"
         );
     }
@@ -215,7 +217,7 @@ fn reject_partition(
     if error == ErrorCode::UnknownTopicOrPartition
         && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
     {
-        let batch = PartitionBatchBytes {
+        let batch = ProduceRequestPartitionBatch {
             topic,
             partition: PartitionIndex(part.index),
             bytes,
@@ -229,7 +231,7 @@ fn reject_partition(
 /// The first batch of a transaction in a partition is verified, unless this is disabled.
 fn origin_of(
     shard: &Shard,
-    accepted: &Result<(Acks, Option<ProduceTransaction>), ErrorCode>,
+    accepted: &Result<(Acks, Option<ProduceRequestTxnIdentity>), ErrorCode>,
 ) -> AppendOrigin {
     match accepted {
         Ok((_, Some(_))) if !shard.live().transactions.partition_verification_enable => {
@@ -243,7 +245,7 @@ fn key_of(
     request: &ApiRequest,
     known: Option<&Arc<TopicImage>>,
     part: &PartitionProduceData<'_>,
-) -> Result<PartitionKey, ErrorCode> {
+) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
     let key = partition_key(known, part.index)?;
     // Only coordinators write to internal topics, whose content they keep in memory.
     let is_internal = known.is_some_and(|known| topic_name::is_internal(&known.name));
@@ -312,11 +314,11 @@ async fn transaction_of(
     authorizer: &RequestAuthorizer,
     body: &ProduceRequest<'_>,
     version: i16,
-) -> Result<Option<ProduceTransaction>, ErrorCode> {
+) -> Result<Option<ProduceRequestTxnIdentity>, ErrorCode> {
     let mut writer = None;
-    let walk = TopicPartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
+    let walk = RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
     for (n, step) in walk.enumerate() {
-        if let TopicPartitionStep::Partition(part) = step
+        if let RequestTopicOrPartitionItem::Partition(part) = step
             && let Some(producer) = transactional_producer(&part)
         {
             if writer.is_none() {
@@ -334,7 +336,7 @@ async fn transaction_of(
         return Ok(None);
     };
     let id = body.transactional_id.as_deref();
-    Ok(Some(ProduceTransaction {
+    Ok(Some(ProduceRequestTxnIdentity {
         transactional_id: id.unwrap_or_default().into(),
         producer,
         supports_abortable: version >= ABORTABLE_SINCE,
@@ -359,16 +361,16 @@ fn record_errors(errors: Vec<RecordError>) -> Vec<BatchIndexAndErrorMessage<'sta
     errors.collect()
 }
 
-fn write(step: ProduceResponseStep<'_>, encoder: &mut Encoder, version: i16) {
+fn write(step: ProduceResponseStep<'_>, encoder: &mut WireEncoder, version: i16) {
     match step {
-        TopicPartitionStep::Topic(topic) => {
+        RequestTopicOrPartitionItem::Topic(topic) => {
             let response = TopicProduceResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partition_responses(encoder, version, topic.partition_data.len());
         }
-        TopicPartitionStep::Partition((part, outcome)) => {
+        RequestTopicOrPartitionItem::Partition((part, outcome)) => {
             let details = outcome.details.map(|it| *it).unwrap_or_default();
             let response = PartitionProduceResponse {
                 index: part.index,
@@ -382,7 +384,7 @@ fn write(step: ProduceResponseStep<'_>, encoder: &mut Encoder, version: i16) {
             };
             response.write(encoder, version);
         }
-        TopicPartitionStep::End => {
+        RequestTopicOrPartitionItem::End => {
             TopicProduceResponse::default().end_partition_responses(encoder, version)
         }
     }

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::acls::{AclAction, AclBinding, AclChange, AclFilter, AuthorizerKind};
+use controller::acls::{
+    AclBinding, AclCreateOrDelete, AclCreateOrDeleteBatch, AclFilter, KraftOrZkAuthorizerKind,
+};
 use controller::topics::{RECORDS_PER_REQUEST_MAX, too_large};
 use controller::{ApiError, ErrorMessageBudget};
 use protocol::error::ErrorCode;
@@ -114,14 +116,14 @@ pub async fn create_acls(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
         ])?;
         // Those that exist do not count towards the limit of a batch. In a cluster the image may be behind.
         if let Ok(binding) = AclBinding::from_creation(it, kind)
-            && (kind == AuthorizerKind::ZooKeeper || !existing.contains(&binding))
+            && (kind == KraftOrZkAuthorizerKind::ZooKeeper || !existing.contains(&binding))
         {
             bindings.insert(Arc::new(binding));
         }
         yield_between_steps(n).await;
     }
-    let action = AclAction::Create;
-    let committed = commit(&shard, kind, AclChange { action, bindings }).await;
+    let action = AclCreateOrDelete::Create;
+    let committed = commit(&shard, kind, AclCreateOrDeleteBatch { action, bindings }).await;
     let (response, version) = (CreateAclsResponse::default(), request.version());
     let mut encoder = request.begin_response();
     response.begin(&mut encoder, version, body.creations.len());
@@ -206,16 +208,17 @@ pub async fn delete_acls(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
 /// Deletes what the filters select. Returns the ACLs of each filter, and the patterns that have kept theirs.
 async fn delete(
     shard: &Rc<Shard>,
-    kind: AuthorizerKind,
+    kind: KraftOrZkAuthorizerKind,
     filters: Vec<AclFilter>,
 ) -> Result<(Vec<Vec<Arc<AclBinding>>>, RejectedPatterns), ApiError> {
-    if kind == AuthorizerKind::ZooKeeper {
+    if kind == KraftOrZkAuthorizerKind::ZooKeeper {
         let named = filters.iter().flat_map(|it| it.pattern.named_patterns());
         let refresh = RefreshAclsShardRequest(named.collect());
         shard.send_request(METADATA_SHARD, refresh).await?;
     }
     let acls = shard.image().acls().clone();
-    let (change, deleted) = ring::compute(move || AclChange::deletion(&acls, &filters, kind)).await;
+    let (change, deleted) =
+        ring::compute(move || AclCreateOrDeleteBatch::deletion(&acls, &filters, kind)).await;
     Ok((deleted, commit(shard, kind, change).await?))
 }
 
@@ -237,15 +240,15 @@ fn matching_acl(binding: &AclBinding, result: Result<(), ApiError>) -> DeleteAcl
 /// Stores a change, and returns once all shards of this node apply it.
 async fn commit(
     shard: &Rc<Shard>,
-    kind: AuthorizerKind,
-    change: AclChange,
+    kind: KraftOrZkAuthorizerKind,
+    change: AclCreateOrDeleteBatch,
 ) -> Result<RejectedPatterns, ApiError> {
     match kind {
-        AuthorizerKind::ZooKeeper => {
+        KraftOrZkAuthorizerKind::ZooKeeper => {
             let write = ChangeAclsShardRequest(change);
             shard.send_request(METADATA_SHARD, write).await
         }
-        AuthorizerKind::Standard => {
+        KraftOrZkAuthorizerKind::Standard => {
             let write =
                 MetadataChangeShardRequest::new(move |image| change.decide(image, &mut random_u64));
             shard.send_request(METADATA_SHARD, write).await?;
@@ -258,7 +261,7 @@ fn result_of(binding: &AclBinding, rejected: &RejectedPatterns) -> Result<(), Ap
     rejected.get(&binding.pattern).cloned().map_or(Ok(()), Err)
 }
 
-fn authorizer_kind(shard: &Shard) -> Option<AuthorizerKind> {
+fn authorizer_kind(shard: &Shard) -> Option<KraftOrZkAuthorizerKind> {
     shard.config.authorizer.as_ref().map(|it| it.kind)
 }
 

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use controller::delegation_tokens::{
-    self as decide, DelegationToken, NewDelegationToken, RENEWERS_MAX, TokenExpiryChange,
+    self as decide, DelegationToken, DelegationTokenRenewOrExpire, NewDelegationToken, RENEWERS_MAX,
 };
 use protocol::error::ErrorCode;
 use protocol::messages::create_delegation_token::{
@@ -32,8 +32,8 @@ use crate::config::delegation_tokens::DelegationTokenSettings;
 use crate::config::listeners::SecurityProtocol;
 use crate::delegation_tokens;
 use crate::entropy;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -47,8 +47,8 @@ const TOKENS_IN_A_STEP: usize = 256;
 /// About the memory of a described token for each of its principals, besides the name.
 const PRINCIPAL_BYTES: usize = 192;
 
-static CHANGES: LogLineLimiter = LogLineLimiter::new(1000, 100);
-static REJECTIONS: LogLineLimiter = LogLineLimiter::few();
+static CHANGES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 100);
+static REJECTIONS: LoggingRateLimiter = LoggingRateLimiter::few();
 
 pub async fn create(
     shard: Rc<Shard>,
@@ -130,13 +130,16 @@ async fn create_token(
         if let Some(reason) = &error.message
             && let Some(more) = REJECTIONS.due((requester, reason))
         {
-            let requester = QuotedText(requester);
+            let requester = QuotedTextForLogging(requester);
             tracing::warn!(%requester, "could not create a delegation token: {reason}{more}");
         }
         error.code
     })?;
     if let Some(more) = CHANGES.due(requester) {
-        let (owner, requester) = (QuotedText(&token.owner), QuotedText(requester));
+        let (owner, requester) = (
+            QuotedTextForLogging(&token.owner),
+            QuotedTextForLogging(requester),
+        );
         tracing::info!(token = %token.token_id, %owner, %requester, "created a delegation token{more}");
     }
     let hmac = settings.signer.hmac(&token.token_id);
@@ -146,7 +149,7 @@ async fn create_token(
 /// No ACL concerns it: owner and renewers may renew.
 pub async fn renew(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) -> RequestOutcome {
     let body = request.body(RenewDelegationTokenRequest::decode)?;
-    let change = TokenExpiryChange::Renew {
+    let change = DelegationTokenRenewOrExpire::Renew {
         period_ms: body.renew_period_ms,
     };
     let changed = change_expiry(&shard, &request, &body.hmac, change).await;
@@ -161,7 +164,7 @@ pub async fn renew(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) 
 /// No ACL concerns it: owner and renewers may expire.
 pub async fn expire(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) -> RequestOutcome {
     let body = request.body(ExpireDelegationTokenRequest::decode)?;
-    let change = TokenExpiryChange::Expire {
+    let change = DelegationTokenRenewOrExpire::Expire {
         period_ms: body.expiry_time_period_ms,
     };
     let changed = change_expiry(&shard, &request, &body.hmac, change).await;
@@ -178,7 +181,7 @@ async fn change_expiry(
     shard: &Rc<Shard>,
     request: &ApiRequest,
     hmac: &[u8],
-    change: TokenExpiryChange,
+    change: DelegationTokenRenewOrExpire,
 ) -> Result<i64, ErrorCode> {
     check_connection(shard, request)?;
     let settings = enabled(shard)?;
@@ -192,7 +195,7 @@ async fn change_expiry(
     let changed = shard.send_request(METADATA_SHARD, decision).await;
     let expires_at_ms = changed.map_err(|error| error.code)?.0;
     if let Some(more) = CHANGES.due(request.principal.as_str()) {
-        let principal = QuotedText(request.principal.as_str());
+        let principal = QuotedTextForLogging(request.principal.as_str());
         tracing::info!(%token, %principal, expires_at_ms, "changed when a delegation token expires{more}");
     }
     Ok(expires_at_ms)
@@ -327,7 +330,10 @@ fn enabled(shard: &Shard) -> Result<&DelegationTokenSettings, ErrorCode> {
 /// Logs an error, and returns its code.
 fn rejected(request: &ApiRequest, error: ErrorCode) -> i16 {
     if let Some(more) = REJECTIONS.due((request.principal.as_str(), error.code())) {
-        let (api, principal) = (request.api, QuotedText(request.principal.as_str()));
+        let (api, principal) = (
+            request.api,
+            QuotedTextForLogging(request.principal.as_str()),
+        );
         tracing::info!(?api, %principal, "refused a request: {}{more}", error.message());
     }
     error.code()

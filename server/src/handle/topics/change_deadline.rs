@@ -8,7 +8,7 @@ use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 
-use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 
 /// Less than the 30 s after which clients close the connection, and would not learn the reason.
@@ -18,13 +18,13 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The end of a request's `timeout_ms`.
 #[derive(Clone, Copy)]
-pub struct TopicChangeDeadline(Instant);
+pub struct TopicAdminRequestDeadline(Instant);
 
-impl TopicChangeDeadline {
+impl TopicAdminRequestDeadline {
     /// The deadline of a request that begins now.
-    pub fn after(timeout_ms: i32) -> TopicChangeDeadline {
+    pub fn after(timeout_ms: i32) -> TopicAdminRequestDeadline {
         let timeout = Duration::from_millis(timeout_ms.max(0) as u64);
-        TopicChangeDeadline(ring::timer::now() + timeout.min(TIMEOUT_MAX))
+        TopicAdminRequestDeadline(ring::timer::now() + timeout.min(TIMEOUT_MAX))
     }
 
     /// Waits until the partitions `new` of a topic have leaders.
@@ -60,7 +60,7 @@ impl TopicChangeDeadline {
         // A standalone node has carried the change out when it is stored.
         while shard.node.zk_broker().is_some() && !is_done(&shard.image()) {
             if ring::timer::now() >= self.0 || shard.is_stopping() {
-                static LINES: LogLineLimiter = LogLineLimiter::few();
+                static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
                 if let Some(more) = LINES.due(topic) {
                     tracing::warn!(
                         topic,

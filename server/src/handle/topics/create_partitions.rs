@@ -18,10 +18,10 @@ use protocol::messages::create_partitions::{
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::entropy::random_u64;
-use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::request_fields::execution_mode;
-use crate::handle::topics::change_deadline::TopicChangeDeadline;
+use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -36,12 +36,12 @@ pub async fn handle(
     let body = request.body(CreatePartitionsRequest::decode)?;
     let mode = execution_mode(body.validate_only);
     let version = request.version();
-    let deadline = TopicChangeDeadline::after(body.timeout_ms);
+    let deadline = TopicAdminRequestDeadline::after(body.timeout_ms);
     let mut encoder = request.begin_response();
     let response = CreatePartitionsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let (begins_at, mut responded) = (encoder.len(), 0);
-    let mut chunks = MetadataChangeChunks::new(
+    let mut chunks = AdminRequestChunkIterator::new(
         &body.topics,
         |topic| topic.name,
         |topic| 1 + topic.assignments.map_or(0, |assignments| assignments.len()),
@@ -69,7 +69,7 @@ async fn grow_chunk(
     request: &ApiRequest,
     topics: &[CreatePartitionsTopic<'_>],
     mode: CommitOrValidate,
-    deadline: TopicChangeDeadline,
+    deadline: TopicAdminRequestDeadline,
 ) -> CreatePartitionsResults {
     let busy = busy_topics(shard, topics.iter().map(|topic| &*topic.name)).await;
     let (mut results, mut allowed) = (CreatePartitionsResults::new(), Vec::new());

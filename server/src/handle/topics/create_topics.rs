@@ -15,12 +15,12 @@ use protocol::messages::create_topics::in_frame::{CreatableTopic, CreateTopicsRe
 use protocol::messages::create_topics::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
 };
-use protocol::wire::Elements;
+use protocol::wire::LazilyDecodedWireArray;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::request_fields::execution_mode;
-use crate::handle::topics::change_deadline::TopicChangeDeadline;
+use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -42,12 +42,12 @@ pub async fn handle(
     let body = request.body(CreateTopicsRequest::decode)?;
     let mode = execution_mode(body.validate_only);
     let version = request.version();
-    let deadline = TopicChangeDeadline::after(body.timeout_ms);
+    let deadline = TopicAdminRequestDeadline::after(body.timeout_ms);
     let mut encoder = request.begin_response();
     let response = CreateTopicsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let (begins_at, mut responded) = (encoder.len(), 0);
-    let mut chunks = MetadataChangeChunks::new(
+    let mut chunks = AdminRequestChunkIterator::new(
         &body.topics,
         |topic| topic.name,
         |topic| 1 + topic.assignments.len() + topic.configs.len(),
@@ -92,7 +92,7 @@ fn partitions_at_least(body: &CreateTopicsRequest<'_>) -> usize {
 async fn create_chunk<'a>(
     (shard, authorizer): (&Rc<Shard>, &RequestAuthorizer),
     chunk: &[CreatableTopic<'a>],
-    (mode, deadline): (CommitOrValidate, TopicChangeDeadline),
+    (mode, deadline): (CommitOrValidate, TopicAdminRequestDeadline),
     too_large: bool,
     request: &ApiRequest,
 ) -> Vec<CreatableTopicResult<'a>> {
@@ -154,7 +154,7 @@ async fn create_chunk<'a>(
 async fn complete(
     shard: &Rc<Shard>,
     results: &mut CreateTopicsResults,
-    deadline: TopicChangeDeadline,
+    deadline: TopicAdminRequestDeadline,
 ) {
     let created = results.iter().filter(|(_, result)| result.is_ok());
     publish(shard, created.map(|(name, _)| name.as_str())).await;
@@ -181,7 +181,7 @@ fn prohibited(name: &str, times: usize) -> Option<ApiError> {
 }
 
 fn new_topic(topic: &CreatableTopic<'_>) -> NewTopic {
-    let brokers = |ids: Elements<'_, i32>| ids.iter().map(BrokerId).collect();
+    let brokers = |ids: LazilyDecodedWireArray<'_, i32>| ids.iter().map(BrokerId).collect();
     let assignments = topic.assignments.iter();
     let assignments = assignments.map(|it| (it.partition_index, brokers(it.broker_ids)));
     let configs = topic.configs.iter().take(CONFIGS_MAX);

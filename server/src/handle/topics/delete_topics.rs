@@ -11,13 +11,13 @@ use protocol::messages::delete_topics::in_frame::DeleteTopicsRequest;
 use protocol::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsResponse,
 };
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use crate::authorizer::RequestAuthorizer;
-use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::topics::change_deadline::TopicChangeDeadline;
-use crate::handle::topics::deletion_authorizer::DeletionAuthorizer;
+use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
+use crate::handle::topics::deletion_authorizer::DeleteTopicsAuthorizer;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -43,11 +43,11 @@ pub async fn handle(
     let mut writer = DeleteTopicsExecutor {
         shard: &shard,
         request: &request,
-        authorizer: DeletionAuthorizer::new(&shard, authorizer),
+        authorizer: DeleteTopicsAuthorizer::new(&shard, authorizer),
         begins_at: encoder.len(),
         encoder,
         written: 0,
-        deadline: TopicChangeDeadline::after(body.timeout_ms),
+        deadline: TopicAdminRequestDeadline::after(body.timeout_ms),
     };
     if request.version() >= BY_ID_SINCE {
         for (n, topic) in body.topics.iter().enumerate() {
@@ -58,7 +58,7 @@ pub async fn handle(
             yield_between_steps(n).await;
         }
         let key = |topic: DeleteTopicState<'_>| (topic.name.map(Cow::into_owned), topic.topic_id);
-        let mut chunks = MetadataChangeChunks::new(&body.topics, key, |_| 1).await;
+        let mut chunks = AdminRequestChunkIterator::new(&body.topics, key, |_| 1).await;
         while let Some(topics) = chunks.next().await {
             let to_delete = topics.into_iter().map(|topic| TopicToDelete {
                 name: topic.name.map(Cow::into_owned),
@@ -67,7 +67,8 @@ pub async fn handle(
             writer.delete(to_delete.collect()).await;
         }
     } else {
-        let mut chunks = MetadataChangeChunks::new(&body.topic_names, |name| name, |_| 1).await;
+        let mut chunks =
+            AdminRequestChunkIterator::new(&body.topic_names, |name| name, |_| 1).await;
         while let Some(names) = chunks.next().await {
             let to_delete = names.into_iter().map(|name| TopicToDelete {
                 name: Some(name.into_owned()),
@@ -86,11 +87,11 @@ pub async fn handle(
 struct DeleteTopicsExecutor<'a> {
     shard: &'a Rc<Shard>,
     request: &'a ApiRequest,
-    authorizer: DeletionAuthorizer,
-    encoder: Encoder,
+    authorizer: DeleteTopicsAuthorizer,
+    encoder: WireEncoder,
     begins_at: usize,
     written: usize,
-    deadline: TopicChangeDeadline,
+    deadline: TopicAdminRequestDeadline,
 }
 
 impl DeleteTopicsExecutor<'_> {
@@ -119,7 +120,7 @@ async fn delete_chunk(
     shard: &Rc<Shard>,
     request: &ApiRequest,
     to_delete: Vec<TopicToDelete>,
-    deadline: TopicChangeDeadline,
+    deadline: TopicAdminRequestDeadline,
 ) -> Vec<DeletableTopicResult<'static>> {
     let version = request.version();
     if !shard.config.delete_topic_enable && shard.node.is_controller() {

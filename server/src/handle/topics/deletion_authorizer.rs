@@ -13,14 +13,14 @@ use crate::shard::Shard;
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 
 /// The rights of one request.
-pub struct DeletionAuthorizer(RequestAuthorizer);
+pub struct DeleteTopicsAuthorizer(RequestAuthorizer);
 
 /// The error for a topic, and its name if the client may describe it.
 type DeletionRejection = (ErrorCode, Option<String>);
 
-impl DeletionAuthorizer {
-    pub fn new(shard: &Shard, authorizer: RequestAuthorizer) -> DeletionAuthorizer {
-        DeletionAuthorizer(match shard.node.zk_broker() {
+impl DeleteTopicsAuthorizer {
+    pub fn new(shard: &Shard, authorizer: RequestAuthorizer) -> DeleteTopicsAuthorizer {
+        DeleteTopicsAuthorizer(match shard.node.zk_broker() {
             Some(_) => authorizer,
             None => authorizer.unless_cluster_allows(AclOperation::Delete),
         })

@@ -18,8 +18,8 @@ use protocol::messages::describe_topic_partitions::{
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::topics::reachable_brokers::ReachableBrokers;
-use crate::partition::PartitionKey;
+use crate::handle::topics::reachable_brokers::BrokersReachableByClients;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -60,7 +60,7 @@ pub async fn handle(
     let mut remaining = limit.min(requested).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
     let brokers = shard.node.brokers_for(&image, request.listener);
-    let reachable = ReachableBrokers::new(&shard, &image, &brokers);
+    let reachable = BrokersReachableByClients::new(&shard, &image, &brokers);
     for (n, name) in names.range(from_topic..).enumerate() {
         yield_between_steps(n).await;
         // The cursor must not name such a topic either.
@@ -102,7 +102,7 @@ fn cursor(topic: &str, partition_index: i32) -> ResponseCursor<'_> {
 }
 
 fn described<'a>(
-    reachable: &ReachableBrokers<'_>,
+    reachable: &BrokersReachableByClients<'_>,
     authorizer: &RequestAuthorizer,
     topic: &'a TopicImage,
     first: i32,
@@ -110,7 +110,7 @@ fn described<'a>(
 ) -> DescribeTopicPartitionsResponseTopic<'a> {
     let partitions = topic.partitions.iter_from(&PartitionIndex(first));
     let partitions = partitions.take(count_max).map(|(index, partition)| {
-        let key = PartitionKey {
+        let key = TopicIdAndPartitionIndex {
             topic_id: topic.id,
             partition: *index,
         };
@@ -127,8 +127,8 @@ fn described<'a>(
 }
 
 fn described_partition(
-    reachable: &ReachableBrokers<'_>,
-    key: PartitionKey,
+    reachable: &BrokersReachableByClients<'_>,
+    key: TopicIdAndPartitionIndex,
     partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();

@@ -19,17 +19,17 @@ use protocol::messages::metadata::{
     MetadataRequestTopic, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use protocol::wire::{Elements, Encoder};
+use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
-use crate::handle::duplicates::{DuplicateElementFinder, ElementOccurrence};
+use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::topics::reachable_brokers::ReachableBrokers;
-use crate::logging::rate_limit::LogLineLimiter;
-use crate::logging::text::QuotedText;
+use crate::handle::topics::reachable_brokers::BrokersReachableByClients;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -48,10 +48,10 @@ const BYTES_A_TURN: usize = 256 * 1024;
 const TOPIC_BYTES: usize = 100;
 const PARTITION_BYTES: usize = 50;
 
-enum RequestedTopics<'a> {
+enum MetadataRequestTopicSelection<'a> {
     All,
-    ByName(Elements<'a, MetadataRequestTopic<'a>>),
-    ById(Elements<'a, MetadataRequestTopic<'a>>),
+    ByName(LazilyDecodedWireArray<'a, MetadataRequestTopic<'a>>),
+    ById(LazilyDecodedWireArray<'a, MetadataRequestTopic<'a>>),
 }
 
 pub async fn handle(
@@ -64,7 +64,7 @@ pub async fn handle(
     let requested = requested(&body, version).map_err(ConnectionCloseReason)?;
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
     let (mut rejected, mut creation) = (HashMap::new(), RequestAuthorizer::UNRESTRICTED);
-    if let RequestedTopics::ByName(topics) = requested
+    if let MetadataRequestTopicSelection::ByName(topics) = requested
         && create
     {
         creation = authorizer
@@ -78,7 +78,7 @@ pub async fn handle(
         rejected = create_missing(&shard, &request, may_create, topics).await;
     }
     let image = shard.image();
-    if let RequestedTopics::All = requested {
+    if let MetadataRequestTopicSelection::All = requested {
         request.wait_for_room(&shard, response_bytes(&image)).await;
     }
     let brokers = shard.node.brokers_for(&image, request.listener);
@@ -100,14 +100,15 @@ pub async fn handle(
         ..Default::default()
     };
     let count = match requested {
-        RequestedTopics::All => image.topics().count(),
-        RequestedTopics::ByName(topics) | RequestedTopics::ById(topics) => topics.len(),
+        MetadataRequestTopicSelection::All => image.topics().count(),
+        MetadataRequestTopicSelection::ByName(topics)
+        | MetadataRequestTopicSelection::ById(topics) => topics.len(),
     };
     let mut encoder = request.begin_response();
     response.begin(&mut encoder, version, count);
     let begins_at = encoder.len();
-    let mut topics = TopicMetadataWriter {
-        reachable: ReachableBrokers::new(&shard, &image, &brokers),
+    let mut topics = MetadataResponseTopicEncoder {
+        reachable: BrokersReachableByClients::new(&shard, &image, &brokers),
         image: &image,
         rejected,
         authorizer: &authorizer,
@@ -132,12 +133,15 @@ fn response_bytes(image: &MetadataImage) -> usize {
         .sum()
 }
 
-fn requested<'a>(body: &MetadataRequest<'a>, version: i16) -> Result<RequestedTopics<'a>, String> {
+fn requested<'a>(
+    body: &MetadataRequest<'a>,
+    version: i16,
+) -> Result<MetadataRequestTopicSelection<'a>, String> {
     let Some(topics) = body.topics else {
-        return Ok(RequestedTopics::All);
+        return Ok(MetadataRequestTopicSelection::All);
     };
     if version == 0 && topics.is_empty() {
-        return Ok(RequestedTopics::All);
+        return Ok(MetadataRequestTopicSelection::All);
     }
     let mut by_id = false;
     for topic in &topics {
@@ -147,8 +151,8 @@ fn requested<'a>(body: &MetadataRequest<'a>, version: i16) -> Result<RequestedTo
         by_id |= !topic.topic_id.is_zero();
     }
     Ok(match by_id {
-        true => RequestedTopics::ById(topics),
-        false => RequestedTopics::ByName(topics),
+        true => MetadataRequestTopicSelection::ById(topics),
+        false => MetadataRequestTopicSelection::ByName(topics),
     })
 }
 
@@ -158,7 +162,7 @@ async fn create_missing(
     shard: &Rc<Shard>,
     request: &ApiRequest,
     may_create: impl Fn(&str) -> bool,
-    topics: Elements<'_, MetadataRequestTopic<'_>>,
+    topics: LazilyDecodedWireArray<'_, MetadataRequestTopic<'_>>,
 ) -> HashMap<String, ErrorCode> {
     let mut rejected = HashMap::new();
     let mut names = topics.iter().filter_map(|topic| topic.name);
@@ -203,14 +207,14 @@ async fn create(
             .filter(|(_, rejection)| rejection.code != ErrorCode::TopicAlreadyExists)
             .collect(),
     };
-    static LINES: LogLineLimiter = LogLineLimiter::few();
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
     if let Some((name, rejection)) = rejected.first()
         && let Some(more) = LINES.due(name)
     {
         tracing::warn!(
-            topic = %QuotedText(name),
+            topic = %QuotedTextForLogging(name),
             error = rejection.code.name(),
-            reason = %QuotedText(rejection.message.as_deref().unwrap_or_default()),
+            reason = %QuotedTextForLogging(rejection.message.as_deref().unwrap_or_default()),
             "could not create a topic that a client asks for{more}"
         );
     }
@@ -219,8 +223,8 @@ async fn create(
 }
 
 /// Writes the topics of a response, without duplicates.
-struct TopicMetadataWriter<'a> {
-    reachable: ReachableBrokers<'a>,
+struct MetadataResponseTopicEncoder<'a> {
+    reachable: BrokersReachableByClients<'a>,
     image: &'a MetadataImage,
     rejected: HashMap<String, ErrorCode>,
     authorizer: &'a RequestAuthorizer,
@@ -231,13 +235,13 @@ struct TopicMetadataWriter<'a> {
     count: usize,
     /// The size of the response when other tasks last ran.
     yielded_at: usize,
-    encoder: &'a mut Encoder,
+    encoder: &'a mut WireEncoder,
 }
 
-impl TopicMetadataWriter<'_> {
-    async fn write(&mut self, requested: &RequestedTopics<'_>) {
+impl MetadataResponseTopicEncoder<'_> {
+    async fn write(&mut self, requested: &MetadataRequestTopicSelection<'_>) {
         match requested {
-            RequestedTopics::All => {
+            MetadataRequestTopicSelection::All => {
                 for (n, topic) in self.image.topics().enumerate() {
                     let resource = AclResource::Topic(&topic.name);
                     if self
@@ -249,11 +253,11 @@ impl TopicMetadataWriter<'_> {
                     self.yield_between_steps(n).await;
                 }
             }
-            RequestedTopics::ById(topics) => {
+            MetadataRequestTopicSelection::ById(topics) => {
                 let id_at = |place| topics.at(place).topic_id;
                 self.write_each(topics, id_at, Self::put_by_id).await;
             }
-            RequestedTopics::ByName(topics) => {
+            MetadataRequestTopicSelection::ByName(topics) => {
                 let name_at = |place| topics.at(place).name;
                 self.write_each(topics, name_at, Self::put_by_name).await;
             }
@@ -262,16 +266,16 @@ impl TopicMetadataWriter<'_> {
 
     async fn write_each<'t, K: Hash + Eq>(
         &mut self,
-        topics: &Elements<'t, MetadataRequestTopic<'t>>,
+        topics: &LazilyDecodedWireArray<'t, MetadataRequestTopic<'t>>,
         key_at: impl Fn(u32) -> K,
         put: impl Fn(&mut Self, MetadataRequestTopic<'t>),
     ) {
-        let mut names = DuplicateElementFinder::new(topics.len());
+        let mut names = DuplicateRequestElementFinder::new(topics.len());
         let mut each = topics.iter();
         for n in 0..topics.len() {
             let place = each.bytes_left();
             let topic = each.next().expect("there are more topics");
-            if names.add(place, &key_at(place), &key_at) == ElementOccurrence::First {
+            if names.add(place, &key_at(place), &key_at) == DuplicateElementLookupResult::First {
                 put(self, topic);
             }
             self.yield_between_steps(n).await;
@@ -348,13 +352,13 @@ impl TopicMetadataWriter<'_> {
 }
 
 fn known<'a>(
-    reachable: &ReachableBrokers<'_>,
+    reachable: &BrokersReachableByClients<'_>,
     topic: &'a TopicImage,
     version: i16,
 ) -> MetadataResponseTopic<'a> {
     let mut is_logged = false;
     let partitions = topic.partitions.iter().map(|(index, partition)| {
-        let key = PartitionKey {
+        let key = TopicIdAndPartitionIndex {
             topic_id: topic.id,
             partition: *index,
         };
@@ -403,7 +407,7 @@ fn known<'a>(
 }
 
 fn log_no_leader(topic: &str, index: PartitionIndex, state: &PartitionImage, error: ErrorCode) {
-    static LINES: LogLineLimiter = LogLineLimiter::few();
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
     let is_new = state.leader_epoch.0 < 0;
     let Some(more) = LINES.due((topic, is_new, state.leader)) else {
         return;

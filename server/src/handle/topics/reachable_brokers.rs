@@ -6,22 +6,26 @@ use controller::image::{MetadataImage, PartitionImage};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use crate::node::BrokerAddress;
-use crate::partition::PartitionKey;
+use crate::node::AdvertisedBrokerAddress;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 
 /// The brokers that clients can reach.
-pub struct ReachableBrokers<'a> {
+pub struct BrokersReachableByClients<'a> {
     shard: &'a Shard,
     image: &'a MetadataImage,
     /// Sorted by id.
-    brokers: &'a [BrokerAddress],
+    brokers: &'a [AdvertisedBrokerAddress],
 }
 
-impl<'a> ReachableBrokers<'a> {
+impl<'a> BrokersReachableByClients<'a> {
     /// `brokers` are those of `image` that have an endpoint for the listener.
-    pub fn new(shard: &'a Shard, image: &'a MetadataImage, brokers: &'a [BrokerAddress]) -> Self {
-        ReachableBrokers {
+    pub fn new(
+        shard: &'a Shard,
+        image: &'a MetadataImage,
+        brokers: &'a [AdvertisedBrokerAddress],
+    ) -> Self {
+        BrokersReachableByClients {
             shard,
             image,
             brokers,
@@ -32,7 +36,7 @@ impl<'a> ReachableBrokers<'a> {
     /// has no such listener.
     pub fn leader(
         &self,
-        key: &PartitionKey,
+        key: &TopicIdAndPartitionIndex,
         partition: &PartitionImage,
     ) -> Result<BrokerId, ErrorCode> {
         let leader = partition.leader.ok_or(ErrorCode::LeaderNotAvailable)?;
@@ -59,7 +63,11 @@ impl<'a> ReachableBrokers<'a> {
     }
 
     /// The replicas of a partition that are offline.
-    pub fn offline_replicas(&self, key: &PartitionKey, partition: &PartitionImage) -> Vec<i32> {
+    pub fn offline_replicas(
+        &self,
+        key: &TopicIdAndPartitionIndex,
+        partition: &PartitionImage,
+    ) -> Vec<i32> {
         let me = self.shard.node.broker_id;
         let is_broken = self.shard.node.offline.contains(key);
         let others = partition

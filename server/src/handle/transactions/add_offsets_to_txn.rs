@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::transaction::{TxnRequest, TxnTopicPartition};
+use coordinator::transaction::{TxnCoordinatorRequest, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
@@ -48,7 +48,7 @@ async fn add(
         topic: CONSUMER_OFFSETS.into(),
         partition: key.partition,
     };
-    let requested = TxnRequest::AddPartitions {
+    let requested = TxnCoordinatorRequest::AddPartitions {
         transactional_id: body.transactional_id.as_ref().into(),
         producer: txn_producer(body.producer_id, body.producer_epoch),
         partitions: [offsets].into(),

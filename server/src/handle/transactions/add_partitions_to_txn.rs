@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::topic_name;
-use coordinator::transaction::{TxnRequest, TxnResponse, TxnTopicPartition};
+use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use protocol::messages::add_partitions_to_txn::{
@@ -119,19 +119,19 @@ async fn serve<'a>(
     let transactional_id: Arc<str> = transaction.transactional_id.as_ref().into();
     let producer = txn_producer(transaction.producer_id, transaction.producer_epoch);
     let requested = match transaction.verify_only {
-        true => TxnRequest::VerifyPartitions {
+        true => TxnCoordinatorRequest::VerifyPartitions {
             transactional_id,
             producer,
             partitions,
         },
-        false => TxnRequest::AddPartitions {
+        false => TxnCoordinatorRequest::AddPartitions {
             transactional_id,
             producer,
             partitions,
         },
     };
     match transactions::send_request(shard, &transaction.transactional_id, requested).await {
-        Ok(TxnResponse::Verified(errors)) => results(transaction, |topic, index| {
+        Ok(TxnCoordinatorResponse::Verified(errors)) => results(transaction, |topic, index| {
             // The errors are in the order of the partitions.
             let at = errors.binary_search_by(|(of, _)| {
                 let of = (&*of.topic, of.partition.0);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-use coordinator::transaction::{TxnRequest, TxnResponse};
+use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse};
 use protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
@@ -52,11 +52,13 @@ async fn describe(
 ) -> TransactionState<'static> {
     let described = match authorizer.check(AclOperation::Describe, AclResource::TransactionalId(id))
     {
-        Ok(()) => transactions::send_request(shard, id, TxnRequest::Describe(id.into())).await,
+        Ok(()) => {
+            transactions::send_request(shard, id, TxnCoordinatorRequest::Describe(id.into())).await
+        }
         Err(denied) => Err(denied),
     };
     match described {
-        Ok(TxnResponse::Described(mut state)) => {
+        Ok(TxnCoordinatorResponse::Described(mut state)) => {
             let is_visible =
                 |topic: &str| authorizer.allows(AclOperation::Describe, AclResource::Topic(topic));
             state.topics.retain(|it| is_visible(&it.topic));

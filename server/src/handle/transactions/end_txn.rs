@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use coordinator::transaction::TxnRequest;
+use coordinator::transaction::TxnCoordinatorRequest;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
@@ -23,7 +23,7 @@ pub async fn handle(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(EndTxnRequest::decode)?;
-    let requested = TxnRequest::EndTransaction {
+    let requested = TxnCoordinatorRequest::EndTransaction {
         transactional_id: body.transactional_id.as_ref().into(),
         producer: txn_producer(body.producer_id, body.producer_epoch),
         result: match body.committed {

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use coordinator::state_machine::ProducerIdAndEpoch;
-use coordinator::transaction::{TxnRequest, TxnResponse};
+use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
@@ -62,13 +62,13 @@ async fn initialise(
         let epoch = ProducerEpoch(0);
         return Ok(ProducerIdAndEpoch { id, epoch });
     };
-    let requested = TxnRequest::InitProducerId {
+    let requested = TxnCoordinatorRequest::InitProducerId {
         transactional_id: transactional_id.as_ref().into(),
         timeout_ms: body.transaction_timeout_ms,
         expected,
     };
     match transactions::send_request(shard, transactional_id, requested).await? {
-        TxnResponse::Producer(producer) => Ok(producer),
+        TxnCoordinatorResponse::Producer(producer) => Ok(producer),
         other => unreachable!("unexpected response to an initialisation: {other:?}"),
     }
 }

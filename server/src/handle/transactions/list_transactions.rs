@@ -3,7 +3,9 @@
 use std::rc::Rc;
 
 use controller::topic_name::TRANSACTION_STATE;
-use coordinator::transaction::{ListTransactionsFilter, TxnRequest, TxnResponse};
+use coordinator::transaction::{
+    ListTransactionsFilter, TxnCoordinatorRequest, TxnCoordinatorResponse,
+};
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 use protocol::messages::list_transactions::{
@@ -55,11 +57,11 @@ async fn list(
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
         let requested = parts.drain(..);
         let requested =
-            requested.map(|(key, after)| (key, TxnRequest::List(filter.clone(), after)));
+            requested.map(|(key, after)| (key, TxnCoordinatorRequest::List(filter.clone(), after)));
         let responses = call_coordinators::<Transactions>(shard, requested.collect()).await;
         for (key, result) in keys.into_iter().zip(responses) {
             match result {
-                Ok(TxnResponse::Listed(page)) => {
+                Ok(TxnCoordinatorResponse::Listed(page)) => {
                     states.extend(page.listed.into_iter().filter(|it| is_visible(it)));
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use coordinator::group::request::{GroupRequest, GroupResponse, TxnOffsetCommitInput};
+use coordinator::group::request::{
+    GroupCoordinatorRequest, GroupCoordinatorResponse, TxnOffsetCommitWithSizeLimit,
+};
 use protocol::error::ErrorCode;
 use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
@@ -14,7 +16,7 @@ use protocol::messages::txn_offset_commit::{
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::coordination::transactional_append::ProduceTransaction;
+use crate::coordination::transactional_append::ProduceRequestTxnIdentity;
 use crate::handle::groups::offset_commit::batch_bytes_max;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{authorized_topic, partition_key, txn_producer};
@@ -71,19 +73,20 @@ pub async fn handle(
     }
     if !requested.topics.is_empty() {
         let group_id = requested.group_id.to_string();
-        let transaction = ProduceTransaction {
+        let transaction = ProduceRequestTxnIdentity {
             transactional_id: requested.transactional_id.as_ref().into(),
             producer: txn_producer(requested.producer_id, requested.producer_epoch),
             supports_abortable: request.version() >= ABORTABLE_SINCE,
         };
         let topics = requested.topics.iter();
         let partitions = topics.map(|topic| topic.partitions.len()).sum();
-        let requested = GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
-            batch_bytes_max: batch_bytes_max(&shard, partitions),
-            request: requested,
-        }));
+        let requested =
+            GroupCoordinatorRequest::TxnCommit(Box::new(TxnOffsetCommitWithSizeLimit {
+                batch_bytes_max: batch_bytes_max(&shard, partitions),
+                request: requested,
+            }));
         match groups::send_in_transaction(&shard, &group_id, requested, &transaction).await {
-            Ok(GroupResponse::TxnCommit(response)) => {
+            Ok(GroupCoordinatorResponse::TxnCommit(response)) => {
                 for topic in response.topics {
                     let of_topic = codes.entry(topic.name.into_owned()).or_default();
                     of_topic.extend(topic.partitions.iter().map(|partition| {

@@ -6,22 +6,28 @@
 use std::time::Instant;
 
 use ring::event::oneshot;
-use ring::net::OutgoingChunk;
-use security::sasl::{ClientLogin, LoginStep, SaslClient, SaslClientSession};
+use ring::net::BytesOrFileSliceToSend;
+use security::sasl::{
+    SaslClientLoginStateMachine, SaslClientLoginStepResult, SaslClientSessionLifetime,
+    SaslMechanismAndCredentials,
+};
 
 use super::{BrokerConnectionError, BrokerConnectionState};
 
 /// A login that has a lifetime.
-pub(super) struct ExpiringLogin {
-    client: SaslClient,
-    session: SaslClientSession,
+pub(super) struct InterBrokerReauthenticationState {
+    client: SaslMechanismAndCredentials,
+    session: SaslClientSessionLifetime,
     repeat_at: Instant,
 }
 
 impl BrokerConnectionState {
     /// The first login of the connection.
-    pub(super) async fn log_in(&self, client: &SaslClient) -> Result<(), BrokerConnectionError> {
-        let begun = ClientLogin::begin(client, &self.client_id);
+    pub(super) async fn log_in(
+        &self,
+        client: &SaslMechanismAndCredentials,
+    ) -> Result<(), BrokerConnectionError> {
+        let begun = SaslClientLoginStateMachine::begin(client, &self.client_id);
         self.exchange(client.clone(), begun).await
     }
 
@@ -42,14 +48,18 @@ impl BrokerConnectionState {
         let Some(last) = self.login.take() else {
             return Ok(());
         };
-        let begun = ClientLogin::reauthenticate(&last.client, &self.client_id, &last.session);
+        let begun = SaslClientLoginStateMachine::reauthenticate(
+            &last.client,
+            &self.client_id,
+            &last.session,
+        );
         self.exchange(last.client, begun).await
     }
 
     async fn exchange(
         &self,
-        client: SaslClient,
-        (mut login, mut request): (ClientLogin, Vec<u8>),
+        client: SaslMechanismAndCredentials,
+        (mut login, mut request): (SaslClientLoginStateMachine, Vec<u8>),
     ) -> Result<(), BrokerConnectionError> {
         loop {
             if self.is_closed.get() {
@@ -57,7 +67,7 @@ impl BrokerConnectionState {
             }
             let (sender, response) = oneshot();
             self.login_response.set(Some(sender));
-            let pieces = vec![OutgoingChunk::Bytes(request.into())];
+            let pieces = vec![BytesOrFileSliceToSend::Bytes(request.into())];
             // The lifetime begins when the broker gets the request, or later.
             let sent_at = ring::timer::now();
             // If this fails, the task that receives finds the cause, such as a TLS alert.
@@ -68,14 +78,16 @@ impl BrokerConnectionState {
             let result;
             (result, login) = step.await;
             match result.map_err(|error| self.fail(format!("SASL failed: {error}")))? {
-                LoginStep::Send(next) => request = next,
-                LoginStep::Done(session) => {
+                SaslClientLoginStepResult::Send(next) => request = next,
+                SaslClientLoginStepResult::Done(session) => {
                     let repeat_at = session.reauthenticate_after;
                     let repeat_at = repeat_at.and_then(|after| sent_at.checked_add(after));
-                    self.login.replace(repeat_at.map(|repeat_at| ExpiringLogin {
-                        client,
-                        session,
-                        repeat_at,
+                    self.login.replace(repeat_at.map(|repeat_at| {
+                        InterBrokerReauthenticationState {
+                            client,
+                            session,
+                            repeat_at,
+                        }
                     }));
                     return Ok(());
                 }

@@ -27,7 +27,7 @@ use super::{ControllerClient, ControllerRequestError, isr_updates};
 use crate::config::request_versions::ALTER_PARTITION_MAX;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
@@ -42,7 +42,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The changes that the controller has not decided on.
 pub struct AlterPartitionManager {
-    pending: RefCell<TrustedKeyMap<PartitionKey, PendingIsrChange>>,
+    pending: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, PendingIsrChange>>,
     /// Notified when there is a new change.
     added: LocalNotify,
     notifier: Option<ControllerIsrChangeNotifier>,
@@ -72,7 +72,7 @@ impl AlterPartitionManager {
     }
 
     /// Takes the changes of a shard's partitions. They replace earlier ones of the same partitions.
-    pub fn add(&self, owner: ShardId, changes: Vec<(PartitionKey, IsrProposal)>) {
+    pub fn add(&self, owner: ShardId, changes: Vec<(TopicIdAndPartitionIndex, IsrProposal)>) {
         let changes = changes.into_iter().map(|(key, change)| {
             let pending = PendingIsrChange {
                 is_unnotified: change.needs_notification,
@@ -149,7 +149,7 @@ async fn send(
             false => Some(topic.topic_id),
         };
         for partition in &topic.partitions {
-            let key = topic_id.map(|topic_id| PartitionKey {
+            let key = topic_id.map(|topic_id| TopicIdAndPartitionIndex {
                 topic_id,
                 partition: PartitionIndex(partition.partition_index),
             });
@@ -173,7 +173,7 @@ async fn notify(shard: &Shard, changes: &AlterPartitionManager) {
     let Some(ControllerIsrChangeNotifier(notify)) = &changes.notifier else {
         return;
     };
-    let unnotified: Vec<PartitionKey> = {
+    let unnotified: Vec<TopicIdAndPartitionIndex> = {
         let pending = changes.pending.borrow();
         let unnotified = pending.iter().filter(|(_, pending)| pending.is_unnotified);
         unnotified.map(|(key, _)| *key).collect()
@@ -201,7 +201,7 @@ async fn notify(shard: &Shard, changes: &AlterPartitionManager) {
 fn pass_on(
     shard: &Rc<Shard>,
     changes: &AlterPartitionManager,
-    key: PartitionKey,
+    key: TopicIdAndPartitionIndex,
     sent: &PendingIsrChange,
     result: Result<CommittedIsr, ErrorCode>,
 ) {
@@ -218,7 +218,7 @@ fn pass_on(
 
 fn request(
     shard: &Shard,
-    changes: &TrustedKeyMap<PartitionKey, PendingIsrChange>,
+    changes: &TrustedKeyMap<TopicIdAndPartitionIndex, PendingIsrChange>,
     version: i16,
 ) -> AlterPartitionRequest<'static> {
     let image = shard.image();

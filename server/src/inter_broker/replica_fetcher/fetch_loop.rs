@@ -11,16 +11,16 @@ use controller::zk_broker::wire_topic_id;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use replication::fetch_session::FetchSessionHandler;
-use ring::event::{FirstFinished, LocalNotify, first_of};
+use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of};
 
-use super::fetch_state::{FollowerPartition, PartitionFetchState};
-use super::topic_id_mapping::FetchedTopicNames;
+use super::fetch_state::{PartitionFetchState, ReplicaFetcherPartition};
+use super::topic_id_mapping::ReplicaFetcherTopicNameMap;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,
 };
 use crate::inter_broker::endpoint::endpoint_of;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
 
@@ -35,15 +35,17 @@ const WAIT_DURING_WRITES_MAX: Duration = Duration::from_millis(10);
 /// Replicates partitions from one leader, like Kafka's `ReplicaFetcherThread`.
 pub(super) struct ReplicaFetcher {
     pub(super) leader: BrokerId,
-    pub(super) replicas: RefCell<TrustedKeyMap<PartitionKey, Rc<FollowerPartition>>>,
-    pub(super) session: RefCell<FetchSessionHandler<PartitionKey, TrustedKeyHashBuilder>>,
-    pub(super) topics: RefCell<FetchedTopicNames>,
+    pub(super) replicas:
+        RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<ReplicaFetcherPartition>>>,
+    pub(super) session:
+        RefCell<FetchSessionHandler<TopicIdAndPartitionIndex, TrustedKeyHashBuilder>>,
+    pub(super) topics: RefCell<ReplicaFetcherTopicNameMap>,
     /// Whether the session has the names of topics, not their ids.
     pub(super) is_session_by_name: Cell<bool>,
     /// The session has a topic that is no longer replicated, and whose name is forgotten.
     pub(super) has_unnamed_topic: Cell<bool>,
-    paused: RefCell<Vec<Rc<FollowerPartition>>>,
-    pub(super) out_of_range: RefCell<Vec<Rc<FollowerPartition>>>,
+    paused: RefCell<Vec<Rc<ReplicaFetcherPartition>>>,
+    pub(super) out_of_range: RefCell<Vec<Rc<ReplicaFetcherPartition>>>,
     /// The number of logs that are written or truncated.
     busy: Cell<usize>,
     /// Notified when a partition can be fetched.
@@ -99,7 +101,7 @@ impl ReplicaFetcher {
             self.has_topics_without_id.set(true);
         }
         let topic = partition.topic.clone();
-        let replica = FollowerPartition::new(partition);
+        let replica = ReplicaFetcherPartition::new(partition);
         let known = self.replicas.borrow_mut().insert(key, replica.clone());
         if known.is_none() {
             self.topics.borrow_mut().add(&topic, key.topic_id);
@@ -110,7 +112,7 @@ impl ReplicaFetcher {
         self.ready.notify();
     }
 
-    pub(super) fn remove(&self, key: &PartitionKey) {
+    pub(super) fn remove(&self, key: &TopicIdAndPartitionIndex) {
         if self.replicas.borrow_mut().remove(key).is_some()
             && self.topics.borrow_mut().remove(key.topic_id)
         {
@@ -171,13 +173,13 @@ impl ReplicaFetcher {
             self.has_new_partitions.set(false);
             let fetched = self.fetch(shard, &connection);
             match first_of(fetched, self.new_partition_timeout(&connection)).await {
-                FirstFinished::A(Err(ReplicaFetchError::Connection(
+                FirstFinishedFutureOutput::A(Err(ReplicaFetchError::Connection(
                     BrokerConnectionError::Closed,
                 ))) if !has_responded => {
                     return Err(ReplicaFetchError::NoResponse);
                 }
-                FirstFinished::A(fetched) => fetched?,
-                FirstFinished::B(()) => {
+                FirstFinishedFutureOutput::A(fetched) => fetched?,
+                FirstFinishedFutureOutput::B(()) => {
                     self.session.borrow_mut().on_failure(None);
                     return Ok(());
                 }
@@ -226,7 +228,8 @@ impl ReplicaFetcher {
 
     fn end_pauses(&self) {
         let now = ring::timer::now();
-        let is_over = |it: &mut Rc<FollowerPartition>| it.pause_end().is_none_or(|end| end <= now);
+        let is_over =
+            |it: &mut Rc<ReplicaFetcherPartition>| it.pause_end().is_none_or(|end| end <= now);
         let over: Vec<_> = self.paused.borrow_mut().extract_if(.., is_over).collect();
         for replica in over {
             self.begin(&replica, PartitionFetchState::Fetching);
@@ -242,7 +245,7 @@ impl ReplicaFetcher {
     }
 
     /// The log of a replica is written or truncated until [`ReplicaFetcher::end_work`].
-    pub(super) fn begin_work(&self, replica: &Rc<FollowerPartition>) {
+    pub(super) fn begin_work(&self, replica: &Rc<ReplicaFetcherPartition>) {
         self.busy.set(self.busy.get() + 1);
         self.begin(replica, PartitionFetchState::Busy);
     }
@@ -250,7 +253,7 @@ impl ReplicaFetcher {
     /// The log of a replica was written or truncated.
     pub(super) fn end_work(
         &self,
-        replica: &Rc<FollowerPartition>,
+        replica: &Rc<ReplicaFetcherPartition>,
         result: Result<(), ErrorCode>,
         pause: Duration,
     ) {
@@ -281,7 +284,11 @@ impl ReplicaFetcher {
     }
 
     /// Begins an activity, unless the partition was removed or follows the leader of another epoch.
-    pub(super) fn begin(&self, replica: &Rc<FollowerPartition>, activity: PartitionFetchState) {
+    pub(super) fn begin(
+        &self,
+        replica: &Rc<ReplicaFetcherPartition>,
+        activity: PartitionFetchState,
+    ) {
         let key = replica.partition.key;
         let replicas = self.replicas.borrow();
         let known = replicas.get(&key);

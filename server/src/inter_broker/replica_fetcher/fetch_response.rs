@@ -9,13 +9,13 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 use protocol::messages::fetch::{FetchResponse, PartitionData};
 use protocol::wire::Records;
-use replication::{EpochEnd, FetchResultAction, LeaderFetchResult};
+use replication::{FollowerActionAfterFetch, LeaderEpochAndEndOffset, LeaderFetchResult};
 
 use super::fetch_loop::ReplicaFetcher;
-use super::fetch_state::{FollowerPartition, PartitionFetchState};
-use crate::inter_broker::broker_connection::{ResponseFrame, error_of};
-use crate::partition::PartitionKey;
-use crate::partition::append_as_follower::FetchedPartitionData;
+use super::fetch_state::{PartitionFetchState, ReplicaFetcherPartition};
+use crate::inter_broker::broker_connection::{UndecodedInterBrokerResponse, error_of};
+use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::append_as_follower::PartitionRecordsFromLeader;
 use crate::partition::truncate_log::TruncationTarget;
 use crate::shard::Shard;
 
@@ -24,7 +24,7 @@ impl ReplicaFetcher {
     pub(super) fn take(
         self: &Rc<Self>,
         shard: &Shard,
-        received: &ResponseFrame,
+        received: &UndecodedInterBrokerResponse,
         response: FetchResponse<'_>,
     ) {
         for topic in response.responses {
@@ -34,7 +34,7 @@ impl ReplicaFetcher {
             };
             let topic_id = named.unwrap_or(topic.topic_id);
             for data in topic.partitions {
-                let key = PartitionKey {
+                let key = TopicIdAndPartitionIndex {
                     topic_id,
                     partition: PartitionIndex(data.partition_index),
                 };
@@ -49,7 +49,7 @@ impl ReplicaFetcher {
     fn take_partition(
         self: &Rc<Self>,
         shard: &Shard,
-        replica: &Rc<FollowerPartition>,
+        replica: &Rc<ReplicaFetcherPartition>,
         frame: &Bytes,
         data: PartitionData<'_>,
     ) {
@@ -60,7 +60,7 @@ impl ReplicaFetcher {
         };
         let received = match error_of(data.error_code) {
             ErrorCode::None if data.diverging_epoch.end_offset >= 0 => {
-                LeaderFetchResult::Diverging(EpochEnd {
+                LeaderFetchResult::Diverging(LeaderEpochAndEndOffset {
                     epoch: LeaderEpoch(data.diverging_epoch.epoch),
                     end: Offset(data.diverging_epoch.end_offset),
                 })
@@ -76,7 +76,7 @@ impl ReplicaFetcher {
                 "the leader refused a fetch"
             );
         }
-        let fetched = FetchedPartitionData {
+        let fetched = PartitionRecordsFromLeader {
             records: match data.records {
                 Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
                 _ => Bytes::new(),
@@ -100,13 +100,13 @@ impl ReplicaFetcher {
     pub(super) fn take_step(
         self: &Rc<Self>,
         shard: &Shard,
-        replica: &Rc<FollowerPartition>,
-        step: FetchResultAction,
-        fetched: Option<FetchedPartitionData>,
+        replica: &Rc<ReplicaFetcherPartition>,
+        step: FollowerActionAfterFetch,
+        fetched: Option<PartitionRecordsFromLeader>,
     ) {
         let pause = shard.config.replication.fetch_backoff;
         match step {
-            FetchResultAction::Append { epoch_max } => {
+            FollowerActionAfterFetch::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch is followed by an append");
                 if fetched.records.is_empty() {
                     replica.partition.append_fetched(fetched, epoch_max, |_| {});
@@ -127,25 +127,29 @@ impl ReplicaFetcher {
                 let done = move |result| this.end_work(&written, result, pause);
                 replica.partition.append_fetched(fetched, epoch_max, done);
             }
-            FetchResultAction::Truncate(end) => {
+            FollowerActionAfterFetch::Truncate(end) => {
                 self.truncate(replica, TruncationTarget::To(end), pause)
             }
-            FetchResultAction::BeginAt(start) => {
+            FollowerActionAfterFetch::BeginAt(start) => {
                 self.truncate(replica, TruncationTarget::BeginAt(start), pause)
             }
-            FetchResultAction::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
-            FetchResultAction::Fetch => self.begin(replica, PartitionFetchState::Fetching),
-            FetchResultAction::Pause => {
+            FollowerActionAfterFetch::RequestRange => {
+                self.begin(replica, PartitionFetchState::OutOfRange)
+            }
+            FollowerActionAfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
+            FollowerActionAfterFetch::Pause => {
                 let pause = replica.retry.borrow_mut().on_failure(pause);
                 self.begin(replica, PartitionFetchState::paused_for(pause));
             }
-            FetchResultAction::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
+            FollowerActionAfterFetch::AwaitEpoch => {
+                self.begin(replica, PartitionFetchState::Stopped)
+            }
         }
     }
 
     fn truncate(
         self: &Rc<Self>,
-        replica: &Rc<FollowerPartition>,
+        replica: &Rc<ReplicaFetcherPartition>,
         truncation: TruncationTarget,
         pause: Duration,
     ) {

@@ -4,16 +4,16 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use replication::FetchPosition;
+use replication::FollowerFetchPosition;
 
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::partition::Partition;
 
 /// A partition that this node follows, with its state in the fetcher.
-pub struct FollowerPartition {
+pub struct ReplicaFetcherPartition {
     pub partition: Rc<Partition>,
     /// The position in the last request that named it.
-    pub requested: Cell<Option<FetchPosition>>,
+    pub requested: Cell<Option<FollowerFetchPosition>>,
     pub activity: Cell<PartitionFetchState>,
     /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
     /// producers wait for this follower.
@@ -41,9 +41,9 @@ impl PartitionFetchState {
     }
 }
 
-impl FollowerPartition {
-    pub fn new(partition: Rc<Partition>) -> Rc<FollowerPartition> {
-        Rc::new(FollowerPartition {
+impl ReplicaFetcherPartition {
+    pub fn new(partition: Rc<Partition>) -> Rc<ReplicaFetcherPartition> {
+        Rc::new(ReplicaFetcherPartition {
             partition,
             requested: Cell::new(None),
             activity: Cell::new(PartitionFetchState::Fetching),

@@ -14,15 +14,16 @@ use protocol::messages::list_offsets::{
 use replication::LeaderFetchResult;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
-use super::fetch_state::FollowerPartition;
+use super::fetch_state::ReplicaFetcherPartition;
 use crate::inter_broker::broker_connection::{
-    BrokerConnection, BrokerConnectionError, PendingResponse, ResponseFrame, error_of,
+    BrokerConnection, BrokerConnectionError, PendingInterBrokerResponse,
+    UndecodedInterBrokerResponse, error_of,
 };
 use crate::shard::Shard;
 
 /// The requested offset, as its timestamp in ListOffsets.
 #[derive(Clone, Copy)]
-enum LogBoundary {
+enum LeaderLogOffsetQueryKind {
     /// The end of the log, for followers.
     End = -1,
     Start = -2,
@@ -54,11 +55,11 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Shard,
         connection: &BrokerConnection,
-        replicas: &[Rc<FollowerPartition>],
+        replicas: &[Rc<ReplicaFetcherPartition>],
     ) -> Result<(), ReplicaFetchError> {
         let timeout = shard.config.replication.socket_timeout;
-        let ends = send_request(shard, connection, replicas, LogBoundary::End)?;
-        let starts = send_request(shard, connection, replicas, LogBoundary::Start)?;
+        let ends = send_request(shard, connection, replicas, LeaderLogOffsetQueryKind::End)?;
+        let starts = send_request(shard, connection, replicas, LeaderLogOffsetQueryKind::Start)?;
         let ends = offsets(&ends.response(timeout).await?)?;
         let starts = offsets(&starts.response(timeout).await?)?;
         let missing = Err(ErrorCode::UnknownServerError);
@@ -84,11 +85,11 @@ impl ReplicaFetcher {
 fn send_request(
     shard: &Shard,
     connection: &BrokerConnection,
-    replicas: &[Rc<FollowerPartition>],
-    bound: LogBoundary,
-) -> Result<PendingResponse, BrokerConnectionError> {
+    replicas: &[Rc<ReplicaFetcherPartition>],
+    bound: LeaderLogOffsetQueryKind,
+) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for FollowerPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
+    for ReplicaFetcherPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
         let partitions = topics.entry(&partition.topic).or_default();
         partitions.push(ListOffsetsPartition {
             partition_index: partition.key.partition.0,
@@ -111,7 +112,9 @@ fn send_request(
     connection.send_request(ApiKey::ListOffsets, version, encode)
 }
 
-fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, BrokerConnectionError> {
+fn offsets(
+    received: &UndecodedInterBrokerResponse,
+) -> Result<OffsetsByPartition, BrokerConnectionError> {
     let response = received.decode(ListOffsetsResponse::decode)?;
     let mut offsets = OffsetsByPartition::new();
     for topic in &response.topics {

@@ -10,23 +10,26 @@ use protocol::ids::Uuid;
 
 /// The topics of one fetcher, by id and by name.
 #[derive(Default)]
-pub struct FetchedTopicNames {
-    topics: HashMap<Uuid, FetchedTopic>,
+pub struct ReplicaFetcherTopicNameMap {
+    topics: HashMap<Uuid, ReplicaFetcherTopicEntry>,
     ids: HashMap<Arc<str>, Uuid>,
 }
 
-struct FetchedTopic {
+struct ReplicaFetcherTopicEntry {
     name: Arc<str>,
     partitions: usize,
 }
 
-impl FetchedTopicNames {
+impl ReplicaFetcherTopicNameMap {
     /// Counts one more partition of this topic.
     pub fn add(&mut self, name: &Arc<str>, id: Uuid) {
-        let topic = self.topics.entry(id).or_insert_with(|| FetchedTopic {
-            name: name.clone(),
-            partitions: 0,
-        });
+        let topic = self
+            .topics
+            .entry(id)
+            .or_insert_with(|| ReplicaFetcherTopicEntry {
+                name: name.clone(),
+                partitions: 0,
+            });
         topic.partitions += 1;
         self.ids.insert(name.clone(), id);
     }
@@ -63,7 +66,7 @@ mod tests {
     fn a_name_belongs_to_the_newest_topic() {
         let [name, other] = ["t", "u"].map(Arc::from);
         let [former, newer] = [1, 2].map(|byte| Uuid([byte; 16]));
-        let mut names = FetchedTopicNames::default();
+        let mut names = ReplicaFetcherTopicNameMap::default();
         names.add(&name, former);
         names.add(&name, former);
         names.add(&other, Uuid([3; 16]));

@@ -21,11 +21,11 @@ use crate::metadata::testing::{InMemoryMetadataStore, kraft_log, registration};
 
 /// A change that returns nothing.
 fn change<T>(
-    decide: impl Fn(&MetadataImage) -> Result<MetadataDecision<T>, ApiError> + Send + 'static,
+    decide: impl Fn(&MetadataImage) -> Result<MetadataRecordsAndResponse<T>, ApiError> + Send + 'static,
 ) -> MetadataChangeShardRequest<()> {
     MetadataChangeShardRequest::new(move |image| {
-        let MetadataDecision { records, .. } = decide(image)?;
-        Ok(MetadataDecision {
+        let MetadataRecordsAndResponse { records, .. } = decide(image)?;
+        Ok(MetadataRecordsAndResponse {
             records,
             outcome: (),
         })
@@ -71,7 +71,7 @@ fn retention(topic: &'static str, value: &'static str) -> MetadataChangeShardReq
         };
         let set = alter_configs::AlterConfigOp::Set(value.to_owned());
         let records = alter_topic(image, &sources, topic, &[("retention.ms".to_owned(), set)])?;
-        Ok(MetadataDecision {
+        Ok(MetadataRecordsAndResponse {
             records,
             outcome: (),
         })
@@ -85,9 +85,9 @@ fn changes() -> Vec<MetadataChangeShardRequest<()>> {
         let ready = standalone_bootstrap::advance(
             BrokerId(1),
             registration.epoch,
-            standalone_bootstrap::NodeLifecycleStage::Ready,
+            standalone_bootstrap::RegisteredBrokerState::Ready,
         );
-        Ok(MetadataDecision {
+        Ok(MetadataRecordsAndResponse {
             records: vec![standalone_bootstrap::register(&registration), ready],
             outcome: (),
         })

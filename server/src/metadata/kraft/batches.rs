@@ -5,7 +5,7 @@ use protocol::batch::control::ControlRecordType;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::{KRaftVersionRecord, SnapshotFooterRecord, SnapshotHeaderRecord};
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use crate::clock;
 use crate::metadata::kraft::replay::KraftVersionAndVoters;
@@ -81,8 +81,10 @@ fn head_records(
 }
 
 /// The value of a control record.
-pub fn encoded<E: std::fmt::Debug>(encode: impl FnOnce(&mut Encoder) -> Result<(), E>) -> Vec<u8> {
-    let mut out = Encoder::new();
+pub fn encoded<E: std::fmt::Debug>(
+    encode: impl FnOnce(&mut WireEncoder) -> Result<(), E>,
+) -> Vec<u8> {
+    let mut out = WireEncoder::new();
     encode(&mut out).expect("the record has only the fields of its version");
     out.finish().bytes
 }

@@ -9,11 +9,11 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use controller::image::{METADATA_VERSION, MetadataLoader};
+use controller::image::{METADATA_VERSION, TransactionalMetadataImageReplayer};
 use controller::record::AbortTransactionRecord;
-use controller::standalone_bootstrap::NodeRegistration;
+use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use controller::{ApiError, MetadataImage, MetadataRecord};
-use engine::FlushScope;
+use engine::LogFlushScope;
 use engine::append::{AppendError, AppendOrigin, AppendRequest};
 use engine::log::Log;
 use protocol::error::ErrorCode;
@@ -26,7 +26,7 @@ use crate::metadata::kraft::batches::in_batches;
 use crate::metadata::kraft::bootstrap;
 use crate::metadata::kraft::quorum;
 use crate::metadata::kraft::replay::{KraftVersionAndVoters, replay};
-use crate::metadata::kraft::snapshots::SnapshotGenerator;
+use crate::metadata::kraft::snapshots::MetadataSnapshotGenerator;
 use crate::metadata::store::{
     MetadataStore, MetadataStoreFuture, MetadataStoreStartupError, MetadataWriteOutcome,
     StandaloneMetadataStore,
@@ -42,11 +42,11 @@ const COMPUTED_RECORDS_MIN: usize = 256;
 pub struct KraftMetadataLog {
     /// `None` once the log is closed.
     log: RefCell<Option<Log>>,
-    loader: RefCell<MetadataLoader>,
+    loader: RefCell<TransactionalMetadataImageReplayer>,
     kraft: KraftVersionAndVoters,
     /// The epoch in which this node leads; before it registers, the epoch of the last record.
     epoch: LeaderEpoch,
-    snapshots: SnapshotGenerator,
+    snapshots: MetadataSnapshotGenerator,
 }
 
 impl KraftMetadataLog {
@@ -57,7 +57,7 @@ impl KraftMetadataLog {
         settings: MetadataLogSettings,
     ) -> Result<KraftMetadataLog, MetadataStoreStartupError> {
         let replayed = replay(cluster_id, &mut log)?;
-        let snapshots = SnapshotGenerator::new(log.directory(), settings, &replayed);
+        let snapshots = MetadataSnapshotGenerator::new(log.directory(), settings, &replayed);
         Ok(KraftMetadataLog {
             log: RefCell::new(Some(log)),
             loader: RefCell::new(replayed.loader),
@@ -98,7 +98,7 @@ impl KraftMetadataLog {
         for (_, result) in done {
             result.map_err(reject_write)?;
         }
-        if let Some(flush) = self.with_log(|log| log.start_flush(FlushScope::WholeLog))? {
+        if let Some(flush) = self.with_log(|log| log.start_flush(LogFlushScope::WholeLog))? {
             let flushed = flush.run().await;
             if let Err(error) = self.with_log(|log| log.finish_flush(flushed))? {
                 // The records may survive a restart or not: neither outcome can be reported.
@@ -205,7 +205,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
     /// Begins a leader epoch first, since the registration's epoch is the offset of its record.
     fn register(
         &mut self,
-        registration: NodeRegistration,
+        registration: StandaloneBrokerRegistration,
     ) -> Result<(), MetadataStoreStartupError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
         let credentials = match self.loader.get_mut().image().feature(METADATA_VERSION) {
@@ -239,7 +239,10 @@ impl StandaloneMetadataStore for KraftMetadataLog {
     }
 }
 
-fn with_records(mut loader: MetadataLoader, records: &[MetadataRecord]) -> MetadataLoader {
+fn with_records(
+    mut loader: TransactionalMetadataImageReplayer,
+    records: &[MetadataRecord],
+) -> TransactionalMetadataImageReplayer {
     for record in records {
         let applied = loader.apply(record);
         applied.expect("a record that was decided on the image applies to it");

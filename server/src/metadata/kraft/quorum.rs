@@ -9,12 +9,12 @@ use std::path::Path;
 use controller::MetadataRecord;
 use controller::image::MetadataImage;
 use controller::replica_directories;
-use controller::standalone_bootstrap::{self, NodeLifecycleStage, NodeRegistration};
-use engine::QuorumState;
+use controller::standalone_bootstrap::{self, RegisteredBrokerState, StandaloneBrokerRegistration};
+use engine::QuorumStateFileContents;
 use protocol::batch::control::ControlRecordType;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Uuid};
 use protocol::records::raft::{LeaderChangeMessage, LeaderChangeMessageVoter, VotersRecord};
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
 use crate::clock;
 use crate::metadata::kraft::batches::{control_batch, encoded, in_epoch};
@@ -22,7 +22,7 @@ use crate::metadata::kraft::replay::KraftVersionAndVoters;
 
 /// Why the node cannot lead the quorum.
 #[derive(Debug, thiserror::Error)]
-pub enum QuorumLeadershipError {
+pub enum StandaloneQuorumTakeoverError {
     /// The quorum has other voters, which may have newer records.
     #[error(
         "its quorum has the voters {voters:?}, but a standalone node ({node}) must be the only voter: \
@@ -40,12 +40,12 @@ pub fn begin_epoch(
     last_epoch: LeaderEpoch,
     kraft: &KraftVersionAndVoters,
     node: BrokerId,
-) -> Result<(LeaderEpoch, Vec<u8>), QuorumLeadershipError> {
-    let former = QuorumState::read(directory)?;
+) -> Result<(LeaderEpoch, Vec<u8>), StandaloneQuorumTakeoverError> {
+    let former = QuorumStateFileContents::read(directory)?;
     check_voters(node, former.as_ref(), kraft)?;
     let seen = former.map_or(LeaderEpoch(0), |state| state.leader_epoch);
     let epoch = LeaderEpoch(seen.max(last_epoch).0 + 1);
-    let state = QuorumState {
+    let state = QuorumStateFileContents {
         version: u8::from(kraft.level > 0),
         leader: Some(node),
         leader_epoch: epoch,
@@ -64,7 +64,7 @@ pub fn begin_epoch(
 pub fn start_records(
     image: &MetadataImage,
     log_end: Offset,
-    mut registration: NodeRegistration,
+    mut registration: StandaloneBrokerRegistration,
     credentials: Vec<MetadataRecord>,
 ) -> Vec<MetadataRecord> {
     let mut records = standalone_bootstrap::first_records(image);
@@ -77,18 +77,18 @@ pub fn start_records(
     }
     let epoch = BrokerEpoch(log_end.0 + records.len() as i64);
     registration.epoch = epoch;
-    let ready = standalone_bootstrap::advance(registration.id, epoch, NodeLifecycleStage::Ready);
+    let ready = standalone_bootstrap::advance(registration.id, epoch, RegisteredBrokerState::Ready);
     records.extend([standalone_bootstrap::register(&registration), ready]);
     records
 }
 
 fn check_voters(
     node: BrokerId,
-    state: Option<&QuorumState>,
+    state: Option<&QuorumStateFileContents>,
     kraft: &KraftVersionAndVoters,
-) -> Result<(), QuorumLeadershipError> {
+) -> Result<(), StandaloneQuorumTakeoverError> {
     let in_log = kraft.voters.as_deref().map(|body| {
-        let voters = VotersRecord::decode(&mut Decoder::new(body), 0);
+        let voters = VotersRecord::decode(&mut WireDecoder::new(body), 0);
         voters.map_or(Vec::new(), |v| {
             v.voters.iter().map(|v| v.voter_id).collect()
         })
@@ -98,7 +98,7 @@ fn check_voters(
     if voters.is_empty() || voters == [node.0] {
         return Ok(());
     }
-    Err(QuorumLeadershipError::OtherVoters {
+    Err(StandaloneQuorumTakeoverError::OtherVoters {
         voters,
         node: node.0,
     })

@@ -2,16 +2,16 @@
 
 use std::ops::ControlFlow;
 
-use controller::image::{ImageReplayError, MetadataLoader};
+use controller::image::{MetadataRecordReplayError, TransactionalMetadataImageReplayer};
 use controller::{MetadataImage, record_codec};
 use engine::log::Log;
 use engine::metadata_log_files::snapshot;
-use engine::metadata_log_files::snapshot::SnapshotId;
+use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::batch::control::ControlRecordType;
 use protocol::batch::{BatchError, BatchView};
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::KRaftVersionRecord;
-use protocol::wire::Decoder;
+use protocol::wire::WireDecoder;
 
 use crate::clock;
 
@@ -33,7 +33,7 @@ pub enum MetadataReplayError {
     #[error("the record at offset {offset} does not apply: {source}")]
     Apply {
         offset: Offset,
-        source: ImageReplayError,
+        source: MetadataRecordReplayError,
     },
 }
 
@@ -47,7 +47,7 @@ pub struct KraftVersionAndVoters {
 
 /// The result of a replay.
 pub struct ReplayedMetadata {
-    pub loader: MetadataLoader,
+    pub loader: TransactionalMetadataImageReplayer,
     pub kraft: KraftVersionAndVoters,
     /// The epoch of the last record.
     pub last_epoch: LeaderEpoch,
@@ -61,7 +61,7 @@ pub struct ReplayedMetadata {
 /// of the snapshot.
 pub fn replay(cluster_id: &str, log: &mut Log) -> Result<ReplayedMetadata, MetadataReplayError> {
     let mut replayed = ReplayedMetadata {
-        loader: MetadataLoader::new(MetadataImage::new(cluster_id)),
+        loader: TransactionalMetadataImageReplayer::new(MetadataImage::new(cluster_id)),
         kraft: KraftVersionAndVoters::default(),
         last_epoch: log.latest_epoch().unwrap_or(LeaderEpoch(0)),
         last_timestamp: TimestampMs(0),
@@ -86,7 +86,7 @@ impl ReplayedMetadata {
     fn read_snapshot(
         &mut self,
         log: &mut Log,
-        id: SnapshotId,
+        id: MetadataSnapshotId,
     ) -> Result<Offset, MetadataReplayError> {
         let (mut failed, mut complete) = (Ok(()), false);
         snapshot::read(log.directory(), id, &mut |batch| {
@@ -140,7 +140,7 @@ impl ReplayedMetadata {
     fn control(&mut self, kind: Option<ControlRecordType>, value: &[u8]) {
         match kind {
             Some(ControlRecordType::KraftVersion) => {
-                if let Ok(version) = KRaftVersionRecord::decode(&mut Decoder::new(value), 0) {
+                if let Ok(version) = KRaftVersionRecord::decode(&mut WireDecoder::new(value), 0) {
                     self.kraft.level = version.kraft_version;
                     self.loader.set_kraft_version(version.kraft_version);
                 }

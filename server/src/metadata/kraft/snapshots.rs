@@ -9,11 +9,11 @@ use std::time::Instant;
 
 use controller::MetadataImage;
 use engine::metadata_log_files::snapshot;
-use engine::metadata_log_files::snapshot::SnapshotId;
+use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::SnapshotHeaderRecord;
-use protocol::wire::Decoder;
-use ring::{Disk, DiskCallKind};
+use protocol::wire::WireDecoder;
+use ring::{DiskCallKind, FileSystemHandle};
 
 use crate::clock;
 use crate::config::metadata_log::MetadataLogSettings;
@@ -21,9 +21,9 @@ use crate::metadata::kraft::batches;
 use crate::metadata::kraft::replay::{KraftVersionAndVoters, ReplayedMetadata};
 
 /// The state of the snapshots beside the metadata log.
-pub struct SnapshotGenerator {
+pub struct MetadataSnapshotGenerator {
     /// The file system of the metadata log.
-    pub disk: Disk,
+    pub disk: FileSystemHandle,
     directory: PathBuf,
     settings: MetadataLogSettings,
     kraft: KraftVersionAndVoters,
@@ -32,7 +32,7 @@ pub struct SnapshotGenerator {
     last_timestamp: Cell<TimestampMs>,
 }
 
-impl SnapshotGenerator {
+impl MetadataSnapshotGenerator {
     /// Continues after a replay. Blocking.
     pub fn new(
         directory: &Path,
@@ -40,7 +40,7 @@ impl SnapshotGenerator {
         replayed: &ReplayedMetadata,
     ) -> Self {
         Self {
-            disk: Disk::holding(directory),
+            disk: FileSystemHandle::holding(directory),
             directory: directory.to_owned(),
             settings,
             kraft: replayed.kraft.clone(),
@@ -74,7 +74,7 @@ impl SnapshotGenerator {
     ) -> Option<Offset> {
         self.bytes_since.set(0);
         self.taken_at.set(Instant::now());
-        let id = SnapshotId { epoch, offset: end };
+        let id = MetadataSnapshotId { epoch, offset: end };
         let (directory, kraft, image) = (self.directory.clone(), self.kraft.clone(), image.clone());
         let (timestamp, settings) = (self.last_timestamp.get(), self.settings.clone());
         let taken = self.disk.offload(DiskCallKind::Change, move || {
@@ -104,7 +104,7 @@ fn remove_old(
     directory: &Path,
     settings: &MetadataLogSettings,
     log_bytes: u64,
-) -> std::io::Result<Option<SnapshotId>> {
+) -> std::io::Result<Option<MetadataSnapshotId>> {
     let all = snapshot::list(directory)?;
     let mut bytes = log_bytes;
     for id in &all {
@@ -131,13 +131,13 @@ fn remove_old(
 }
 
 /// The timestamp of the last record in a snapshot, from its header.
-fn last_timestamp(directory: &Path, id: SnapshotId) -> std::io::Result<TimestampMs> {
+fn last_timestamp(directory: &Path, id: MetadataSnapshotId) -> std::io::Result<TimestampMs> {
     let mut found = TimestampMs(0);
     snapshot::read(directory, id, &mut |batch| {
         let first = batch.records().ok().and_then(|mut records| records.next());
         if let Some(Ok(record)) = first {
             let value = record.value.unwrap_or_default();
-            if let Ok(header) = SnapshotHeaderRecord::decode(&mut Decoder::new(value), 0) {
+            if let Ok(header) = SnapshotHeaderRecord::decode(&mut WireDecoder::new(value), 0) {
                 found = TimestampMs(header.last_contained_log_timestamp);
             }
         }

@@ -3,7 +3,7 @@
 use engine::{AbortedTransaction, LogSlice};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
-use replication::EpochEnd;
+use replication::LeaderEpochAndEndOffset;
 
 /// The result of reading a partition.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub struct LogReadResult {
     pub upper_bound: Offset,
     /// The largest epoch that the client's log shares with the leader's, and its end offset, if the
     /// logs diverge.
-    pub diverging: Option<EpochEnd>,
+    pub diverging: Option<LeaderEpochAndEndOffset>,
     /// The follower to read from instead.
     pub nearer_replica: Option<BrokerId>,
     /// With read_committed, the aborted transactions whose records the client has to skip.

@@ -5,9 +5,11 @@ use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, Fet
 use protocol::wire::Records;
 
 use super::*;
-use crate::inter_broker::broker_connection::{BrokerConnection as Link, PendingResponse};
+use crate::inter_broker::broker_connection::{
+    BrokerConnection as Link, PendingInterBrokerResponse,
+};
 use crate::inter_broker::endpoint::endpoint_of;
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
+use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
 
 const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",
@@ -44,7 +46,7 @@ enum ConsumerFetchResult {
 
 /// A fetch that was sent.
 struct InFlightFetch {
-    asked: PendingResponse,
+    asked: PendingInterBrokerResponse,
     _link: Link,
 }
 
@@ -243,7 +245,7 @@ fn a_consumer_that_waits_at_a_follower_gets_records_and_hears_of_elections() {
             ..CONSUMER
         };
         let begin_wait = async |offset| {
-            let waits = pair.two.shard.service::<FetchWakeups>();
+            let waits = pair.two.shard.service::<DelayedFetchWakeupRegistry>();
             let fetch = pair.two.send_request(waiting, offset).await;
             until(|| waits.count() == 1).await;
             fetch

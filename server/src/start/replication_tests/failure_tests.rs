@@ -5,10 +5,10 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use super::*;
-use crate::log_dir_moves::{LogDirMoves, RequestedLogDir, StartLogDirMoves};
+use crate::log_dir_moves::{LogDirMoves, LogDirMovesShardRequest, RequestedLogDirMove};
 use crate::partition::OpenPartitionArgs;
 
-const SECOND: PartitionKey = PartitionKey {
+const SECOND: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
     topic_id: TOPIC,
     partition: PartitionIndex(1),
 };
@@ -113,9 +113,9 @@ fn a_log_that_is_truncated_while_it_moves_has_the_leaders_records() {
         let from = pair.one.log_directory();
         let ids = shard.node.directories.ids();
         let to = ids.into_iter().find(|id| *id != from).unwrap();
-        let moves = vec![RequestedLogDir { key: KEY, to }];
+        let moves = vec![RequestedLogDirMove { key: KEY, to }];
         let begun = shard
-            .send_request(METADATA_SHARD, StartLogDirMoves { moves })
+            .send_request(METADATA_SHARD, LogDirMovesShardRequest { moves })
             .await;
         assert_eq!(begun, [ErrorCode::None]);
         // The copy has the records that the next leader does not have.

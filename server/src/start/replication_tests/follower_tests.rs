@@ -113,7 +113,7 @@ fn a_followers_session_reads_what_has_changed() {
         // A second session of the follower. Returns the size of the records, if the partition is in the
         // response.
         let fetch = async |attempt, from: Option<i64>| {
-            let part = |fetch_offset| PartitionToRead {
+            let part = |fetch_offset| PartitionToFetch {
                 key: KEY,
                 fetch_offset: Offset(fetch_offset),
                 current_leader_epoch: LeaderEpoch(1),
@@ -122,7 +122,7 @@ fn a_followers_session_reads_what_has_changed() {
                 max_bytes: 1 << 20,
             };
             let shard_request = FollowerFetchShardRequest {
-                session: FollowerSessionKey {
+                session: FollowerFetchSessionKey {
                     connection_shard: METADATA_SHARD,
                     number: u64::MAX,
                 },
@@ -143,19 +143,19 @@ fn a_followers_session_reads_what_has_changed() {
             received.reads.first().map(|it| it.read.bytes())
         };
         assert_eq!(
-            fetch(FetchAttempt::First, Some(0)).await,
+            fetch(FirstOrRepeatedFetchRead::First, Some(0)).await,
             Some(0),
             "it is new"
         );
-        assert_eq!(fetch(FetchAttempt::First, None).await, None);
+        assert_eq!(fetch(FirstOrRepeatedFetchRead::First, None).await, None);
         assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
-        let size = fetch(FetchAttempt::Repeated, None).await;
+        let size = fetch(FirstOrRepeatedFetchRead::Repeated, None).await;
         assert!(size > Some(0));
         assert_eq!(
-            fetch(FetchAttempt::First, None).await,
+            fetch(FirstOrRepeatedFetchRead::First, None).await,
             size,
             "it was not stored"
         );
-        assert_eq!(fetch(FetchAttempt::First, Some(1)).await, None);
+        assert_eq!(fetch(FirstOrRepeatedFetchRead::First, Some(1)).await, None);
     });
 }

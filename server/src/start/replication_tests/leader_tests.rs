@@ -5,16 +5,16 @@ use protocol::ids::TimestampMs;
 
 use super::*;
 use crate::shard_requests::fetch_records::{
-    ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
-    FirstBatchLimit, LogReadResult, PartitionToRead,
+    ClientSupportedRecordFormats, FetchIsolation, FetchShardRequest, FetchingReplica,
+    FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
 };
-use crate::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
-use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
+use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 
 impl TestNode {
     async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {
         let shard_request = ListOffsetsShardRequest {
-            partitions: vec![OffsetLookupPartition {
+            partitions: vec![ListOffsetsPartitionQuery {
                 key: KEY,
                 current_leader_epoch: LeaderEpoch::NONE,
                 query,
@@ -32,7 +32,7 @@ impl TestNode {
             broker_epoch: BrokerEpoch::NONE,
         });
         let shard_request = FetchShardRequest {
-            partitions: vec![PartitionToRead {
+            partitions: vec![PartitionToFetch {
                 key: KEY,
                 fetch_offset: Offset(offset),
                 current_leader_epoch: LeaderEpoch(epoch),
@@ -45,14 +45,14 @@ impl TestNode {
                 None => FetchIsolation::ReadUncommitted,
             },
             follower,
-            replicas: ReadableReplicas::Leader,
-            attempt: FetchAttempt::First,
-            supports: ClientRecordFormats {
+            replicas: ReplicasAllowedToServeFetch::Leader,
+            attempt: FirstOrRepeatedFetchRead::First,
+            supports: ClientSupportedRecordFormats {
                 batches: true,
                 zstd: true,
             },
             max_bytes: 1 << 20,
-            first_batch: FirstBatchLimit::Whole,
+            first_batch: OversizedFirstBatchPolicy::Whole,
             watch: None,
         };
         let responses = self.shard.send_request(METADATA_SHARD, shard_request);

@@ -8,7 +8,7 @@ use super::*;
 impl TestController {
     /// Notes the version of a follower's request. A fetch is always out of range, so that the follower requests
     /// the range.
-    pub(super) fn respond_to_follower(&self, api: ApiKey, version: i16, encoder: &mut Encoder) {
+    pub(super) fn respond_to_follower(&self, api: ApiKey, version: i16, encoder: &mut WireEncoder) {
         self.asked.borrow_mut().insert(api.code(), version);
         let encoded = match api {
             ApiKey::Fetch => {

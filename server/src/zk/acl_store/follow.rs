@@ -9,14 +9,14 @@ use std::convert::Infallible;
 use std::rc::Rc;
 
 use controller::acls::{PatternType, ResourcePattern, ResourceType};
-use controller::zookeeper::{AclChangeNotification, Znode, ZnodeContent};
+use controller::zookeeper::{AclChangeNotification, ZnodeContent, ZnodePath};
 
 use super::ZkAclStore;
 use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 use crate::zk::PAUSE_AFTER_ERROR;
-use crate::zk::notifications::NotificationList;
+use crate::zk::notifications::ZkChangeNotificationList;
 use crate::zk::zookeeper::ZkResult;
 
 /// Follows the ACLs until the node stops, if it has an authorizer.
@@ -56,13 +56,13 @@ impl ZkAclStore {
     ) -> ZkResult<Infallible> {
         let kind = AclChangeNotification::kind(pattern_type);
         self.zookeeper
-            .create_parents(&Znode::Notification(kind, 0))
+            .create_parents(&ZnodePath::Notification(kind, 0))
             .await?;
         self.seen.borrow_mut().remove(&pattern_type);
         loop {
             let watched = self
                 .zookeeper
-                .watch_notifications(&Znode::Notifications(kind));
+                .watch_notifications(&ZnodePath::Notifications(kind));
             let (notifications, changed) = watched.await?;
             self.catch_up(pattern_type, &notifications).await?;
             publish().await;
@@ -76,7 +76,7 @@ impl ZkAclStore {
     /// Reads what was changed before this call.
     pub async fn catch_up_with_all(&self) -> ZkResult<()> {
         for &pattern_type in PatternType::VALUES {
-            let parent = Znode::Notifications(AclChangeNotification::kind(pattern_type));
+            let parent = ZnodePath::Notifications(AclChangeNotification::kind(pattern_type));
             let notifications = self.zookeeper.notifications(&parent).await?;
             self.catch_up(pattern_type, &notifications).await?;
         }
@@ -87,7 +87,7 @@ impl ZkAclStore {
     async fn catch_up(
         &self,
         pattern_type: PatternType,
-        notifications: &NotificationList,
+        notifications: &ZkChangeNotificationList,
     ) -> ZkResult<()> {
         let _lock = self.lock.lock().await;
         let seen = self.seen.borrow().get(&pattern_type).copied();
@@ -116,9 +116,9 @@ impl ZkAclStore {
     async fn all_patterns(&self, pattern_type: PatternType) -> ZkResult<BTreeSet<ResourcePattern>> {
         let mut patterns = BTreeSet::new();
         for &resource_type in ResourceType::VALUES {
-            let parent = Znode::AclPatterns(pattern_type, resource_type);
+            let parent = ZnodePath::AclPatterns(pattern_type, resource_type);
             for child in self.zookeeper.children(&parent).await? {
-                if let Znode::Acls(pattern) = child {
+                if let ZnodePath::Acls(pattern) = child {
                     patterns.insert(pattern);
                 }
             }

@@ -2,7 +2,7 @@
 
 use controller::MetadataImage;
 use controller::acls::{AccessControlEntry, AclFilter, AclOperation, AclPermissionType};
-use controller::zookeeper::NotificationKind;
+use controller::zookeeper::ZkNotificationKind;
 use ring::event::first_of;
 
 use super::*;
@@ -30,11 +30,14 @@ fn reading(user: &str, topic: &str) -> AclBinding {
 
 async fn change(
     store: &ZkAclStore,
-    action: AclAction,
+    action: AclCreateOrDelete,
     acls: impl IntoIterator<Item = AclBinding>,
 ) -> RejectedPatterns {
     let bindings = acls.into_iter().map(Arc::new).collect();
-    store.change(&AclChange { action, bindings }).await.unwrap()
+    store
+        .change(&AclCreateOrDeleteBatch { action, bindings })
+        .await
+        .unwrap()
 }
 
 fn known(store: &ZkAclStore) -> Vec<AclBinding> {
@@ -44,7 +47,7 @@ fn known(store: &ZkAclStore) -> Vec<AclBinding> {
 
 /// Writes a znode without a notification.
 async fn write_silently(zookeeper: &InMemoryZooKeeper, topic: &str, data: Vec<u8>) {
-    let step = ZkWriteOp::put(Znode::Acls(reading("", topic).pattern), data, None);
+    let step = ZkWriteOp::put(ZnodePath::Acls(reading("", topic).pattern), data, None);
     zookeeper.write(vec![step]).await.unwrap();
 }
 
@@ -66,17 +69,17 @@ fn with_two_brokers(test: impl AsyncFnOnce(&InMemoryZooKeeper, &ZkAclStore, &ZkA
 fn a_change_keeps_what_another_broker_wrote_and_leaves_no_empty_znode() {
     with_two_brokers(async |zookeeper, first, second| {
         let both = [reading("a", "t"), reading("b", "t")];
-        change(first, AclAction::Create, [both[0].clone()]).await;
-        change(second, AclAction::Create, [both[1].clone()]).await;
+        change(first, AclCreateOrDelete::Create, [both[0].clone()]).await;
+        change(second, AclCreateOrDelete::Create, [both[1].clone()]).await;
         assert_eq!(known(second), both);
         let written = zookeeper.contents();
-        change(first, AclAction::Create, [both[1].clone()]).await;
+        change(first, AclCreateOrDelete::Create, [both[1].clone()]).await;
         assert_eq!(zookeeper.contents(), written);
         assert_eq!(
             written["/kafka-acl-changes/acl_changes_0000000001"],
             "TOPIC:t"
         );
-        change(first, AclAction::Delete, both).await;
+        change(first, AclCreateOrDelete::Delete, both).await;
         assert!(!zookeeper.contents().contains_key("/kafka-acl/Topic/t"));
         second.refresh(BTreeSet::new()).await.unwrap();
         assert_eq!((known(first), known(second)), (vec![], vec![]));
@@ -87,7 +90,7 @@ fn a_change_keeps_what_another_broker_wrote_and_leaves_no_empty_znode() {
 fn a_write_whose_response_is_lost_succeeds_with_one_notification() {
     with_two_brokers(async |zookeeper, first, _| {
         zookeeper.lose_next_response();
-        let rejected = change(first, AclAction::Create, [reading("a", "t-")]).await;
+        let rejected = change(first, AclCreateOrDelete::Create, [reading("a", "t-")]).await;
         assert_eq!(rejected, RejectedPatterns::new());
         assert_eq!(known(first), [reading("a", "t-")]);
         assert_eq!(zookeeper.contents().len(), 2);
@@ -99,7 +102,7 @@ fn a_follower_reads_changes_and_deletes_old_notifications() {
     with_two_brokers(async |zookeeper, first, second| {
         let acls: BTreeSet<_> = (0..600).map(|n| reading("a", &format!("{n}-"))).collect();
         let changing = async {
-            change(first, AclAction::Create, acls.clone()).await;
+            change(first, AclCreateOrDelete::Create, acls.clone()).await;
             // Znodes in memory were created in 1970.
             while zookeeper.contents().len() > acls.len() {
                 ring::yield_now().await;
@@ -122,8 +125,8 @@ fn everything_is_read_where_a_notification_may_have_been_missed() {
         assert_eq!(known(first), [reading("a", "t")]);
 
         let steps = vec![
-            ZkWriteOp::Delete(Znode::Acls(reading("", "t").pattern)),
-            ZkWriteOp::Notify(NotificationKind::LiteralAclChanges, b"damaged".to_vec()),
+            ZkWriteOp::Delete(ZnodePath::Acls(reading("", "t").pattern)),
+            ZkWriteOp::Notify(ZkNotificationKind::LiteralAclChanges, b"damaged".to_vec()),
         ];
         zookeeper.write(steps).await.unwrap();
         first.catch_up_with_all().await.unwrap();
@@ -140,13 +143,13 @@ fn everything_is_read_where_a_notification_may_have_been_missed() {
 fn a_damaged_znode_denies_everything_until_it_is_removed() {
     with_two_brokers(async |zookeeper, first, _| {
         write_silently(zookeeper, "t", b"{".to_vec()).await;
-        let rejected = change(first, AclAction::Create, [reading("a", "t")]).await;
+        let rejected = change(first, AclCreateOrDelete::Create, [reading("a", "t")]).await;
         assert_eq!(rejected.len(), 1);
         assert_eq!(zookeeper.contents()["/kafka-acl/Topic/t"], "{");
         let entries = known(first).into_iter().map(|it| it.entry).collect();
         assert_eq!(ResourceAcls(entries), ResourceAcls::denying_all());
-        change(first, AclAction::Delete, known(first)).await;
-        change(first, AclAction::Create, [reading("a", "t")]).await;
+        change(first, AclCreateOrDelete::Delete, known(first)).await;
+        change(first, AclCreateOrDelete::Create, [reading("a", "t")]).await;
         assert_eq!(known(first), [reading("a", "t")]);
     });
 }
@@ -158,7 +161,7 @@ fn writes_are_split_and_only_a_pattern_that_is_too_large_is_rejected() {
         let of_topics = [("a", 20), ("b", 40), ("c", 20)].into_iter();
         let acls = of_topics.flat_map(|(topic, count)| (0..count).map(move |n| (n, topic)));
         let acls = acls.map(|(n, topic)| reading(&user(n), topic));
-        let rejected = change(first, AclAction::Create, acls).await;
+        let rejected = change(first, AclCreateOrDelete::Create, acls).await;
         assert!(rejected.keys().map(|it| &it.name).eq(["b"]));
         assert_eq!((known(first).len(), zookeeper.largest_write()), (40, 2));
     });
@@ -168,12 +171,13 @@ fn writes_are_split_and_only_a_pattern_that_is_too_large_is_rejected() {
 fn everything_is_read_if_a_notification_was_deleted_before_it_was_listed() {
     with_two_brokers(async |zookeeper, first, second| {
         let delete = async |number| {
-            let notification = Znode::Notification(NotificationKind::LiteralAclChanges, number);
+            let notification =
+                ZnodePath::Notification(ZkNotificationKind::LiteralAclChanges, number);
             let steps = vec![ZkWriteOp::Delete(notification)];
             zookeeper.write(steps).await.unwrap();
         };
         let acls = ["a", "b", "c", "d"].map(|topic| reading("a", topic));
-        change(first, AclAction::Create, acls[..3].to_vec()).await;
+        change(first, AclCreateOrDelete::Create, acls[..3].to_vec()).await;
         delete(1).await;
         second.catch_up_with_all().await.unwrap();
         assert_eq!(known(second), acls[..3]);
@@ -184,12 +188,12 @@ fn everything_is_read_if_a_notification_was_deleted_before_it_was_listed() {
         second.catch_up_with_all().await.unwrap();
         let data = ResourceAcls([reading("a", "").entry].into()).to_bytes();
         write_silently(zookeeper, "unread", data).await;
-        change(first, AclAction::Create, acls[3..].to_vec()).await;
+        change(first, AclCreateOrDelete::Create, acls[3..].to_vec()).await;
         second.catch_up_with_all().await.unwrap();
         assert_eq!(known(second), acls);
 
         // No later notification shows that the last one is gone.
-        change(first, AclAction::Delete, acls[..1].to_vec()).await;
+        change(first, AclCreateOrDelete::Delete, acls[..1].to_vec()).await;
         delete(4).await;
         second.catch_up_with_all().await.unwrap();
         assert_eq!(known(second)[..3], acls[1..]);

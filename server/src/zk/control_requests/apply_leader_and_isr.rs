@@ -8,20 +8,21 @@ use std::time::Duration;
 
 use controller::image::{self, MetadataImage};
 use controller::zk_broker::{
-    AssignedPartition, AssignedTopic, assigned_records, substitute_id, wire_topic_id,
+    ReceivedLeaderAndIsrPartition, ReceivedLeaderAndIsrTopic, assigned_records, substitute_id,
+    wire_topic_id,
 };
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
-use replication::control_request::{LeaderAndIsrEffect, RoleAssignment};
+use replication::control_request::{LeaderAndIsrRoleAssignment, LeaderAndIsrRoleDecision};
 use ring::timer::timeout;
 
 use super::{ControlRequestQueue, replica};
 use crate::directories::disk_stalls::STALL;
 use crate::logging::repeated;
 use crate::node::metadata_mode::ZkBrokerStatus;
-use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Partition, PartitionKey};
+use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
@@ -32,7 +33,7 @@ impl ControlRequestQueue {
     pub(super) async fn assign(
         &self,
         shard: &Rc<Shard>,
-        topics: &Arc<[AssignedTopic]>,
+        topics: &Arc<[ReceivedLeaderAndIsrTopic]>,
     ) -> Vec<ErrorCode> {
         self.topics.load(shard).await;
         self.read_settings(&self.image.newest(), topics).await;
@@ -43,12 +44,12 @@ impl ControlRequestQueue {
         for (at_topic, topic) in topics.iter().enumerate() {
             let topic_id = self.id_for(shard, &image, topic).await;
             for (at, assigned) in topic.partitions.iter().enumerate() {
-                let key = PartitionKey {
+                let key = TopicIdAndPartitionIndex {
                     topic_id,
                     partition: assigned.index,
                 };
                 keys.push((&topic.name, key));
-                let role = AssignedPartitionPosition { at_topic, at, key };
+                let role = PartitionIndexInLeaderAndIsr { at_topic, at, key };
                 match seen.insert(key) {
                     true => scatter.add(shard.owner(&key), role),
                     // The same epoch again.
@@ -56,7 +57,7 @@ impl ControlRequestQueue {
                 }
             }
         }
-        let shard_request = |roles| ApplyPartitionRoles {
+        let shard_request = |roles| ApplyLeaderAndIsrShardRequest {
             topics: topics.clone(),
             image: image.clone(),
             roles,
@@ -90,7 +91,7 @@ impl ControlRequestQueue {
         &self,
         shard: &Rc<Shard>,
         image: &MetadataImage,
-        topic: &AssignedTopic,
+        topic: &ReceivedLeaderAndIsrTopic,
     ) -> Uuid {
         let own = self.topics.id_of(&topic.name);
         match (own, topic.id) {
@@ -115,30 +116,31 @@ impl ControlRequestQueue {
 }
 
 /// Requests a shard to take roles for its partitions. Returns an error code for each, in order.
-struct ApplyPartitionRoles {
-    topics: Arc<[AssignedTopic]>,
+struct ApplyLeaderAndIsrShardRequest {
+    topics: Arc<[ReceivedLeaderAndIsrTopic]>,
     image: Arc<MetadataImage>,
-    roles: Vec<AssignedPartitionPosition>,
+    roles: Vec<PartitionIndexInLeaderAndIsr>,
 }
 
 /// A partition in the request: the place of its topic, and its place there.
-struct AssignedPartitionPosition {
+struct PartitionIndexInLeaderAndIsr {
     at_topic: usize,
     at: usize,
-    key: PartitionKey,
+    key: TopicIdAndPartitionIndex,
 }
 
-impl ShardRequest for ApplyPartitionRoles {
+impl ShardRequest for ApplyLeaderAndIsrShardRequest {
     type Response = Vec<ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
-        let gather = ResultCollector::new(self.roles.len(), |results| done.put(results));
+        let gather =
+            PerPartitionResultCollector::new(self.roles.len(), |results| done.put(results));
         let shard = shard.clone();
         ring::spawn(async move {
             for (slot, role) in self.roles.iter().enumerate() {
                 let topic = &self.topics[role.at_topic];
                 let assigned = &topic.partitions[role.at];
-                let assignment = RoleAssignment {
+                let assignment = LeaderAndIsrRoleAssignment {
                     topic_id: topic.id,
                     epoch: assigned.state.leader_epoch,
                     is_replica: assigned.state.replicas.contains(&shard.node.broker_id),
@@ -151,8 +153,8 @@ impl ShardRequest for ApplyPartitionRoles {
                         }
                         Err(error)
                     }
-                    Ok(LeaderAndIsrEffect::None) => Ok(()),
-                    Ok(LeaderAndIsrEffect::Role) => match shard.partition(&role.key) {
+                    Ok(LeaderAndIsrRoleDecision::None) => Ok(()),
+                    Ok(LeaderAndIsrRoleDecision::Role) => match shard.partition(&role.key) {
                         Some(partition) if is_stale(&shard, &partition, &assigned.state) => {
                             delete_stale(&shard, &partition).await;
                             self.create(&shard, role, NewReplica).await
@@ -177,13 +179,13 @@ impl ShardRequest for ApplyPartitionRoles {
     }
 }
 
-impl ApplyPartitionRoles {
+impl ApplyLeaderAndIsrShardRequest {
     /// Creates the log of a partition and opens it in its role. If that fails, it is retried, and the
     /// controller regards the replica as offline.
     async fn create(
         &self,
         shard: &Rc<Shard>,
-        role: &AssignedPartitionPosition,
+        role: &PartitionIndexInLeaderAndIsr,
         absence: fn(Uuid) -> MissingLogReason,
     ) -> Result<(), ErrorCode> {
         let _lock = shard.log_creation.lock().await;
@@ -304,7 +306,11 @@ async fn delete_stale(shard: &Rc<Shard>, partition: &Partition) {
     }
 }
 
-fn report_other_id(topic: &AssignedTopic, assigned: &AssignedPartition, key: &PartitionKey) {
+fn report_other_id(
+    topic: &ReceivedLeaderAndIsrTopic,
+    assigned: &ReceivedLeaderAndIsrPartition,
+    key: &TopicIdAndPartitionIndex,
+) {
     tracing::error!(
         partition = %TopicPartition::new(&topic.name, assigned.index),
         own_id = %key.topic_id,

@@ -8,7 +8,7 @@ use controller::zk_broker::PartitionToStop;
 use protocol::error::ErrorCode;
 
 use super::{ControlRequestQueue, replica};
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -48,7 +48,7 @@ impl ControlRequestQueue {
 struct StopPartitionsShardRequest {
     partitions: Arc<[PartitionToStop]>,
     /// The places in the request, with the partitions there.
-    stopped: Vec<(usize, PartitionKey)>,
+    stopped: Vec<(usize, TopicIdAndPartitionIndex)>,
 }
 
 impl ShardRequest for StopPartitionsShardRequest {
@@ -71,7 +71,7 @@ impl ShardRequest for StopPartitionsShardRequest {
 async fn stop(
     shard: &Rc<Shard>,
     stopped: &PartitionToStop,
-    key: &PartitionKey,
+    key: &TopicIdAndPartitionIndex,
 ) -> Result<(), ErrorCode> {
     replica(shard, key).on_stop(stopped.epoch)?;
     if stopped.is_deleted {

@@ -10,7 +10,7 @@ use protocol::ids::{Offset, Uuid};
 
 use super::ControlRequestQueue;
 use crate::node::metadata_mode::unassigned_partition;
-use crate::partition::{OpenPartitionArgs, PartitionKey};
+use crate::partition::{OpenPartitionArgs, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -26,7 +26,7 @@ impl ControlRequestQueue {
             let release = TakeLogShardRequest(before);
             let released = shard.send_request(shard.owner(&before), release).await;
             self.topics.remove(topic, before.partition);
-            let key = PartitionKey { topic_id, ..before };
+            let key = TopicIdAndPartitionIndex { topic_id, ..before };
             if let Some((log, high_watermark)) = released {
                 let opened = ReopenWithTopicIdShardRequest {
                     topic: topic.clone(),
@@ -43,7 +43,7 @@ impl ControlRequestQueue {
 }
 
 /// Requests from a shard the log of a partition, and its high watermark.
-struct TakeLogShardRequest(PartitionKey);
+struct TakeLogShardRequest(TopicIdAndPartitionIndex);
 
 impl ShardRequest for TakeLogShardRequest {
     type Response = Option<(Log, Offset)>;
@@ -61,7 +61,7 @@ impl ShardRequest for TakeLogShardRequest {
 /// Opens a log under its new id.
 struct ReopenWithTopicIdShardRequest {
     topic: Arc<str>,
-    key: PartitionKey,
+    key: TopicIdAndPartitionIndex,
     log: Log,
     high_watermark: Offset,
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use controller::MetadataImage;
-use controller::zk_broker::AssignedTopic;
+use controller::zk_broker::ReceivedLeaderAndIsrTopic;
 use controller::zookeeper::ConfigEntity;
 use ring::timer::timeout;
 
@@ -17,7 +17,11 @@ const WITHIN: Duration = Duration::from_secs(1);
 impl ControlRequestQueue {
     /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not respond soon,
     /// they are read later (`zk/reregister_and_reload`).
-    pub(super) async fn read_settings(&self, image: &MetadataImage, topics: &[AssignedTopic]) {
+    pub(super) async fn read_settings(
+        &self,
+        image: &MetadataImage,
+        topics: &[ReceivedLeaderAndIsrTopic],
+    ) {
         let new = topics.iter().filter(|topic| {
             let known = image.topic(&topic.name);
             known.is_none_or(|known| topic.id.is_some_and(|id| id != known.id))

@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protocol::ids::LeaderEpoch;
-use replication::control_request::ReplicaLogState;
+use replication::control_request::ReplicaLogOnlineStatus;
 
 use super::{ControlRequestQueue, replica};
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -21,13 +21,13 @@ impl ControlRequestQueue {
     pub(super) async fn set_aside(&self, shard: &Rc<Shard>, topic: &Arc<str>) -> bool {
         let partitions = self.topics.partitions(topic);
         for key in &partitions {
-            let shard_request = IsUnassignedShardRequest(*key);
+            let shard_request = IsPartitionUnassignedShardRequest(*key);
             if !shard.send_request(shard.owner(key), shard_request).await {
                 return false;
             }
         }
         for key in partitions {
-            let shard_request = MarkStrayShardRequest(key);
+            let shard_request = MarkLogStrayShardRequest(key);
             shard.send_request(shard.owner(&key), shard_request).await;
             self.topics.remove(topic, key.partition);
         }
@@ -36,21 +36,21 @@ impl ControlRequestQueue {
 }
 
 /// Checks on a shard whether a partition can be used and has had no role since the node started.
-struct IsUnassignedShardRequest(PartitionKey);
+struct IsPartitionUnassignedShardRequest(TopicIdAndPartitionIndex);
 
-impl ShardRequest for IsUnassignedShardRequest {
+impl ShardRequest for IsPartitionUnassignedShardRequest {
     type Response = bool;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<bool>) {
         let log = replica(shard, &self.0).log;
-        done.put(log == ReplicaLogState::Online(LeaderEpoch::NONE));
+        done.put(log == ReplicaLogOnlineStatus::Online(LeaderEpoch::NONE));
     }
 }
 
 /// Requests a shard to close the log of a partition and to rename it.
-struct MarkStrayShardRequest(PartitionKey);
+struct MarkLogStrayShardRequest(TopicIdAndPartitionIndex);
 
-impl ShardRequest for MarkStrayShardRequest {
+impl ShardRequest for MarkLogStrayShardRequest {
     type Response = ();
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
@@ -63,7 +63,7 @@ impl ShardRequest for MarkStrayShardRequest {
     }
 }
 
-async fn set_aside(shard: &Rc<Shard>, key: &PartitionKey) {
+async fn set_aside(shard: &Rc<Shard>, key: &TopicIdAndPartitionIndex) {
     let Some((log, _)) = shard.close_partition(key).await else {
         return;
     };

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use controller::zk_broker::{assigned_records, assigned_topics, stopped_partitions};
-use controller::zookeeper::{ConfigEntity, EntityConfigs, Znode, ZnodeContent};
+use controller::zookeeper::{ConfigEntity, EntityConfigs, ZnodeContent, ZnodePath};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
@@ -24,17 +24,17 @@ use protocol::messages::update_metadata::{
 
 use super::*;
 use crate::config::ServerConfig;
-use crate::directories::ZkDirectoryOpener;
+use crate::directories::ZkModeLogDirOpener;
 use crate::metadata::change::MetadataChangeQueue;
-use crate::node::Node;
+use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
 use crate::partition::{Acks, OpenPartitionArgs, Partition};
 use crate::shard::messaging::ShardOutbox;
-use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::ShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
-use crate::zk::metadata_store::ZooKeeperStore;
+use crate::zk::metadata_store::ZkMetadataStore;
 use crate::zk::unwritable_partitions;
 use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 use crate::zk::zookeeper::{ZkWriteOp, ZnodeCreateMode};
@@ -58,7 +58,7 @@ impl Recorder {
     }
 }
 
-impl RoleChangeHook for Recorder {
+impl ReplicaRoleChangeListener for Recorder {
     fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         Recorder::record(shard, "leads", partition);
     }
@@ -99,17 +99,22 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
     let settings = [("log.dirs", &*paths.join(",")), ("num.shards", "1")];
     let config = ServerConfig::local(settings).unwrap();
     let image = MetadataImage::new("cluster");
-    let mut opening = ZkDirectoryOpener::begin(&config, None).unwrap();
+    let mut opening = ZkModeLogDirOpener::begin(&config, None).unwrap();
     opening.lock().unwrap();
     let directories = opening.finish(image.cluster_id(), config.node_id).unwrap();
     let metadata_mode = MetadataMode::ZooKeeper(ZkBrokerStatus::new(REGISTERED));
-    let node = Arc::new(Node::new(config, metadata_mode, directories, &image));
+    let node = Arc::new(SharedNodeState::new(
+        config,
+        metadata_mode,
+        directories,
+        &image,
+    ));
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
         let live = Arc::new(LiveMetadataImage::new(image.clone()));
         let zookeeper = InMemoryZooKeeper::new();
         let shared = Arc::new(zookeeper.clone());
-        let store = ZooKeeperStore::new(shared.clone(), live.clone(), 1);
+        let store = ZkMetadataStore::new(shared.clone(), live.clone(), 1);
         let services = ShardServiceRegistry::default()
             .with(Some(MetadataChangeQueue::new(Box::new(store))))
             .with(Some(ControlRequestQueue::new(
@@ -121,7 +126,7 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
             )))
             .with(Observed::default());
         let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
-        let hooks: &[&dyn RoleChangeHook] = &[&Recorder];
+        let hooks: &[&dyn ReplicaRoleChangeListener] = &[&Recorder];
         let shard = Shard::new(ShardId(0), node, outbox, image.into(), services, hooks);
         test(Broker { shard, zookeeper }, log_dirs[0]).await;
     });
@@ -175,7 +180,7 @@ impl Broker {
     fn open_unassigned(&self, partition: i32) {
         let node = &self.shard.node;
         let settings = node.topic_settings(&self.shard.image(), "t");
-        let key = PartitionKey {
+        let key = TopicIdAndPartitionIndex {
             topic_id: TOPIC,
             partition: PartitionIndex(partition),
         };
@@ -252,7 +257,7 @@ impl Broker {
     }
 
     fn partition(&self, partition: i32) -> Option<Rc<Partition>> {
-        self.shard.partition(&PartitionKey {
+        self.shard.partition(&TopicIdAndPartitionIndex {
             topic_id: TOPIC,
             partition: PartitionIndex(partition),
         })
@@ -264,13 +269,13 @@ impl Broker {
     }
 }
 
-fn verifier(live: Arc<LiveMetadataImage>) -> Arc<ZkConnectionVerifier> {
-    let seen = controller::zk_broker::LastSeenZkState {
+fn verifier(live: Arc<LiveMetadataImage>) -> Arc<WrongOrStaleZkDetector> {
+    let seen = controller::zk_broker::LastSeenZkClusterAndCounter {
         cluster_id: "cluster".into(),
         broker: BrokerId(1),
         count: Default::default(),
     };
-    Arc::new(ZkConnectionVerifier::new(seen, live))
+    Arc::new(WrongOrStaleZkDetector::new(seen, live))
 }
 
 #[test]
@@ -420,7 +425,7 @@ fn settings_of_a_new_topic_hold_from_the_first_record_on() {
     with_broker(async |broker, _| {
         let settings = EntityConfigs(vec![("min.insync.replicas".into(), "2".into())]);
         let created = broker.zookeeper.write(vec![ZkWriteOp::Create {
-            znode: Znode::Config(ConfigEntity::Topic("t".into())),
+            znode: ZnodePath::Config(ConfigEntity::Topic("t".into())),
             data: settings.to_bytes(),
             lifetime: ZnodeCreateMode::Persistent,
         }]);

@@ -8,7 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zk_control::{BrokerControlRequests, ControllerEvent, LiveBroker, LogEndQuery};
+use controller::zk_control::{
+    BrokerControlRequests, ControllerEvent, LiveBroker, ReplicaLogEndOffsetsRequest,
+};
 use controller::zookeeper::ControllerEpoch;
 use protocol::api::ApiKey;
 use protocol::ids::{BrokerEpoch, BrokerId};
@@ -16,13 +18,13 @@ use protocol::messages::leader_and_isr::LeaderAndIsrResponse;
 use protocol::messages::list_offsets::ListOffsetsResponse;
 use protocol::messages::stop_replica::StopReplicaResponse;
 use protocol::messages::update_metadata::UpdateMetadataResponse;
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 use ring::event::{OneshotSender, oneshot};
 
 use super::broker_messages::{ControlRequestBuilder, list_log_ends, log_ends};
 use super::epoch_fence::{ControllerLoopError, ControllerLoopResult};
-use super::input::{ControllerInput, ControllerInputQueue};
-use super::scoped_task::ScopedTask;
+use super::input::{ControllerEventLoopInput, ControllerInputQueue};
+use super::scoped_task::CancelOnDropTaskHandle;
 use super::single_reader_queue::SingleReaderQueue;
 use crate::config::ServerConfig;
 use crate::inter_broker::backoff::RetryBackoff;
@@ -51,12 +53,12 @@ struct ControllerBrokerChannel {
     /// A broker may change its listeners while it runs.
     broker: Rc<RefCell<LiveBroker>>,
     queue: Rc<SingleReaderQueue<ControllerChannelItem>>,
-    _sending: ScopedTask,
+    _sending: CancelOnDropTaskHandle,
 }
 
 enum ControllerChannelItem {
     Requests(BrokerControlRequests),
-    LogEnds(LogEndQuery),
+    LogEnds(ReplicaLogEndOffsetsRequest),
     /// Signals that all earlier requests have a response.
     Mark(OneshotSender<()>),
 }
@@ -104,7 +106,7 @@ impl ControllerChannelManager {
         );
         let broker = Rc::new(RefCell::new(broker.clone()));
         let queue = SingleReaderQueue::new();
-        let mut sender = RequestSendTask {
+        let mut sender = ControllerRequestSendTask {
             config: self.config.clone(),
             listeners: self.listeners.clone(),
             epoch: self.epoch,
@@ -113,7 +115,7 @@ impl ControllerChannelManager {
             connection: None,
         };
         let of_task = queue.clone();
-        let sending = ScopedTask::spawn(async move {
+        let sending = CancelOnDropTaskHandle::spawn(async move {
             loop {
                 match of_task.pop().await {
                     ControllerChannelItem::Requests(requests) => sender.send(&requests).await,
@@ -136,7 +138,7 @@ impl ControllerChannelManager {
     }
 
     /// Requests log end offsets from a broker, after all earlier requests for it.
-    pub fn request_log_ends(&self, query: LogEndQuery) -> ControllerLoopResult<()> {
+    pub fn request_log_ends(&self, query: ReplicaLogEndOffsetsRequest) -> ControllerLoopResult<()> {
         let broker = (query.broker, query.broker_epoch);
         self.enqueue(broker, ControllerChannelItem::LogEnds(query))
     }
@@ -181,7 +183,7 @@ impl ControllerChannelManager {
 }
 
 /// The connection to one broker.
-struct RequestSendTask {
+struct ControllerRequestSendTask {
     config: Arc<ServerConfig>,
     listeners: Arc<ListenerSecurityRegistry>,
     epoch: ControllerEpoch,
@@ -190,7 +192,7 @@ struct RequestSendTask {
     connection: Option<BrokerConnection>,
 }
 
-impl RequestSendTask {
+impl ControllerRequestSendTask {
     async fn send(&mut self, requests: &BrokerControlRequests) {
         let config = self.config.clone();
         let versions = config.controller.versions;
@@ -247,7 +249,7 @@ impl RequestSendTask {
         }
     }
 
-    async fn request_log_ends(&mut self, query: LogEndQuery) {
+    async fn request_log_ends(&mut self, query: ReplicaLogEndOffsetsRequest) {
         let request = list_log_ends(&query);
         let version = self.config.replication.request_versions.list_offsets;
         let pending = self.send_request(
@@ -264,7 +266,7 @@ impl RequestSendTask {
     }
 
     fn report(&self, event: ControllerEvent) {
-        self.inbox.push(ControllerInput::Event(event));
+        self.inbox.push(ControllerEventLoopInput::Event(event));
     }
 
     /// Repeats a request until it gets a response. `decode` returns the error of the whole request and the
@@ -272,8 +274,8 @@ impl RequestSendTask {
     async fn send_request<T>(
         &mut self,
         (api, version): (ApiKey, i16),
-        encode: impl Fn(&mut Encoder, i16) -> Result<(), EncodeError>,
-        decode: impl Fn(&mut Decoder<'_>, i16) -> Result<(i16, T), DecodeError>,
+        encode: impl Fn(&mut WireEncoder, i16) -> Result<(), EncodeError>,
+        decode: impl Fn(&mut WireDecoder<'_>, i16) -> Result<(i16, T), DecodeError>,
     ) -> Option<T> {
         let broker = self.broker.borrow().id.0;
         let timeout = self.config.replication.controller_socket_timeout;

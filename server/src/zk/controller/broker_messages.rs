@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use controller::zk_control::{
-    BrokerControlRequests, ControlPartitionState, LeaderAndIsrEntry, LiveBroker, LogEndQuery,
-    ReplicaLogEnd, UpdateMetadataContent, ZkTopicPartition,
+    BrokerControlRequests, ControlRequestPartitionState, LeaderAndIsrEntry, LiveBroker,
+    ReplicaLogEnd, ReplicaLogEndOffsetsRequest, UpdateMetadataContent, ZkTopicPartition,
 };
 use controller::zookeeper::ControllerEpoch;
 use protocol::error::ErrorCode;
@@ -67,7 +67,7 @@ impl<'a> ControlRequestBuilder<'a> {
     }
 
     fn role(&self, role: &LeaderAndIsrEntry) -> LeaderAndIsrPartitionState<'a> {
-        let ControlPartitionState {
+        let ControlRequestPartitionState {
             partition,
             stored,
             assignment,
@@ -215,7 +215,7 @@ impl<'a> ControlRequestBuilder<'a> {
 }
 
 /// The request for the ends of a broker's logs.
-pub fn list_log_ends(query: &LogEndQuery) -> ListOffsetsRequest<'_> {
+pub fn list_log_ends(query: &ReplicaLogEndOffsetsRequest) -> ListOffsetsRequest<'_> {
     let topics = query.partitions.chunk_by(|a, b| a.0.topic == b.0.topic);
     let topics = topics.map(|of_topic| {
         let partitions = of_topic.iter().map(|(partition, _)| ListOffsetsPartition {
@@ -238,7 +238,7 @@ pub fn list_log_ends(query: &LogEndQuery) -> ListOffsetsRequest<'_> {
 /// The end of each log of the query; `None` where the broker has responded with an error. Kafka and
 /// earlier versions of chiplog return the current leader epoch, which no record has while there is no leader.
 pub fn log_ends(
-    query: &LogEndQuery,
+    query: &ReplicaLogEndOffsetsRequest,
     response: &ListOffsetsResponse<'_>,
 ) -> Vec<Option<ReplicaLogEnd>> {
     let mut ends = HashMap::new();
@@ -258,7 +258,7 @@ pub fn log_ends(
     found.collect()
 }
 
-fn published(info: &ControlPartitionState) -> UpdateMetadataPartitionState<'_> {
+fn published(info: &ControlRequestPartitionState) -> UpdateMetadataPartitionState<'_> {
     let state = &info.stored.state;
     UpdateMetadataPartitionState {
         partition_index: info.partition.index.0,

@@ -3,18 +3,21 @@
 //!
 //! Responses to these writes may be lost, so only what is read afterwards decides who has won.
 
-use controller::zookeeper::{ActiveController, ControllerEpoch, Znode, ZnodeContent, read};
+use controller::zookeeper::{
+    ControllerEpoch, ControllerZnodeContent, ZnodeContent, ZnodePath, read,
+};
 use protocol::ids::BrokerId;
 
-use super::epoch_fence::ControllerEpochFence;
+use super::epoch_fence::ControllerEpochCheckedZkWriter;
 use crate::clock;
 use crate::zk::zookeeper::{
-    RETRY_AFTER, VersionedZnode, ZkResult, ZkWriteOp, ZnodeCreateMode, ZooKeeper, ZooKeeperError,
+    RETRY_AFTER, VersionedZnode, ZkResult, ZkWriteOp, ZnodeCreateMode, ZooKeeperClient,
+    ZooKeeperError,
 };
 
 /// A broker that takes part in elections.
 pub struct ControllerCandidate<'a> {
-    zookeeper: &'a dyn ZooKeeper,
+    zookeeper: &'a dyn ZooKeeperClient,
     me: BrokerId,
     requests_max: usize,
     /// The transaction of the last election that it won.
@@ -24,7 +27,7 @@ pub struct ControllerCandidate<'a> {
 impl<'a> ControllerCandidate<'a> {
     /// The broker `me`, which is registered in this session or will be. As the controller it has up to
     /// `requests_max` reads under way.
-    pub fn new(zookeeper: &'a dyn ZooKeeper, me: BrokerId, requests_max: usize) -> Self {
+    pub fn new(zookeeper: &'a dyn ZooKeeperClient, me: BrokerId, requests_max: usize) -> Self {
         ControllerCandidate {
             zookeeper,
             me,
@@ -34,7 +37,7 @@ impl<'a> ControllerCandidate<'a> {
     }
 
     /// Resigns if this broker is the controller, and waits until it wins an election.
-    pub async fn win(&mut self) -> ControllerEpochFence<'a> {
+    pub async fn win(&mut self) -> ControllerEpochCheckedZkWriter<'a> {
         loop {
             match self.participate().await {
                 Ok(Some(fence)) => return fence,
@@ -53,7 +56,7 @@ impl<'a> ControllerCandidate<'a> {
     /// Waits until the znode of the last election that this broker won is gone.
     pub async fn deposed(&self) {
         loop {
-            match self.zookeeper.watch(&Znode::Controller).await {
+            match self.zookeeper.watch(&ZnodePath::Controller).await {
                 Ok((Some(found), changed)) if Some(found.created_by) == self.won_by => {
                     changed.await
                 }
@@ -64,22 +67,26 @@ impl<'a> ControllerCandidate<'a> {
     }
 
     /// Takes the next step of the election.
-    async fn participate(&mut self) -> ZkResult<Option<ControllerEpochFence<'a>>> {
+    async fn participate(&mut self) -> ZkResult<Option<ControllerEpochCheckedZkWriter<'a>>> {
         let zookeeper = self.zookeeper;
-        let Some(counter) = zookeeper.read(&Znode::ControllerEpoch).await? else {
-            let first = ZkWriteOp::put(Znode::ControllerEpoch, ControllerEpoch(0).to_bytes(), None);
+        let Some(counter) = zookeeper.read(&ZnodePath::ControllerEpoch).await? else {
+            let first = ZkWriteOp::put(
+                ZnodePath::ControllerEpoch,
+                ControllerEpoch(0).to_bytes(),
+                None,
+            );
             zookeeper.write(vec![first]).await?;
             return Ok(None);
         };
-        let epoch: ControllerEpoch = read(&Znode::ControllerEpoch, &counter.data)?;
-        match zookeeper.watch(&Znode::Controller).await? {
+        let epoch: ControllerEpoch = read(&ZnodePath::ControllerEpoch, &counter.data)?;
+        match zookeeper.watch(&ZnodePath::Controller).await? {
             (None, _changed) => self.stand(epoch, counter.version).await?,
             (Some(found), changed) if !self.owns(&found) => changed.await,
             (Some(own), _)
                 if own.created_by == counter.written_by && self.won_by != Some(own.created_by) =>
             {
                 self.won_by = Some(own.created_by);
-                return Ok(Some(ControllerEpochFence {
+                return Ok(Some(ControllerEpochCheckedZkWriter {
                     zookeeper,
                     epoch,
                     version: counter.version,
@@ -88,8 +95,8 @@ impl<'a> ControllerCandidate<'a> {
             }
             (Some(_), _) => {
                 // The check fails if the znode is another broker's by now.
-                let same_term = ZkWriteOp::Check(Znode::ControllerEpoch, counter.version);
-                let resign = ZkWriteOp::Delete(Znode::Controller);
+                let same_term = ZkWriteOp::Check(ZnodePath::ControllerEpoch, counter.version);
+                let resign = ZkWriteOp::Delete(ZnodePath::Controller);
                 zookeeper.write(vec![same_term, resign]).await?;
                 // Other brokers come first, since what ended this term may end the next one too.
                 ring::timer::sleep(5 * RETRY_AFTER).await;
@@ -100,13 +107,13 @@ impl<'a> ControllerCandidate<'a> {
 
     /// Tries to follow the controller with this epoch.
     async fn stand(&self, last: ControllerEpoch, version: i32) -> ZkResult<()> {
-        let (registration, changed) = self.zookeeper.watch(&Znode::Broker(self.me)).await?;
+        let (registration, changed) = self.zookeeper.watch(&ZnodePath::Broker(self.me)).await?;
         if !registration.is_some_and(|found| self.owns(&found)) {
             // Brokers would not know the controller's address.
             changed.await;
             return Ok(());
         }
-        let elected = ActiveController {
+        let elected = ControllerZnodeContent {
             broker: self.me,
             elected_at: clock::now_ms(),
             kraft_epoch: None,
@@ -114,11 +121,11 @@ impl<'a> ControllerCandidate<'a> {
         let next = ControllerEpoch(last.0.saturating_add(1));
         let steps = vec![
             ZkWriteOp::Create {
-                znode: Znode::Controller,
+                znode: ZnodePath::Controller,
                 data: elected.to_bytes(),
                 lifetime: ZnodeCreateMode::Ephemeral,
             },
-            ZkWriteOp::put(Znode::ControllerEpoch, next.to_bytes(), Some(version)),
+            ZkWriteOp::put(ZnodePath::ControllerEpoch, next.to_bytes(), Some(version)),
         ];
         self.zookeeper.write(steps).await.map(drop)
     }

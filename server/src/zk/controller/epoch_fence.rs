@@ -1,12 +1,12 @@
 //! Fences the controller's writes by its epoch. Each write checks the version that `/controller_epoch` had
 //! after the election, so ZooKeeper rejects all writes of a controller that was replaced, even before it knows.
 
-use controller::zookeeper::{ControllerEpoch, Znode};
+use controller::zookeeper::{ControllerEpoch, ZnodePath};
 use protocol::ids::BrokerId;
 
 use crate::zk::zookeeper::{
     RETRY_AFTER, VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResponseFuture, ZkWriteOp,
-    ZooKeeper, ZooKeeperError, request_all,
+    ZooKeeperClient, ZooKeeperError, request_all,
 };
 
 /// The number of partitions in one write. Each has up to two steps with a name of up to 249 bytes, and
@@ -15,9 +15,9 @@ pub const PARTITIONS_PER_WRITE_MAX: usize = 500;
 
 /// The controller epoch and the znode version that every write of this controller checks.
 #[derive(Clone, Copy)]
-pub struct ControllerEpochFence<'a> {
+pub struct ControllerEpochCheckedZkWriter<'a> {
     /// For reading.
-    pub zookeeper: &'a dyn ZooKeeper,
+    pub zookeeper: &'a dyn ZooKeeperClient,
     pub epoch: ControllerEpoch,
     /// The version of `/controller_epoch` after the election.
     pub(super) version: i32,
@@ -40,13 +40,13 @@ pub enum ControllerLoopError {
     ZooKeeper(#[from] ZooKeeperError),
 }
 
-impl ControllerEpochFence<'_> {
-    /// Carries out all steps or none, like [`ZooKeeper::write`].
+impl ControllerEpochCheckedZkWriter<'_> {
+    /// Carries out all steps or none, like [`ZooKeeperClient::write`].
     pub async fn write(
         &self,
         steps: impl IntoIterator<Item = ZkWriteOp>,
     ) -> ControllerLoopResult<Vec<VersionedZnode>> {
-        let check = ZkWriteOp::Check(Znode::ControllerEpoch, self.version);
+        let check = ZkWriteOp::Check(ZnodePath::ControllerEpoch, self.version);
         let steps: Vec<_> = std::iter::once(check).chain(steps).collect();
         if steps.iter().map(ZkWriteOp::bytes).sum::<usize>() > WRITE_BYTES_MAX {
             let why = ZkRejectionReason::Other("it is larger than 1 MB".to_owned());
@@ -75,7 +75,11 @@ impl ControllerEpochFence<'_> {
 
     /// The same for the deletion of this version of a znode. After a lost response a tool may have created the
     /// znode again: that one stays.
-    pub async fn delete_watched(&self, znode: &Znode, version: i32) -> ControllerLoopResult<bool> {
+    pub async fn delete_watched(
+        &self,
+        znode: &ZnodePath,
+        version: i32,
+    ) -> ControllerLoopResult<bool> {
         let steps = [
             ZkWriteOp::Check(znode.clone(), version),
             ZkWriteOp::Delete(znode.clone()),
@@ -115,20 +119,20 @@ impl ControllerEpochFence<'_> {
     }
 
     /// Reads a znode, however long ZooKeeper is away.
-    pub async fn read(&self, znode: &Znode) -> ControllerLoopResult<Option<VersionedZnode>> {
+    pub async fn read(&self, znode: &ZnodePath) -> ControllerLoopResult<Option<VersionedZnode>> {
         retry_until_response(async || self.zookeeper.read(znode).await).await
     }
 
     pub async fn read_all(
         &self,
-        znodes: &[Znode],
+        znodes: &[ZnodePath],
     ) -> ControllerLoopResult<Vec<Option<VersionedZnode>>> {
         self.request_all(znodes, |znode| self.zookeeper.read(znode))
             .await
     }
 
     /// Returns those of the znodes that exist.
-    pub async fn existing(&self, znodes: Vec<Znode>) -> ControllerLoopResult<Vec<Znode>> {
+    pub async fn existing(&self, znodes: Vec<ZnodePath>) -> ControllerLoopResult<Vec<ZnodePath>> {
         let found = self.read_all(&znodes).await?.into_iter().zip(znodes);
         let existing = found.filter_map(|(found, znode)| found.map(|_| znode));
         Ok(existing.collect())
@@ -137,8 +141,8 @@ impl ControllerEpochFence<'_> {
     /// Returns the response to a request for each znode, in their order.
     pub async fn request_all<T>(
         &self,
-        znodes: &[Znode],
-        send_request: impl Fn(&Znode) -> ZkResponseFuture<T>,
+        znodes: &[ZnodePath],
+        send_request: impl Fn(&ZnodePath) -> ZkResponseFuture<T>,
     ) -> ControllerLoopResult<Vec<T>> {
         let mut responses = Vec::with_capacity(znodes.len());
         retry_until_response(async || {

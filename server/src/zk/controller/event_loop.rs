@@ -10,26 +10,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::zk_control::{
-    ClusterSnapshot, ControllerAction, ControllerEvent, ControllerRequestId, ControllerTerm,
-    ControllerTermSettings, StateWriteId, ZkTopicPartition,
+    ActiveZkControllerStateMachine, ControllerAction, ControllerEvent, PartitionZnodeWriteId,
+    PendingControllerRequestId, ZkClusterMetadataSnapshot, ZkControllerDecisionSettings,
+    ZkTopicPartition,
 };
 use controller::zookeeper::{
-    AdminReassignments, FeatureStatus, FinalizedFeatures, Znode, ZnodeContent,
+    FeatureZnodeStatus, FinalizedFeatures, ReassignPartitionsZnode, ZnodeContent, ZnodePath,
 };
-use ring::event::{FirstFinished, first_of};
-use ring::mailbox::{Receiver, Sender};
+use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::mailbox::{MailboxReceiver, MailboxSender};
 
 use super::broker_channels::ControllerChannelManager;
-use super::epoch_fence::{ControllerEpochFence, ControllerLoopError, ControllerLoopResult};
+use super::epoch_fence::{
+    ControllerEpochCheckedZkWriter, ControllerLoopError, ControllerLoopResult,
+};
 use super::input::{
-    ControllerCall, ControllerInput, ControllerInputQueue, REQUESTS_MAX, TopicZnodeOperation,
-    push_later,
+    ControllerEventLoopInput, ControllerInputQueue, REQUESTS_MAX, ShardToControllerRequest,
+    TopicZnodeOperation, push_later,
 };
 use super::report_leaderless;
-use super::scoped_task::ScopedTask;
+use super::scoped_task::CancelOnDropTaskHandle;
 use super::single_reader_queue::SingleReaderQueue;
-use super::state_znodes::{PartitionStateWrite, read_states, write_states};
-use super::znode_events::{ControllerWatches, TASKS};
+use super::state_znodes::{PartitionStateZnodeWrite, read_states, write_states};
+use super::znode_events::{ControllerZnodeWatches, TASKS};
 use super::{report_decisions, topic_removal};
 use crate::config::ServerConfig;
 use crate::node::listener_security::ListenerSecurityRegistry;
@@ -41,12 +44,12 @@ const FIRST_BALANCE_AFTER: Duration = Duration::from_secs(5);
 const TOPIC_STEPS_MAX: usize = 32;
 
 struct ControllerEventLoop<'a> {
-    term: ControllerTerm,
-    fence: ControllerEpochFence<'a>,
+    term: ActiveZkControllerStateMachine,
+    fence: ControllerEpochCheckedZkWriter<'a>,
     inbox: ControllerInputQueue,
-    watches: ControllerWatches<'a>,
+    watches: ControllerZnodeWatches<'a>,
     channels: ControllerChannelManager,
-    pending_responses: HashMap<ControllerRequestId, Sender<ControllerAction>>,
+    pending_responses: HashMap<PendingControllerRequestId, MailboxSender<ControllerAction>>,
     last_request: u64,
     topic_work: VecDeque<TopicZnodeOperation>,
 }
@@ -55,17 +58,18 @@ struct ControllerEventLoop<'a> {
 pub async fn run(
     config: &Arc<ServerConfig>,
     listeners: &Arc<ListenerSecurityRegistry>,
-    fence: ControllerEpochFence<'_>,
-    mailbox: &mut Receiver<ControllerCall>,
+    fence: ControllerEpochCheckedZkWriter<'_>,
+    mailbox: &mut MailboxReceiver<ShardToControllerRequest>,
 ) -> ControllerLoopResult<Infallible> {
     let mut event_loop = ControllerEventLoop::take(config, listeners, fence).await?;
-    let _balancing = ScopedTask::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
+    let _balancing =
+        CancelOnDropTaskHandle::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
     loop {
         let mut requests = Vec::new();
         let received = mailbox.recv_batch(&mut requests);
         let inputs = match first_of(event_loop.inbox.pop_all(), received).await {
-            FirstFinished::A(inputs) => inputs.into(),
-            FirstFinished::B(_) => Vec::new(),
+            FirstFinishedFutureOutput::A(inputs) => inputs.into(),
+            FirstFinishedFutureOutput::B(_) => Vec::new(),
         };
         mailbox.try_recv_batch(&mut requests);
         event_loop.serve(inputs, requests).await?;
@@ -78,7 +82,7 @@ async fn balance_forever(config: Arc<ServerConfig>, inbox: ControllerInputQueue)
     while let Some(interval) = config.controller.balance_interval {
         if inbox.len() < REQUESTS_MAX {
             let event = ControllerEvent::Balance { percentage_max };
-            inbox.push(ControllerInput::Event(event));
+            inbox.push(ControllerEventLoopInput::Event(event));
         }
         ring::timer::sleep(interval).await;
     }
@@ -89,14 +93,14 @@ impl<'a> ControllerEventLoop<'a> {
     async fn take(
         config: &'a Arc<ServerConfig>,
         listeners: &Arc<ListenerSecurityRegistry>,
-        fence: ControllerEpochFence<'a>,
+        fence: ControllerEpochCheckedZkWriter<'a>,
     ) -> ControllerLoopResult<Self> {
         let began = ring::timer::now();
         enable_features(config, &fence).await?;
         let inbox = SingleReaderQueue::new();
-        let mut watches = ControllerWatches::new(config, fence, inbox.clone());
+        let mut watches = ControllerZnodeWatches::new(config, fence, inbox.clone());
         let (unclean_election, min_insync_replicas) = watches.defaults().await?;
-        let rules = ControllerTermSettings {
+        let rules = ZkControllerDecisionSettings {
             unclean_election,
             min_insync_replicas,
             has_recovery_state: config.controller.versions.has_recovery_state,
@@ -111,10 +115,10 @@ impl<'a> ControllerEventLoop<'a> {
             inbox.clone(),
         );
         channels.set_brokers(&found.brokers);
-        let (mut term, actions) = ControllerTerm::begin(fence.epoch, rules, found);
+        let (mut term, actions) = ActiveZkControllerStateMachine::begin(fence.epoch, rules, found);
         report_decisions::log(term.take_reports());
         for znode in TASKS {
-            inbox.push(ControllerInput::Changed(znode));
+            inbox.push(ControllerEventLoopInput::Changed(znode));
         }
         let mut event_loop = ControllerEventLoop {
             term,
@@ -140,32 +144,33 @@ impl<'a> ControllerEventLoop<'a> {
 
     async fn serve(
         &mut self,
-        inputs: Vec<ControllerInput>,
-        requests: Vec<ControllerCall>,
+        inputs: Vec<ControllerEventLoopInput>,
+        requests: Vec<ShardToControllerRequest>,
     ) -> ControllerLoopResult<()> {
         let (mut changed, mut events) = (HashSet::new(), Vec::new());
         for input in inputs {
             match input {
-                ControllerInput::Changed(znode) => drop(changed.insert(znode)),
-                ControllerInput::Event(event) => events.push(event),
-                ControllerInput::Topic(work) => self.topic_work.push_back(work),
-                ControllerInput::Continue => {}
+                ControllerEventLoopInput::Changed(znode) => drop(changed.insert(znode)),
+                ControllerEventLoopInput::Event(event) => events.push(event),
+                ControllerEventLoopInput::Topic(work) => self.topic_work.push_back(work),
+                ControllerEventLoopInput::Continue => {}
             }
         }
         let (mut requested, mut looks, mut publishers) = (Vec::new(), Vec::new(), Vec::new());
         for request in requests {
             match request {
-                ControllerCall::Decide(..) if self.pending_responses.len() >= REQUESTS_MAX => {}
-                ControllerCall::Decide(event, response) => {
+                ShardToControllerRequest::Decide(..)
+                    if self.pending_responses.len() >= REQUESTS_MAX => {}
+                ShardToControllerRequest::Decide(event, response) => {
                     self.last_request += 1;
-                    let id = ControllerRequestId(self.last_request);
+                    let id = PendingControllerRequestId(self.last_request);
                     self.pending_responses.insert(id, response);
                     requested.push(event(id));
                 }
-                ControllerCall::Inspect(look) => looks.push(look),
-                ControllerCall::Publish(topics, response) => {
-                    changed.extend(topics.into_iter().map(Znode::Topic));
-                    changed.insert(Znode::DeletedTopics);
+                ShardToControllerRequest::Inspect(look) => looks.push(look),
+                ShardToControllerRequest::Publish(topics, response) => {
+                    changed.extend(topics.into_iter().map(ZnodePath::Topic));
+                    changed.insert(ZnodePath::DeletedTopics);
                     publishers.push(response);
                 }
             }
@@ -212,7 +217,7 @@ impl<'a> ControllerEventLoop<'a> {
                     attempt,
                     state,
                     expected,
-                } => writes.push(PartitionStateWrite {
+                } => writes.push(PartitionStateZnodeWrite {
                     partition,
                     attempt,
                     state,
@@ -266,7 +271,7 @@ impl<'a> ControllerEventLoop<'a> {
     /// Finds out what writes have left. ZooKeeper may have been away for long, so the brokers are read too.
     async fn read_again(
         &mut self,
-        reads: Vec<(ZkTopicPartition, StateWriteId)>,
+        reads: Vec<(ZkTopicPartition, PartitionZnodeWriteId)>,
     ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         self.fence.synchronize().await?;
         let mut events = vec![ControllerEvent::Brokers(self.watches.brokers().await?)];
@@ -281,7 +286,7 @@ impl<'a> ControllerEventLoop<'a> {
 
     /// A leader gets its response at once. Others wait until the brokers know the result: a client queries
     /// them next, and a broker that stops may be the controller itself, whose queues end with it.
-    fn respond(&mut self, request: ControllerRequestId, response: ControllerAction) {
+    fn respond(&mut self, request: PendingControllerRequestId, response: ControllerAction) {
         match (self.pending_responses.remove(&request), &response) {
             (Some(leader), ControllerAction::AlterPartitionResponse(..)) => {
                 drop(leader.try_send(response))
@@ -291,7 +296,7 @@ impl<'a> ControllerEventLoop<'a> {
         }
     }
 
-    fn send_once_delivered<T: Send + 'static>(&self, to: Sender<T>, response: T) {
+    fn send_once_delivered<T: Send + 'static>(&self, to: MailboxSender<T>, response: T) {
         let delivered = self.channels.delivered();
         ring::spawn(async move {
             delivered.await;
@@ -309,7 +314,7 @@ impl<'a> ControllerEventLoop<'a> {
                 }
                 Some(TopicZnodeOperation::ReadWritten(topic)) => self.read_written(topic).await?,
                 Some(TopicZnodeOperation::Write(topic, assignment, version)) => {
-                    let znode = Znode::Topic(topic.to_string());
+                    let znode = ZnodePath::Topic(topic.to_string());
                     let write = ZkWriteOp::put(znode, assignment.to_bytes(), Some(version));
                     if !self.fence.write_watched(&[write]).await? {
                         self.retry_later(TopicZnodeOperation::ReadWritten(topic));
@@ -320,12 +325,12 @@ impl<'a> ControllerEventLoop<'a> {
             };
             self.decide(events).await?;
         }
-        self.inbox.push(ControllerInput::Continue);
+        self.inbox.push(ControllerEventLoopInput::Continue);
         Ok(())
     }
 
     fn retry_later(&self, operation: TopicZnodeOperation) {
-        push_later(&self.inbox, ControllerInput::Topic(operation));
+        push_later(&self.inbox, ControllerEventLoopInput::Topic(operation));
     }
 
     async fn read_written(
@@ -343,17 +348,17 @@ impl<'a> ControllerEventLoop<'a> {
     /// The watch reports the outcome.
     async fn write_reassignments(
         &self,
-        remaining: &AdminReassignments,
+        remaining: &ReassignPartitionsZnode,
         version: i32,
     ) -> ControllerLoopResult<()> {
-        let znode = Znode::Reassignments;
+        let znode = ZnodePath::Reassignments;
         let write = ZkWriteOp::put(znode.clone(), remaining.to_bytes(), Some(version));
         let is_allowed = match remaining.0.is_empty() {
             true => self.fence.delete_watched(&znode, version).await?,
             false => self.fence.write_watched(&[write]).await?,
         };
         if !is_allowed {
-            push_later(&self.inbox, ControllerInput::Changed(znode));
+            push_later(&self.inbox, ControllerEventLoopInput::Changed(znode));
         }
         Ok(())
     }
@@ -372,7 +377,7 @@ impl<'a> ControllerEventLoop<'a> {
             }
             Err(error) => return Err(error),
         }
-        let changed = HashSet::from([Znode::Topic(topic.to_string())]);
+        let changed = HashSet::from([ZnodePath::Topic(topic.to_string())]);
         self.watches.read(&changed).await
     }
 }
@@ -380,27 +385,27 @@ impl<'a> ControllerEventLoop<'a> {
 /// Kafka's brokers expect `/feature` to be enabled, and stop if it names any feature.
 async fn enable_features(
     config: &ServerConfig,
-    fence: &ControllerEpochFence<'_>,
+    fence: &ControllerEpochCheckedZkWriter<'_>,
 ) -> ControllerLoopResult<()> {
-    let found = fence.read(&Znode::Features).await?;
+    let found = fence.read(&ZnodePath::Features).await?;
     let version = found.as_ref().map(|it| it.version);
     let known = found.and_then(|it| FinalizedFeatures::parse(&it.data).ok());
-    if known.is_some_and(|known| known.status == FeatureStatus::Enabled) {
+    if known.is_some_and(|known| known.status == FeatureZnodeStatus::Enabled) {
         return Ok(());
     }
     let enabled = FinalizedFeatures {
         format: config.controller.versions.features,
-        status: FeatureStatus::Enabled,
+        status: FeatureZnodeStatus::Enabled,
         levels: Vec::new(),
     };
-    let write = ZkWriteOp::put(Znode::Features, enabled.to_bytes(), version);
+    let write = ZkWriteOp::put(ZnodePath::Features, enabled.to_bytes(), version);
     fence.write_watched(&[write]).await.map(drop)
 }
 
 async fn read_cluster(
-    fence: &ControllerEpochFence<'_>,
-    watches: &mut ControllerWatches<'_>,
-) -> ControllerLoopResult<ClusterSnapshot> {
+    fence: &ControllerEpochCheckedZkWriter<'_>,
+    watches: &mut ControllerZnodeWatches<'_>,
+) -> ControllerLoopResult<ZkClusterMetadataSnapshot> {
     let names = watches.new_topics().await?;
     let topics = watches.topics(names).await?.into_iter();
     let topics: Vec<_> = topics.filter_map(|(_, topic)| topic).collect();
@@ -414,7 +419,7 @@ async fn read_cluster(
     }
     let states = read_states(fence, partitions.iter()).await?.into_iter();
     let states = states.map(|(name, (state, written_by))| (name, state, written_by));
-    Ok(ClusterSnapshot {
+    Ok(ZkClusterMetadataSnapshot {
         topics,
         states: states.collect(),
         deletions: watches.deletions().await?,

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use controller::zk_control::{
-    ControllerAction, ControllerEvent, ControllerRequestId, ControllerTerm,
+    ActiveZkControllerStateMachine, ControllerAction, ControllerEvent, PendingControllerRequestId,
 };
 use protocol::error::ErrorCode;
-use ring::mailbox::{Sender, channel};
+use ring::mailbox::{MailboxSender, channel};
 
-use super::input::ControllerCall;
+use super::input::ShardToControllerRequest;
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::ZkServices;
+use crate::zk::ZkModeBrokerComponents;
 
 /// Less than the 30 s that brokers and clients wait by default.
 const CONTROLLER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -20,19 +20,19 @@ const CONTROLLER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
 /// Has the controller decide on a request. Returns the action with its response.
 pub async fn decide(
     shard: &Rc<Shard>,
-    event: impl FnOnce(ControllerRequestId) -> ControllerEvent + Send + 'static,
+    event: impl FnOnce(PendingControllerRequestId) -> ControllerEvent + Send + 'static,
 ) -> Result<ControllerAction, ErrorCode> {
-    let request = |sender| ControllerCall::Decide(Box::new(event), sender);
+    let request = |sender| ShardToControllerRequest::Decide(Box::new(event), sender);
     send_request(shard, request).await
 }
 
 /// Returns what `look` finds in the controller's state.
 pub async fn inspect<T: Send + 'static>(
     shard: &Rc<Shard>,
-    look: impl FnOnce(&ControllerTerm) -> T + Send + 'static,
+    look: impl FnOnce(&ActiveZkControllerStateMachine) -> T + Send + 'static,
 ) -> Result<T, ErrorCode> {
-    let request = |sender: Sender<T>| {
-        ControllerCall::Inspect(Box::new(move |term| drop(sender.try_send(look(term)))))
+    let request = |sender: MailboxSender<T>| {
+        ShardToControllerRequest::Inspect(Box::new(move |term| drop(sender.try_send(look(term)))))
     };
     send_request(shard, request).await
 }
@@ -42,13 +42,16 @@ pub async fn inspect<T: Send + 'static>(
 pub async fn publish(shard: &Rc<Shard>, topics: impl Iterator<Item = &str>) {
     let topics: Vec<_> = topics.map(str::to_owned).collect();
     if !topics.is_empty() {
-        let _ = send_request(shard, |sender| ControllerCall::Publish(topics, sender)).await;
+        let _ = send_request(shard, |sender| {
+            ShardToControllerRequest::Publish(topics, sender)
+        })
+        .await;
     }
 }
 
 async fn send_request<T: Send>(
     shard: &Rc<Shard>,
-    request: impl FnOnce(Sender<T>) -> ControllerCall,
+    request: impl FnOnce(MailboxSender<T>) -> ShardToControllerRequest,
 ) -> Result<T, ErrorCode> {
     if !shard.node.zk_broker().is_some_and(|it| it.is_elected()) {
         return Err(ErrorCode::NotController);
@@ -56,7 +59,9 @@ async fn send_request<T: Send>(
     let (response_sender, mut response_receiver) = channel(1);
     let request = request(response_sender);
     shard.post_to(METADATA_SHARD, |there| {
-        if let Some(thread) = ZkServices::of(there).and_then(|it| it.controller.as_ref()) {
+        if let Some(thread) =
+            ZkModeBrokerComponents::of(there).and_then(|it| it.controller.as_ref())
+        {
             drop(thread.requests.try_send(request));
         }
     });

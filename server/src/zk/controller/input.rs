@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::zk_control::{
-    ControllerAction, ControllerEvent, ControllerRequestId, ControllerTerm,
+    ActiveZkControllerStateMachine, ControllerAction, ControllerEvent, PendingControllerRequestId,
 };
-use controller::zookeeper::{TopicAssignment, Znode};
-use ring::mailbox::Sender;
+use controller::zookeeper::{TopicAssignment, ZnodePath};
+use ring::mailbox::MailboxSender;
 
 use super::single_reader_queue::SingleReaderQueue;
 
@@ -19,12 +19,12 @@ pub const REQUESTS_MAX: usize = 1024;
 const REJECTED_PAUSE: Duration = Duration::from_secs(5);
 
 /// The inputs of a term. Each watch, write and request to a broker adds one at most.
-pub type ControllerInputQueue = Rc<SingleReaderQueue<ControllerInput>>;
+pub type ControllerInputQueue = Rc<SingleReaderQueue<ControllerEventLoopInput>>;
 
 /// An input from the controller's own thread.
-pub enum ControllerInput {
+pub enum ControllerEventLoopInput {
     /// A watched znode, or the list of its children, has to be read again.
-    Changed(Znode),
+    Changed(ZnodePath),
     /// Something to decide on.
     Event(ControllerEvent),
     /// Work that is tried again.
@@ -44,20 +44,20 @@ pub enum TopicZnodeOperation {
 }
 
 /// An input from a shard. Dropping it responds with NOT_CONTROLLER.
-pub enum ControllerCall {
+pub enum ShardToControllerRequest {
     /// Creates an event, and is sent the action with its response.
     Decide(
-        Box<dyn FnOnce(ControllerRequestId) -> ControllerEvent + Send>,
-        Sender<ControllerAction>,
+        Box<dyn FnOnce(PendingControllerRequestId) -> ControllerEvent + Send>,
+        MailboxSender<ControllerAction>,
     ),
     /// Looks at the controller's state.
-    Inspect(Box<dyn FnOnce(&ControllerTerm) + Send>),
+    Inspect(Box<dyn FnOnce(&ActiveZkControllerStateMachine) + Send>),
     /// The znodes of these topics were written. It completes when the brokers know the resulting changes.
-    Publish(Vec<String>, Sender<()>),
+    Publish(Vec<String>, MailboxSender<()>),
 }
 
 /// Adds an input after a pause, since ZooKeeper has rejected a write that it will cause again.
-pub fn push_later(inbox: &ControllerInputQueue, input: ControllerInput) {
+pub fn push_later(inbox: &ControllerInputQueue, input: ControllerEventLoopInput) {
     let inbox = inbox.clone();
     ring::spawn(async move {
         ring::timer::sleep(REJECTED_PAUSE).await;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use controller::zk_control::{
-    LoggedStateChange, StateChangeCause, StateChangeLogEntry, UncleanElectionReason,
+    LeaderAndIsrChangeCause, LoggedLeaderAndIsrChange, StateChangeLogEntry, UncleanElectionReason,
 };
 use controller::zookeeper::ReplicaAssignment;
 use protocol::ids::BrokerId;
@@ -50,7 +50,7 @@ pub fn log(reports: Vec<StateChangeLogEntry>) {
     log_changes(&changes);
 }
 
-fn log_changes(changes: &PartitionsByChange<LoggedStateChange>) {
+fn log_changes(changes: &PartitionsByChange<LoggedLeaderAndIsrChange>) {
     let mut omitted = 0;
     for (number, (change, names)) in lines(changes).into_iter().enumerate() {
         let (text, count, partitions) = (describe(change), names.len(), names.join(","));
@@ -72,7 +72,9 @@ fn log_changes(changes: &PartitionsByChange<LoggedStateChange>) {
 }
 
 /// Warnings come first, then changes of leaders.
-fn lines(changes: &PartitionsByChange<LoggedStateChange>) -> Vec<(&LoggedStateChange, &[String])> {
+fn lines(
+    changes: &PartitionsByChange<LoggedLeaderAndIsrChange>,
+) -> Vec<(&LoggedLeaderAndIsrChange, &[String])> {
     let lines = changes.iter().flat_map(|(change, names)| {
         let parts = names.chunks(PARTITIONS_PER_LINE_MAX);
         parts.map(move |names| (change, names))
@@ -84,12 +86,12 @@ fn lines(changes: &PartitionsByChange<LoggedStateChange>) -> Vec<(&LoggedStateCh
     lines
 }
 
-fn is_warning(change: &LoggedStateChange) -> bool {
+fn is_warning(change: &LoggedLeaderAndIsrChange) -> bool {
     change.loss.is_some()
-        || (change.leader[1].is_none() && change.cause != StateChangeCause::Deleted)
+        || (change.leader[1].is_none() && change.cause != LeaderAndIsrChangeCause::Deleted)
 }
 
-fn describe(change: &LoggedStateChange) -> String {
+fn describe(change: &LoggedLeaderAndIsrChange) -> String {
     let [old, new] = change
         .leader
         .map(|id| id.map_or("none".to_owned(), |id| id.to_string()));
@@ -115,25 +117,25 @@ fn describe(change: &LoggedStateChange) -> String {
     }
 }
 
-fn reason(cause: StateChangeCause) -> String {
+fn reason(cause: LeaderAndIsrChangeCause) -> String {
     match cause {
-        StateChangeCause::BrokerGone(id) => format!("broker {id} has left the cluster"),
-        StateChangeCause::BrokerRestarted(id) => {
+        LeaderAndIsrChangeCause::BrokerGone(id) => format!("broker {id} has left the cluster"),
+        LeaderAndIsrChangeCause::BrokerRestarted(id) => {
             format!("broker {id} has restarted or lost its session")
         }
-        StateChangeCause::ControlledShutdown(id) => {
+        LeaderAndIsrChangeCause::ControlledShutdown(id) => {
             format!("broker {id} is in a controlled shutdown")
         }
-        StateChangeCause::ReplicaFailed(id) => format!("the log on broker {id} is offline"),
-        StateChangeCause::NoLeader => "the partition had no leader".to_owned(),
-        StateChangeCause::PreferredElection => "the preferred replica is to lead".to_owned(),
-        StateChangeCause::Reassignment => "a reassignment removes replicas".to_owned(),
-        StateChangeCause::FollowersLag => {
+        LeaderAndIsrChangeCause::ReplicaFailed(id) => format!("the log on broker {id} is offline"),
+        LeaderAndIsrChangeCause::NoLeader => "the partition had no leader".to_owned(),
+        LeaderAndIsrChangeCause::PreferredElection => "the preferred replica is to lead".to_owned(),
+        LeaderAndIsrChangeCause::Reassignment => "a reassignment removes replicas".to_owned(),
+        LeaderAndIsrChangeCause::FollowersLag => {
             "followers lag behind by more than replica.lag.time.max.ms".to_owned()
         }
-        StateChangeCause::FollowersCaughtUp => "followers have caught up".to_owned(),
-        StateChangeCause::Created => "the partition is new".to_owned(),
-        StateChangeCause::Deleted => "the topic is deleted".to_owned(),
+        LeaderAndIsrChangeCause::FollowersCaughtUp => "followers have caught up".to_owned(),
+        LeaderAndIsrChangeCause::Created => "the partition is new".to_owned(),
+        LeaderAndIsrChangeCause::Deleted => "the topic is deleted".to_owned(),
     }
 }
 
@@ -159,9 +161,9 @@ mod tests {
 
     #[test]
     fn a_large_fail_over_takes_few_lines_and_begins_with_its_warnings() {
-        let change = |new: Option<i32>, isr: &[i32]| LoggedStateChange {
+        let change = |new: Option<i32>, isr: &[i32]| LoggedLeaderAndIsrChange {
             loss: None,
-            cause: StateChangeCause::BrokerGone(BrokerId(1)),
+            cause: LeaderAndIsrChangeCause::BrokerGone(BrokerId(1)),
             leader: [Some(BrokerId(1)), new.map(BrokerId)],
             isr: [&[1, 2][..], isr].map(|ids| ids.iter().copied().map(BrokerId).collect()),
         };

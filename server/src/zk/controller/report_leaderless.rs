@@ -1,7 +1,9 @@
 //! Logs which partitions have no leader, for which brokers they wait, and what the operator can do. A partition
 //! is logged when it begins to wait, and when the reason changes.
 
-use controller::zk_control::{ControllerTerm, LeaderlessReason, ReplicaOfflineReason};
+use controller::zk_control::{
+    ActiveZkControllerStateMachine, LeaderlessReason, ReplicaOfflineReason,
+};
 use protocol::ids::BrokerId;
 
 /// The partitions in one log line.
@@ -10,7 +12,7 @@ const UNCLEAN_ELECTION: &str = "If that is not possible, `kafka-leader-election.
                                 a replica that is online, which may lack committed records";
 
 /// Logs the waits that began since the last call.
-pub fn report(term: &mut ControllerTerm) {
+pub fn report(term: &mut ActiveZkControllerStateMachine) {
     for (wait, partitions) in term.take_new_waits() {
         let text = describe(&wait);
         for named in partitions.chunks(NAMED_MAX) {

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zookeeper::Znode;
+use controller::zookeeper::ZnodePath;
 use ring::timer::{sleep, timeout};
 
 use crate::zk::PAUSE_AFTER_ERROR;
-use crate::zk::zookeeper::ZooKeeper;
+use crate::zk::zookeeper::ZooKeeperClient;
 
 /// An election takes far less than this.
 const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// Warns for as long as no broker is elected. The session reports when ZooKeeper is unavailable.
-pub async fn warn_forever(zookeeper: Arc<dyn ZooKeeper>) {
+pub async fn warn_forever(zookeeper: Arc<dyn ZooKeeperClient>) {
     loop {
-        match zookeeper.watch(&Znode::Controller).await {
+        match zookeeper.watch(&ZnodePath::Controller).await {
             Ok((Some(_), changed)) => changed.await,
             Ok((None, mut changed)) => {
                 while timeout(WARN_AFTER, &mut changed).await.is_err() {

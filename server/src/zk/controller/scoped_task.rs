@@ -4,17 +4,17 @@ use ring::event::{OneshotSender, first_of, oneshot};
 
 /// A running task. Dropping this ends it.
 #[must_use]
-pub struct ScopedTask {
+pub struct CancelOnDropTaskHandle {
     _owner: OneshotSender<()>,
 }
 
-impl ScopedTask {
+impl CancelOnDropTaskHandle {
     /// Runs `work` on this thread.
-    pub fn spawn(work: impl Future<Output = ()> + 'static) -> ScopedTask {
+    pub fn spawn(work: impl Future<Output = ()> + 'static) -> CancelOnDropTaskHandle {
         let (owner, dropped) = oneshot();
         ring::spawn(async move {
             first_of(dropped, work).await;
         });
-        ScopedTask { _owner: owner }
+        CancelOnDropTaskHandle { _owner: owner }
     }
 }

@@ -4,33 +4,34 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use controller::zk_control::{
-    ControllerEvent, StateWriteId, StateWriteOutcome, VersionedPartitionState, ZkTopicPartition,
+    ControllerEvent, PartitionZnodeWriteId, PartitionZnodeWriteOutcome, VersionedPartitionState,
+    ZkTopicPartition,
 };
-use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};
+use controller::zookeeper::{PartitionState, ZnodeContent, ZnodePath, read};
 use protocol::ids::PartitionEpoch;
 
 use super::epoch_fence::{
-    ControllerEpochFence, ControllerLoopError, ControllerLoopResult, PARTITIONS_PER_WRITE_MAX,
-    retry_until_response,
+    ControllerEpochCheckedZkWriter, ControllerLoopError, ControllerLoopResult,
+    PARTITIONS_PER_WRITE_MAX, retry_until_response,
 };
-use super::input::{ControllerInput, ControllerInputQueue, push_later};
+use super::input::{ControllerEventLoopInput, ControllerInputQueue, push_later};
 use crate::zk::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeperError};
 
 /// A new state of a partition.
-pub struct PartitionStateWrite {
+pub struct PartitionStateZnodeWrite {
     pub partition: ZkTopicPartition,
-    pub attempt: StateWriteId,
+    pub attempt: PartitionZnodeWriteId,
     pub state: PartitionState,
     /// The version that it replaces; `None` for the first state.
     pub expected: Option<PartitionEpoch>,
 }
 
 /// A write with the steps that carry it out.
-type StateWriteWithOps = (PartitionStateWrite, Vec<ZkWriteOp>);
+type StateWriteWithOps = (PartitionStateZnodeWrite, Vec<ZkWriteOp>);
 
 /// Returns the states of the partitions that have a valid one, each with the mzxid of its znode.
 pub async fn read_states(
-    fence: &ControllerEpochFence<'_>,
+    fence: &ControllerEpochCheckedZkWriter<'_>,
     partitions: impl Iterator<Item = &ZkTopicPartition>,
 ) -> ControllerLoopResult<HashMap<ZkTopicPartition, (VersionedPartitionState, i64)>> {
     let partitions: Vec<_> = partitions.collect();
@@ -57,8 +58,8 @@ pub async fn read_states(
 
 /// Returns the outcomes. Those of writes that would be rejected again come through `inbox`, after a pause.
 pub async fn write_states(
-    fence: &ControllerEpochFence<'_>,
-    writes: Vec<PartitionStateWrite>,
+    fence: &ControllerEpochCheckedZkWriter<'_>,
+    writes: Vec<PartitionStateZnodeWrite>,
     inbox: &ControllerInputQueue,
 ) -> ControllerLoopResult<Vec<ControllerEvent>> {
     let planned = plan(fence, writes).await?;
@@ -73,21 +74,24 @@ pub async fn write_states(
         match (fence.write(steps).await, together) {
             (Ok(_), _) => events.extend(together.iter().map(|it| {
                 let version = it.0.expected.map_or(0, |replaced| replaced.0 + 1);
-                ended(it, StateWriteOutcome::Written(PartitionEpoch(version)))
+                ended(
+                    it,
+                    PartitionZnodeWriteOutcome::Written(PartitionEpoch(version)),
+                )
             })),
             (Err(ControllerLoopError::ZooKeeper(ZooKeeperError::Unknown(_))), _) => {
-                let unknown = |it| ended(it, StateWriteOutcome::Unknown);
+                let unknown = |it| ended(it, PartitionZnodeWriteOutcome::Unknown);
                 events.extend(together.iter().map(unknown));
             }
             (Err(ControllerLoopError::ZooKeeper(error)), [only])
                 if error.rejected() == Some(&ZkRejectionReason::Changed) =>
             {
-                events.push(ended(only, StateWriteOutcome::Rejected));
+                events.push(ended(only, PartitionZnodeWriteOutcome::Rejected));
             }
             (Err(ControllerLoopError::ZooKeeper(error)), [only]) => {
                 tracing::warn!(partition = %only.0.partition, %error, "could not write the state of a partition; retrying");
-                let rejected = ended(only, StateWriteOutcome::Rejected);
-                push_later(inbox, ControllerInput::Event(rejected));
+                let rejected = ended(only, PartitionZnodeWriteOutcome::Rejected);
+                push_later(inbox, ControllerEventLoopInput::Event(rejected));
             }
             // One partition must not hold up the others.
             (Err(ControllerLoopError::ZooKeeper(_)), _) => {
@@ -102,12 +106,14 @@ pub async fn write_states(
 
 /// A first state is created with its parents, unless an earlier controller has left them.
 async fn plan(
-    fence: &ControllerEpochFence<'_>,
-    writes: Vec<PartitionStateWrite>,
+    fence: &ControllerEpochCheckedZkWriter<'_>,
+    writes: Vec<PartitionStateZnodeWrite>,
 ) -> ControllerLoopResult<Vec<StateWriteWithOps>> {
     let new = writes.iter().filter(|write| write.expected.is_none());
     let topics: BTreeSet<&str> = new.map(|write| &*write.partition.topic).collect();
-    let folders = topics.into_iter().map(|it| Znode::Partitions(it.into()));
+    let folders = topics
+        .into_iter()
+        .map(|it| ZnodePath::Partitions(it.into()));
     let mut existing = HashSet::new();
     for folder in fence.existing(folders.collect()).await? {
         existing
@@ -119,8 +125,8 @@ async fn plan(
         if write.expected.is_none() {
             let ZkTopicPartition { topic, index } = &write.partition;
             let parents = [
-                Znode::Partitions(topic.to_string()),
-                Znode::Partition(topic.to_string(), *index),
+                ZnodePath::Partitions(topic.to_string()),
+                ZnodePath::Partition(topic.to_string(), *index),
             ];
             let missing = parents.into_iter().filter(|it| existing.insert(it.clone()));
             steps.extend(missing.map(|parent| ZkWriteOp::put(parent, Vec::new(), None)));
@@ -133,6 +139,6 @@ async fn plan(
     Ok(planned.collect())
 }
 
-fn state_znode(partition: &ZkTopicPartition) -> Znode {
-    Znode::PartitionState(partition.topic.to_string(), partition.index)
+fn state_znode(partition: &ZkTopicPartition) -> ZnodePath {
+    ZnodePath::PartitionState(partition.topic.to_string(), partition.index)
 }

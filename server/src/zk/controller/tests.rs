@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::zookeeper::{PartitionState, TopicAssignment, Znode, ZnodeContent};
+use controller::zookeeper::{PartitionState, TopicAssignment, ZnodeContent, ZnodePath};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::epoch_fence::{ControllerLoopError, PARTITIONS_PER_WRITE_MAX};
-use super::scoped_task::ScopedTask;
+use super::scoped_task::CancelOnDropTaskHandle;
 use super::*;
 use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 use crate::zk::zookeeper::{ZkWriteOp, ZnodeCreateMode};
@@ -37,17 +37,17 @@ fn run(test: impl AsyncFnOnce(Cluster)) {
     });
 }
 
-fn znode(path: &str) -> Znode {
-    Znode::from_path(path).unwrap()
+fn znode(path: &str) -> ZnodePath {
+    ZnodePath::from_path(path).unwrap()
 }
 
 impl Cluster {
-    fn start(&self) -> ScopedTask {
+    fn start(&self) -> CancelOnDropTaskHandle {
         let settings = [("zookeeper.connect", "unused:2181"), ("broker.id", "1")];
         let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let config = Arc::new(ServerConfig::load(None, settings).unwrap());
         let (zookeeper, member) = (self.zookeeper.clone(), self.member.clone());
-        ScopedTask::spawn(async move {
+        CancelOnDropTaskHandle::spawn(async move {
             let (_sender, requests) = channel(1);
             let listeners = Arc::new(ListenerSecurityRegistry::new(&config));
             serve(&config, &listeners, &zookeeper, &member, requests).await;
@@ -56,7 +56,7 @@ impl Cluster {
 
     async fn register(&self, id: i32) {
         let create = ZkWriteOp::Create {
-            znode: Znode::Broker(BrokerId(id)),
+            znode: ZnodePath::Broker(BrokerId(id)),
             data: REGISTRATION.into(),
             lifetime: ZnodeCreateMode::Ephemeral,
         };
@@ -144,7 +144,7 @@ fn a_replaced_controller_writes_nothing() {
             .win()
             .await;
         assert_eq!((first.epoch.0, second.epoch.0), (1, 2));
-        let write = [ZkWriteOp::put(Znode::Consumers, Vec::new(), None)];
+        let write = [ZkWriteOp::put(ZnodePath::Consumers, Vec::new(), None)];
         assert!(matches!(
             first.write(write.clone()).await,
             Err(ControllerLoopError::Replaced)

@@ -7,18 +7,21 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use controller::zk_control::{
-    ControllerEvent, ElectionType, LiveBroker, ReassignmentsSnapshot, RequestedDeletions,
-    TopicSnapshot, ZkTopicPartition,
+    ControllerEvent, ElectionType, LiveBroker, ReassignmentZnodeSnapshot, RequestedDeletions,
+    TopicZnodeSnapshot, ZkTopicPartition,
 };
 use controller::zookeeper::{
-    AdminPreferredElections, ConfigEntity, EntityConfigs, IsrChangeNotification,
-    LogDirFailureNotification, NotificationKind, TopicAssignment, Znode, ZnodeContent, read,
+    ConfigEntity, EntityConfigs, IsrChangeNotification, LogDirFailureNotification,
+    PreferredReplicaElectionZnode, TopicAssignment, ZkNotificationKind, ZnodeContent, ZnodePath,
+    read,
 };
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
-use super::epoch_fence::{ControllerEpochFence, ControllerLoopResult, retry_until_response};
-use super::input::{ControllerInput, ControllerInputQueue, push_later};
-use super::scoped_task::ScopedTask;
+use super::epoch_fence::{
+    ControllerEpochCheckedZkWriter, ControllerLoopResult, retry_until_response,
+};
+use super::input::{ControllerEventLoopInput, ControllerInputQueue, push_later};
+use super::scoped_task::CancelOnDropTaskHandle;
 use super::state_znodes::read_states;
 use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
@@ -28,32 +31,32 @@ const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The znodes whose children or content are tasks for the controller, which deletes them afterwards.
-pub const TASKS: [Znode; 3] = [
-    Znode::PreferredElections,
-    Znode::Notifications(NotificationKind::IsrChanges),
-    Znode::Notifications(NotificationKind::LogDirFailures),
+pub const TASKS: [ZnodePath; 3] = [
+    ZnodePath::PreferredElections,
+    ZnodePath::Notifications(ZkNotificationKind::IsrChanges),
+    ZnodePath::Notifications(ZkNotificationKind::LogDirFailures),
 ];
 
 /// The watches of a term.
-pub struct ControllerWatches<'a> {
+pub struct ControllerZnodeWatches<'a> {
     config: &'a ServerConfig,
-    fence: ControllerEpochFence<'a>,
+    fence: ControllerEpochCheckedZkWriter<'a>,
     inbox: ControllerInputQueue,
-    waiting: HashMap<Znode, ScopedTask>,
+    waiting: HashMap<ZnodePath, CancelOnDropTaskHandle>,
     /// The czxid and the id of each topic.
     topics: HashMap<String, (i64, Uuid)>,
     /// The tasks that were read, with their versions.
-    finishing: Vec<(Znode, i32)>,
+    finishing: Vec<(ZnodePath, i32)>,
 }
 
-impl<'a> ControllerWatches<'a> {
+impl<'a> ControllerZnodeWatches<'a> {
     /// Nothing is watched before it is read. Changes are put into `inbox`.
     pub fn new(
         config: &'a ServerConfig,
-        fence: ControllerEpochFence<'a>,
+        fence: ControllerEpochCheckedZkWriter<'a>,
         inbox: ControllerInputQueue,
     ) -> Self {
-        ControllerWatches {
+        ControllerZnodeWatches {
             config,
             fence,
             inbox,
@@ -66,22 +69,23 @@ impl<'a> ControllerWatches<'a> {
     /// Reads what has changed. Brokers come first and topics next, since the other events refer to them.
     pub async fn read(
         &mut self,
-        changed: &HashSet<Znode>,
+        changed: &HashSet<ZnodePath>,
     ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         let mut events = Vec::new();
         // A leader may have added a broker whose registration was not reported yet.
-        let concerns_brokers = |it: &Znode| {
+        let concerns_brokers = |it: &ZnodePath| {
             matches!(
                 it,
-                Znode::Brokers
-                    | Znode::Broker(_)
-                    | Znode::Notifications(NotificationKind::IsrChanges)
+                ZnodePath::Brokers
+                    | ZnodePath::Broker(_)
+                    | ZnodePath::Notifications(ZkNotificationKind::IsrChanges)
             )
         };
         if changed.iter().any(concerns_brokers) {
             events.push(ControllerEvent::Brokers(self.brokers().await?));
         }
-        let concerns_defaults = |it: &Znode| matches!(it, Znode::Config(ConfigEntity::Broker(_)));
+        let concerns_defaults =
+            |it: &ZnodePath| matches!(it, ZnodePath::Config(ConfigEntity::Broker(_)));
         if changed.iter().any(concerns_defaults) {
             let (unclean, min_insync) = self.defaults().await?;
             events.extend([
@@ -90,11 +94,13 @@ impl<'a> ControllerWatches<'a> {
             ]);
         }
         let topics = changed.iter().filter_map(|znode| match znode {
-            Znode::Topic(name) | Znode::Config(ConfigEntity::Topic(name)) => Some(name.clone()),
+            ZnodePath::Topic(name) | ZnodePath::Config(ConfigEntity::Topic(name)) => {
+                Some(name.clone())
+            }
             _ => None,
         });
         let mut topics: BTreeSet<_> = topics.collect();
-        if changed.contains(&Znode::Topics) {
+        if changed.contains(&ZnodePath::Topics) {
             topics.extend(self.new_topics().await?);
         }
         for (name, found) in self.topics(topics.into_iter().collect()).await? {
@@ -107,10 +113,10 @@ impl<'a> ControllerWatches<'a> {
                 None => events.push(ControllerEvent::TopicGone(name)),
             }
         }
-        if changed.contains(&Znode::Reassignments) {
+        if changed.contains(&ZnodePath::Reassignments) {
             events.push(ControllerEvent::Reassignments(self.reassignments().await?));
         }
-        if changed.contains(&Znode::DeletedTopics) {
+        if changed.contains(&ZnodePath::DeletedTopics) {
             events.push(ControllerEvent::Deletions(self.deletions().await?));
         }
         for znode in TASKS.iter().filter(|znode| changed.contains(znode)) {
@@ -120,10 +126,10 @@ impl<'a> ControllerWatches<'a> {
     }
 
     pub async fn brokers(&mut self) -> ControllerLoopResult<Vec<LiveBroker>> {
-        let znodes = self.watch_children(&Znode::Brokers).await?;
+        let znodes = self.watch_children(&ZnodePath::Brokers).await?;
         let found = self.watch(&znodes).await?;
         let brokers = znodes.iter().zip(found).filter_map(|found| match found {
-            (znode @ Znode::Broker(id), Some(stored)) => Some(LiveBroker {
+            (znode @ ZnodePath::Broker(id), Some(stored)) => Some(LiveBroker {
                 id: *id,
                 epoch: BrokerEpoch(stored.created_by),
                 registration: Arc::new(parse(znode, &stored)?),
@@ -136,7 +142,7 @@ impl<'a> ControllerWatches<'a> {
     /// `unclean.leader.election.enable` and `min.insync.replicas` of this broker.
     pub async fn defaults(&mut self) -> ControllerLoopResult<(bool, usize)> {
         let znodes =
-            [Some(self.config.node_id), None].map(|id| Znode::Config(ConfigEntity::Broker(id)));
+            [Some(self.config.node_id), None].map(|id| ZnodePath::Config(ConfigEntity::Broker(id)));
         let found = self.watch(&znodes).await?;
         let [own, all] = [0, 1].map(|at| election_settings(&znodes[at], found[at].as_ref()));
         let fixed = &self.config.values;
@@ -148,10 +154,10 @@ impl<'a> ControllerWatches<'a> {
 
     /// The names of the topics that were not read yet.
     pub async fn new_topics(&mut self) -> ControllerLoopResult<Vec<String>> {
-        let mut znodes = self.watch_children(&Znode::Topics).await?;
+        let mut znodes = self.watch_children(&ZnodePath::Topics).await?;
         znodes.retain(|znode| !self.waiting.contains_key(znode));
         let names = znodes.into_iter().filter_map(|znode| match znode {
-            Znode::Topic(name) => Some(name),
+            ZnodePath::Topic(name) => Some(name),
             _ => None,
         });
         Ok(names.collect())
@@ -161,11 +167,11 @@ impl<'a> ControllerWatches<'a> {
     pub async fn topics(
         &mut self,
         names: Vec<String>,
-    ) -> ControllerLoopResult<Vec<(Arc<str>, Option<TopicSnapshot>)>> {
+    ) -> ControllerLoopResult<Vec<(Arc<str>, Option<TopicZnodeSnapshot>)>> {
         let pair = |name: &String| {
             [
-                Znode::Topic(name.clone()),
-                Znode::Config(ConfigEntity::Topic(name.clone())),
+                ZnodePath::Topic(name.clone()),
+                ZnodePath::Config(ConfigEntity::Topic(name.clone())),
             ]
         };
         let znodes: Vec<_> = names.iter().flat_map(pair).collect();
@@ -185,7 +191,7 @@ impl<'a> ControllerWatches<'a> {
             };
             let (unclean_election, min_insync_replicas) =
                 election_settings(&znodes[1], found[1].as_ref());
-            let topic = TopicSnapshot {
+            let topic = TopicZnodeSnapshot {
                 name: name.into(),
                 assignment,
                 created_at: stored.created_by,
@@ -205,7 +211,7 @@ impl<'a> ControllerWatches<'a> {
         name: &str,
         mut stored: VersionedZnode,
     ) -> ControllerLoopResult<Option<(TopicAssignment, VersionedZnode)>> {
-        let znode = Znode::Topic(name.to_owned());
+        let znode = ZnodePath::Topic(name.to_owned());
         while let Some(mut topic) = parse::<TopicAssignment>(&znode, &stored) {
             if let Some(id) = topic.topic_id {
                 self.topics.insert(name.to_owned(), (stored.created_by, id));
@@ -216,7 +222,7 @@ impl<'a> ControllerWatches<'a> {
             topic.topic_id = Some(known.map_or_else(random_uuid, |known| known.1));
             let write = ZkWriteOp::put(znode.clone(), topic.to_bytes(), Some(stored.version));
             if !self.fence.write_watched(&[write]).await? {
-                push_later(&self.inbox, ControllerInput::Changed(znode));
+                push_later(&self.inbox, ControllerEventLoopInput::Changed(znode));
                 break;
             }
             match self.fence.read(&znode).await? {
@@ -228,10 +234,12 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// The reassignments that a tool requests by znode.
-    pub async fn reassignments(&mut self) -> ControllerLoopResult<Option<ReassignmentsSnapshot>> {
-        let found = self.watch(&[Znode::Reassignments]).await?.remove(0);
-        Ok(found.map(|stored| ReassignmentsSnapshot {
-            requested: parse(&Znode::Reassignments, &stored).unwrap_or_default(),
+    pub async fn reassignments(
+        &mut self,
+    ) -> ControllerLoopResult<Option<ReassignmentZnodeSnapshot>> {
+        let found = self.watch(&[ZnodePath::Reassignments]).await?.remove(0);
+        Ok(found.map(|stored| ReassignmentZnodeSnapshot {
+            requested: parse(&ZnodePath::Reassignments, &stored).unwrap_or_default(),
             created_at: stored.created_by,
             version: stored.version,
         }))
@@ -239,11 +247,11 @@ impl<'a> ControllerWatches<'a> {
 
     /// The topics to delete.
     pub async fn deletions(&mut self) -> ControllerLoopResult<RequestedDeletions> {
-        let znodes = self.watch_children(&Znode::DeletedTopics).await?;
+        let znodes = self.watch_children(&ZnodePath::DeletedTopics).await?;
         let found = self.fence.read_all(&znodes).await?;
         let found = znodes.into_iter().zip(found);
         let requested = found.filter_map(|found| match found {
-            (Znode::DeletedTopic(name), Some(stored)) => Some((name.into(), stored.created_by)),
+            (ZnodePath::DeletedTopic(name), Some(stored)) => Some((name.into(), stored.created_by)),
             _ => None,
         });
         Ok(requested.collect())
@@ -262,9 +270,9 @@ impl<'a> ControllerWatches<'a> {
         self.topics.get(topic).map(|known| known.0)
     }
 
-    async fn tasks(&mut self, source: &Znode) -> ControllerLoopResult<Vec<ControllerEvent>> {
+    async fn tasks(&mut self, source: &ZnodePath) -> ControllerLoopResult<Vec<ControllerEvent>> {
         let (found, znodes) = match source {
-            Znode::Notifications(_) => {
+            ZnodePath::Notifications(_) => {
                 let znodes = self.watch_children(source).await?;
                 (self.fence.read_all(&znodes).await?, znodes)
             }
@@ -277,12 +285,12 @@ impl<'a> ControllerWatches<'a> {
         for (znode, stored) in znodes.into_iter().zip(found) {
             let Some(stored) = stored else { continue };
             match znode {
-                Znode::Notification(NotificationKind::LogDirFailures, _) => {
+                ZnodePath::Notification(ZkNotificationKind::LogDirFailures, _) => {
                     if let Some(LogDirFailureNotification(id)) = parse(&znode, &stored) {
                         events.push(ControllerEvent::DirectoryFailed(id));
                     }
                 }
-                Znode::Notification(..) => {
+                ZnodePath::Notification(..) => {
                     let IsrChangeNotification(mut named) =
                         parse(&znode, &stored).unwrap_or_default();
                     named.retain(|(topic, _)| self.topics.contains_key(topic));
@@ -292,7 +300,8 @@ impl<'a> ControllerWatches<'a> {
                     }
                 }
                 _ => {
-                    let AdminPreferredElections(named) = parse(&znode, &stored).unwrap_or_default();
+                    let PreferredReplicaElectionZnode(named) =
+                        parse(&znode, &stored).unwrap_or_default();
                     let elect =
                         |partition| ControllerEvent::Elect(partition, ElectionType::Preferred);
                     events.extend(partitions(named).into_iter().map(elect));
@@ -305,10 +314,10 @@ impl<'a> ControllerWatches<'a> {
 
     async fn watch(
         &mut self,
-        znodes: &[Znode],
+        znodes: &[ZnodePath],
     ) -> ControllerLoopResult<Vec<Option<VersionedZnode>>> {
         let fence = self.fence;
-        let watch = |znode: &Znode| fence.zookeeper.watch(znode);
+        let watch = |znode: &ZnodePath| fence.zookeeper.watch(znode);
         let found = fence.request_all(znodes, watch).await?;
         let found = znodes.iter().zip(found).map(|(znode, (stored, changed))| {
             self.wait_for(znode, changed);
@@ -318,7 +327,7 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// An operator may have deleted the parent to get rid of its children: it is created again.
-    async fn watch_children(&mut self, parent: &Znode) -> ControllerLoopResult<Vec<Znode>> {
+    async fn watch_children(&mut self, parent: &ZnodePath) -> ControllerLoopResult<Vec<ZnodePath>> {
         let fence = self.fence;
         let watch = async || fence.zookeeper.watch_children(parent).await;
         let (children, changed) = match retry_until_response(&watch).await {
@@ -334,9 +343,12 @@ impl<'a> ControllerWatches<'a> {
         Ok(children)
     }
 
-    fn wait_for(&mut self, znode: &Znode, changed: ZnodeChangeFuture) {
-        let (inbox, input) = (self.inbox.clone(), ControllerInput::Changed(znode.clone()));
-        let task = ScopedTask::spawn(async move {
+    fn wait_for(&mut self, znode: &ZnodePath, changed: ZnodeChangeFuture) {
+        let (inbox, input) = (
+            self.inbox.clone(),
+            ControllerEventLoopInput::Changed(znode.clone()),
+        );
+        let task = CancelOnDropTaskHandle::spawn(async move {
             changed.await;
             inbox.push(input);
         });
@@ -344,7 +356,7 @@ impl<'a> ControllerWatches<'a> {
     }
 }
 
-fn parse<T: ZnodeContent>(znode: &Znode, stored: &VersionedZnode) -> Option<T> {
+fn parse<T: ZnodeContent>(znode: &ZnodePath, stored: &VersionedZnode) -> Option<T> {
     let content = read(znode, &stored.data);
     if let Err(error) = &content {
         tracing::error!(%error, "the controller ignores a znode that is not valid");
@@ -354,7 +366,7 @@ fn parse<T: ZnodeContent>(znode: &Znode, stored: &VersionedZnode) -> Option<T> {
 
 /// `unclean.leader.election.enable` and `min.insync.replicas`, as far as these settings have them.
 fn election_settings(
-    znode: &Znode,
+    znode: &ZnodePath,
     stored: Option<&VersionedZnode>,
 ) -> (Option<bool>, Option<usize>) {
     let settings: EntityConfigs = stored.and_then(|it| parse(znode, it)).unwrap_or_default();

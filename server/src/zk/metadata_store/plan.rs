@@ -4,9 +4,9 @@
 use std::collections::HashMap;
 
 use controller::zookeeper::{
-    ConfigChangeNotification, ConfigEntity, ConfigEntityGroup, EntityConfigs, NotificationKind,
-    ProducerIdBlock, ReplicaAssignment, SettingChanges, TopicAssignment, ZkMetadataWrites, Znode,
-    ZnodeContent, read, setting_records,
+    ConfigChangeNotification, ConfigEntity, ConfigEntityParentZnode, EntityConfigs,
+    ProducerIdBlock, ReplicaAssignment, SettingChanges, TopicAssignment, ZkMetadataWrites,
+    ZkNotificationKind, ZnodeContent, ZnodePath, read, setting_records,
 };
 use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
@@ -27,7 +27,7 @@ pub struct ZnodeWritePlan {
     /// The entities whose settings are changed.
     pub entities: Vec<ConfigEntity>,
     /// Znodes that are removed afterwards if they have neither settings nor children, children first.
-    pub emptied: Vec<Znode>,
+    pub emptied: Vec<ZnodePath>,
     last_bytes: usize,
 }
 
@@ -37,7 +37,7 @@ struct ZnodeWritePlanner<'a> {
     image: &'a MetadataImage,
     writes: &'a ZkMetadataWrites,
     /// What ZooKeeper has of the znodes that are written.
-    stored: HashMap<Znode, VersionedZnode>,
+    stored: HashMap<ZnodePath, VersionedZnode>,
 }
 
 impl ZnodeWritePlan {
@@ -79,17 +79,23 @@ pub async fn plan_writes(
 async fn read_written(
     reader: &ZkMetadataReader<'_>,
     writes: &ZkMetadataWrites,
-) -> ZkResult<HashMap<Znode, VersionedZnode>> {
+) -> ZkResult<HashMap<ZnodePath, VersionedZnode>> {
     let entities = writes.settings.iter().map(|(entity, _)| entity.clone());
-    let mut znodes: Vec<Znode> = entities.map(Znode::Config).collect();
+    let mut znodes: Vec<ZnodePath> = entities.map(ZnodePath::Config).collect();
     for (name, _) in &writes.topics {
-        znodes.push(Znode::Config(ConfigEntity::Topic(name.clone())));
-        znodes.push(Znode::DeletedTopic(name.clone()));
+        znodes.push(ZnodePath::Config(ConfigEntity::Topic(name.clone())));
+        znodes.push(ZnodePath::DeletedTopic(name.clone()));
     }
-    znodes.extend(writes.partitions.keys().cloned().map(Znode::Topic));
-    znodes.extend(writes.deletions.iter().cloned().map(Znode::DeletedTopic));
+    znodes.extend(writes.partitions.keys().cloned().map(ZnodePath::Topic));
+    znodes.extend(
+        writes
+            .deletions
+            .iter()
+            .cloned()
+            .map(ZnodePath::DeletedTopic),
+    );
     let mut stored = HashMap::new();
-    let take = |znode: &Znode, found| drop(stored.insert(znode.clone(), found));
+    let take = |znode: &ZnodePath, found| drop(stored.insert(znode.clone(), found));
     reader.read_each(znodes, take).await?;
     Ok(stored)
 }
@@ -101,7 +107,7 @@ impl ZnodeWritePlanner<'_> {
             self.create_topic(name, topic, &mut plan)?;
         }
         for name in &self.writes.deletions {
-            let znode = Znode::DeletedTopic(name.clone());
+            let znode = ZnodePath::DeletedTopic(name.clone());
             if !self.stored.contains_key(&znode) {
                 plan.add(vec![ZkWriteOp::put(znode, Vec::new(), None)])?;
             }
@@ -143,7 +149,10 @@ impl ZnodeWritePlanner<'_> {
         topic: &TopicAssignment,
         plan: &mut ZnodeWritePlan,
     ) -> Result<(), ApiError> {
-        if self.stored.contains_key(&Znode::DeletedTopic(name.into())) {
+        if self
+            .stored
+            .contains_key(&ZnodePath::DeletedTopic(name.into()))
+        {
             let text = format!("Topic '{name}' is marked for deletion.");
             return Err(ApiError::new(ErrorCode::TopicAlreadyExists, text));
         }
@@ -152,12 +161,12 @@ impl ZnodeWritePlanner<'_> {
         let changes = changes.find(|(other, _)| *other == entity);
         let mut settings = EntityConfigs::default();
         settings.change(changes.map_or(&Vec::new(), |(_, changes)| changes));
-        let znode = Znode::Config(entity.clone());
+        let znode = ZnodePath::Config(entity.clone());
         let left = self.stored.get(&znode).map(|left| left.version);
         plan.entities.push(entity);
         plan.add(vec![
             ZkWriteOp::put(znode, settings.to_bytes(), left),
-            ZkWriteOp::put(Znode::Topic(name.to_owned()), topic.to_bytes(), None),
+            ZkWriteOp::put(ZnodePath::Topic(name.to_owned()), topic.to_bytes(), None),
         ])
     }
 
@@ -169,7 +178,7 @@ impl ZnodeWritePlanner<'_> {
         added: &[(PartitionIndex, ReplicaAssignment)],
         plan: &mut ZnodeWritePlan,
     ) -> Result<bool, ApiError> {
-        let znode = Znode::Topic(name.to_owned());
+        let znode = ZnodePath::Topic(name.to_owned());
         let stored = self.stored.get(&znode);
         let stored = stored.ok_or(ApiError::silent(ErrorCode::UnknownTopicOrPartition))?;
         let mut topic: TopicAssignment =
@@ -192,7 +201,7 @@ impl ZnodeWritePlanner<'_> {
         changes: &SettingChanges,
         plan: &mut ZnodeWritePlan,
     ) -> Result<bool, ApiError> {
-        let znode = Znode::Config(entity.clone());
+        let znode = ZnodePath::Config(entity.clone());
         let stored = self.stored.get(&znode);
         // What cannot be read is replaced.
         let settings =
@@ -211,7 +220,7 @@ impl ZnodeWritePlanner<'_> {
         plan.entities.push(entity.clone());
         plan.add(vec![
             ZkWriteOp::put(znode, settings.to_bytes(), version),
-            ZkWriteOp::Notify(NotificationKind::ConfigChanges, change),
+            ZkWriteOp::Notify(ZkNotificationKind::ConfigChanges, change),
         ])?;
         if settings.0.is_empty() {
             plan.emptied.extend(removable(entity));
@@ -225,7 +234,7 @@ impl ZnodeWritePlanner<'_> {
         block: &ProducerIdBlock,
         plan: &mut ZnodeWritePlan,
     ) -> Result<bool, ApiError> {
-        let znode = Znode::ProducerIds;
+        let znode = ZnodePath::ProducerIds;
         let stored = self.reader.zookeeper.read(&znode).await?;
         self.reader.read_producer_ids().await?;
         if self.reader.live.newest().next_producer_id().0 != block.ids.start {
@@ -238,15 +247,15 @@ impl ZnodeWritePlanner<'_> {
 }
 
 /// As in Kafka, clients, users and addresses that come and go leave no znodes.
-fn removable(entity: &ConfigEntity) -> Vec<Znode> {
-    let own = Znode::Config(entity.clone());
+fn removable(entity: &ConfigEntity) -> Vec<ZnodePath> {
+    let own = ZnodePath::Config(entity.clone());
     match entity {
         ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => Vec::new(),
         ConfigEntity::Client(_) | ConfigEntity::User(_) | ConfigEntity::Ip(_) => vec![own],
         ConfigEntity::UserClient(user, _) => vec![
             own,
-            Znode::ConfigEntities(ConfigEntityGroup::ClientsOf(user.clone())),
-            Znode::Config(ConfigEntity::User(user.clone())),
+            ZnodePath::ConfigEntities(ConfigEntityParentZnode::ClientsOf(user.clone())),
+            ZnodePath::Config(ConfigEntity::User(user.clone())),
         ],
     }
 }

@@ -4,10 +4,10 @@
 //! token that another broker has just removed.
 
 use controller::delegation_tokens::DelegationToken;
-use controller::zookeeper::{NotificationKind, Znode, ZnodeContent};
+use controller::zookeeper::{ZkNotificationKind, ZnodeContent, ZnodePath};
 use controller::{ApiError, MetadataImage, MetadataRecord};
 
-use super::ZooKeeperStore;
+use super::ZkMetadataStore;
 use crate::metadata::store::MetadataWriteOutcome;
 use crate::zk::delegation_tokens::{read, read_stored};
 use crate::zk::zookeeper::ZkWriteOp;
@@ -27,7 +27,7 @@ pub fn token_changes(records: &[MetadataRecord]) -> Option<Vec<TokenChange<'_>>>
         .filter(|all| !all.is_empty())
 }
 
-impl ZooKeeperStore {
+impl ZkMetadataStore {
     /// Carries out all changes of a decision on `image`, or none.
     pub(super) async fn write_tokens(
         &self,
@@ -56,7 +56,7 @@ impl ZooKeeperStore {
             if present != image.delegation_token(id) {
                 return Ok(MetadataWriteOutcome::Outdated);
             }
-            let znode = Znode::DelegationToken(id.to_owned());
+            let znode = ZnodePath::DelegationToken(id.to_owned());
             let version = stored.get(id).map(|stored| stored.version);
             match next {
                 Some(token) => steps.push(ZkWriteOp::put(znode, token.to_bytes(), version)),
@@ -65,7 +65,10 @@ impl ZooKeeperStore {
                     steps.push(ZkWriteOp::Delete(znode));
                 }
             }
-            steps.push(ZkWriteOp::Notify(NotificationKind::TokenChanges, id.into()));
+            steps.push(ZkWriteOp::Notify(
+                ZkNotificationKind::TokenChanges,
+                id.into(),
+            ));
         }
         if steps.is_empty() {
             return Ok(MetadataWriteOutcome::Stored);
@@ -106,7 +109,7 @@ mod tests {
             let zookeeper = InMemoryZooKeeper::new();
             let [one, other] = [(); 2].map(|()| {
                 let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("cluster")));
-                ZooKeeperStore::new(Arc::new(zookeeper.clone()), live, 10)
+                ZkMetadataStore::new(Arc::new(zookeeper.clone()), live, 10)
             });
             let stored = Ok(MetadataWriteOutcome::Stored);
             zookeeper.lose_next_response();

@@ -20,11 +20,11 @@ pub type AddressLookupResult = Result<Vec<SocketAddr>, String>;
 
 /// The lookups of all servers, on the thread of the session.
 pub struct ZkAddressResolver {
-    lookups: Vec<Rc<ZkServerLookup>>,
+    lookups: Vec<Rc<ZkServerDnsLookupState>>,
     ended: Rc<LocalNotify>,
 }
 
-struct ZkServerLookup {
+struct ZkServerDnsLookupState {
     server: ZkServerAddress,
     found: RefCell<AddressLookupResult>,
     /// When the next lookup is due; `None` while one runs.
@@ -34,7 +34,7 @@ struct ZkServerLookup {
 impl ZkAddressResolver {
     /// Nothing is looked up yet.
     pub fn new(servers: &[ZkServerAddress]) -> ZkAddressResolver {
-        let lookup = |server: &ZkServerAddress| ZkServerLookup {
+        let lookup = |server: &ZkServerAddress| ZkServerDnsLookupState {
             server: server.clone(),
             found: RefCell::new(Err("the lookup of its name has not ended".to_owned())),
             due_at: Cell::new(Some(ring::timer::now())),
@@ -48,7 +48,7 @@ impl ZkAddressResolver {
     /// Returns each server with the result of its newest lookup.
     pub async fn current(&self) -> Vec<(ZkServerAddress, AddressLookupResult)> {
         let now = ring::timer::now();
-        let is_due = |it: &&Rc<ZkServerLookup>| it.due_at.get().is_some_and(|at| at <= now);
+        let is_due = |it: &&Rc<ZkServerDnsLookupState>| it.due_at.get().is_some_and(|at| at <= now);
         let due: Vec<_> = self.lookups.iter().filter(is_due).collect();
         for lookup in &due {
             lookup.due_at.set(None);
@@ -61,12 +61,13 @@ impl ZkAddressResolver {
         };
         // A lookup that takes longer goes on.
         let _ = ring::timer::timeout(WAIT_MAX, all_ended).await;
-        let newest = |it: &Rc<ZkServerLookup>| (it.server.clone(), it.found.borrow().clone());
+        let newest =
+            |it: &Rc<ZkServerDnsLookupState>| (it.server.clone(), it.found.borrow().clone());
         self.lookups.iter().map(newest).collect()
     }
 }
 
-async fn look_up(lookup: Rc<ZkServerLookup>, ended: Rc<LocalNotify>) {
+async fn look_up(lookup: Rc<ZkServerDnsLookupState>, ended: Rc<LocalNotify>) {
     let found = ring::net::resolve(&lookup.server.host, lookup.server.port).await;
     *lookup.found.borrow_mut() = found.map_err(|error| error.to_string());
     lookup.due_at.set(Some(ring::timer::now() + VALID_FOR));

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ring::event::{FirstFinished, first_of};
+use ring::event::{FirstFinishedFutureOutput, first_of};
 use zookeeper_client::{Client, Error, SessionInfo};
 
 use super::address_resolver::ZkAddressResolver;
@@ -32,7 +32,7 @@ const _: () =
     assert!(CHECK_AFTER.as_millis() + ACCEPT_WITHIN.as_millis() < ATTEMPT_TIME_MIN.as_millis());
 
 /// The attempts to connect, on the thread of the session.
-pub struct ZkServerSelector {
+pub struct ZkRoundRobinConnector {
     root: String,
     addresses: ZkAddressResolver,
     security: Arc<ZkClientSecurity>,
@@ -48,7 +48,7 @@ pub struct ZkServerSelector {
     /// The targets whose connection was not used since the last one that was.
     rejected: Vec<String>,
     /// Why the last attempt failed, by target.
-    failures: BTreeMap<String, (ZkServerAddress, ZkConnectFailure)>,
+    failures: BTreeMap<String, (ZkServerAddress, ZkConnectAttemptError)>,
 }
 
 /// A server that has accepted the session.
@@ -66,7 +66,7 @@ pub struct EstablishedZkConnection {
 
 /// Whether the round has another server to try after a connection was rejected.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum UntriedZkServerStatus {
+pub enum UntriedZkServerAvailability {
     /// An address that may lead to another ZooKeeper.
     Untried,
     /// Only addresses that were rejected too, if any.
@@ -75,7 +75,7 @@ pub enum UntriedZkServerStatus {
 
 /// Why an address has not accepted the session.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum ZkConnectFailure {
+enum ZkConnectAttemptError {
     #[error("{0}")]
     NoAddress(String),
     #[error("it cannot be reached")]
@@ -96,13 +96,13 @@ struct ZkConnectTarget {
     endpoint: String,
 }
 
-impl ZkServerSelector {
+impl ZkRoundRobinConnector {
     pub fn new(
         ensemble: ZkConnectString,
         security: Arc<ZkClientSecurity>,
         session_timeout: Duration,
     ) -> Self {
-        ZkServerSelector {
+        ZkRoundRobinConnector {
             addresses: ZkAddressResolver::new(&ensemble.servers),
             root: ensemble.root,
             security,
@@ -127,19 +127,23 @@ impl ZkServerSelector {
             let time = attempt_time(silences, self.granted_timeout);
             let attempt = ring::timer::timeout(time, self.attempt(&target, former));
             let failure = match first_of(attempt, unreachable(target.address)).await {
-                FirstFinished::A(Ok(Ok(connected))) => return Some(connected),
-                FirstFinished::A(Ok(Err(Error::AuthFailed))) => {
-                    ZkConnectFailure::Login(self.security.rejected_login())
+                FirstFinishedFutureOutput::A(Ok(Ok(connected))) => return Some(connected),
+                FirstFinishedFutureOutput::A(Ok(Err(Error::AuthFailed))) => {
+                    ZkConnectAttemptError::Login(self.security.rejected_login())
                 }
-                FirstFinished::A(Ok(Err(Error::Timeout)) | Err(_)) => ZkConnectFailure::NoResponse,
-                FirstFinished::A(Ok(Err(_))) => ZkConnectFailure::Closed,
-                FirstFinished::B(()) => ZkConnectFailure::Unreachable,
+                FirstFinishedFutureOutput::A(Ok(Err(Error::Timeout)) | Err(_)) => {
+                    ZkConnectAttemptError::NoResponse
+                }
+                FirstFinishedFutureOutput::A(Ok(Err(_))) => ZkConnectAttemptError::Closed,
+                FirstFinishedFutureOutput::B(()) => ZkConnectAttemptError::Unreachable,
             };
             match failure {
-                ZkConnectFailure::NoResponse => {
+                ZkConnectAttemptError::NoResponse => {
                     self.suspects.insert(target.endpoint.clone(), silences + 1)
                 }
-                ZkConnectFailure::Unreachable => self.suspects.insert(target.endpoint.clone(), 0),
+                ZkConnectAttemptError::Unreachable => {
+                    self.suspects.insert(target.endpoint.clone(), 0)
+                }
                 _ => self.suspects.remove(&target.endpoint),
             };
             self.failures
@@ -159,14 +163,14 @@ impl ZkServerSelector {
     }
 
     /// Notes that the connection to `server` is not used, although it has a session.
-    pub fn reject(&mut self, server: &str) -> UntriedZkServerStatus {
+    pub fn reject(&mut self, server: &str) -> UntriedZkServerAvailability {
         if !self.rejected.iter().any(|it| it == server) {
             self.rejected.push(server.to_owned());
         }
         let mut left = self.left.iter();
         match left.any(|it| !self.rejected.contains(&it.endpoint)) {
-            true => UntriedZkServerStatus::Untried,
-            false => UntriedZkServerStatus::None,
+            true => UntriedZkServerAvailability::Untried,
+            false => UntriedZkServerAvailability::None,
         }
     }
 
@@ -184,7 +188,7 @@ impl ZkServerSelector {
     /// Why a server has rejected the user of this broker, if one has.
     pub fn rejected_login(&self) -> Option<String> {
         self.failures.values().find_map(|failed| match &failed.1 {
-            ZkConnectFailure::Login(why) => Some(why.clone()),
+            ZkConnectAttemptError::Login(why) => Some(why.clone()),
             _ => None,
         })
     }
@@ -193,8 +197,8 @@ impl ZkServerSelector {
     pub fn closing_servers(&self) -> (Vec<ZkServerAddress>, bool) {
         let (mut closing, mut are_all) = (Vec::new(), true);
         for (server, failure) in self.failures.values() {
-            are_all &= *failure == ZkConnectFailure::Closed;
-            if *failure == ZkConnectFailure::Closed && !closing.contains(server) {
+            are_all &= *failure == ZkConnectAttemptError::Closed;
+            if *failure == ZkConnectAttemptError::Closed && !closing.contains(server) {
                 closing.push(server.clone());
             }
         }
@@ -209,7 +213,7 @@ impl ZkServerSelector {
             match found {
                 Ok(addresses) => self.left.extend(self.targets(&server, &addresses)),
                 Err(why) => {
-                    let failure = ZkConnectFailure::NoAddress(why);
+                    let failure = ZkConnectAttemptError::NoAddress(why);
                     failures.insert(server.to_string(), (server, failure));
                 }
             }

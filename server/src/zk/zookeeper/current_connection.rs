@@ -9,7 +9,7 @@ use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use super::requests::ZkRequestSender;
-use super::{ZkResponseFuture, ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError};
+use super::{ZkResponseFuture, ZkResult, ZkSessionId, ZooKeeperClient, ZooKeeperError};
 
 /// Whether a request is sent again if the connection is lost before its response.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 use std::sync::mpsc;
 use std::{io, thread};
 
-use ring::mailbox::{Sender, channel};
+use ring::mailbox::{MailboxSender, channel};
 
 type DedicatedThreadJob = Box<dyn FnOnce() + Send>;
 
@@ -13,12 +13,15 @@ const JOBS_MAX: usize = 16;
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// The thread. It ends with the process.
-pub struct DedicatedThread {
-    jobs: Sender<DedicatedThreadJob>,
+pub struct DedicatedNonShardThread {
+    jobs: MailboxSender<DedicatedThreadJob>,
 }
 
-impl DedicatedThread {
-    pub fn start(name: &str, interface: ring::IoInterface) -> io::Result<DedicatedThread> {
+impl DedicatedNonShardThread {
+    pub fn start(
+        name: &str,
+        interface: ring::KernelIoInterfaceKind,
+    ) -> io::Result<DedicatedNonShardThread> {
         let (jobs, mut received) = channel::<DedicatedThreadJob>(JOBS_MAX);
         let (started, start) = mpsc::channel();
         let run = move || {
@@ -46,7 +49,7 @@ impl DedicatedThread {
         };
         thread::Builder::new().name(name.into()).spawn(run)?;
         start.recv().expect("the thread reports its start")?;
-        Ok(DedicatedThread { jobs })
+        Ok(DedicatedNonShardThread { jobs })
     }
 
     /// Runs a future on the thread.

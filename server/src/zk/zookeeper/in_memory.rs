@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use controller::zookeeper::Znode;
+use controller::zookeeper::ZnodePath;
 use protocol::ids::TimestampMs;
 
 use super::{
     VersionedZnode, ZkRejectionReason, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
-    ZnodeCreateMode, ZooKeeper, ZooKeeperError,
+    ZnodeCreateMode, ZooKeeperClient, ZooKeeperError,
 };
-use crate::zk::notifications::{NotificationList, NotificationPosition};
+use crate::zk::notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
 
 /// A ZooKeeper server with one session at a time. Clones share it.
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ struct InMemoryZnodes {
     by_path: BTreeMap<String, VersionedZnode>,
     last_transaction: i64,
     /// The number of the next notification, by parent.
-    next_notifications: HashMap<Znode, i32>,
+    next_notifications: HashMap<ZnodePath, i32>,
 }
 
 #[derive(Default)]
@@ -114,7 +114,7 @@ impl InMemoryZooKeeperState {
                 ZkWriteOp::Notify(kind, data) => {
                     let number = next
                         .next_notifications
-                        .entry(Znode::Notifications(kind))
+                        .entry(ZnodePath::Notifications(kind))
                         .or_default();
                     let path = format!("{}{number:010}", kind.path_prefix());
                     *number += 1;
@@ -181,7 +181,7 @@ impl InMemoryZnodes {
 
     fn replace(
         &mut self,
-        znode: &Znode,
+        znode: &ZnodePath,
         data: Vec<u8>,
         version: Option<i32>,
     ) -> Result<VersionedZnode, ZkRejectionReason> {
@@ -196,7 +196,7 @@ impl InMemoryZnodes {
         Ok(known.clone())
     }
 
-    fn children(&self, znode: &Znode) -> Vec<Znode> {
+    fn children(&self, znode: &ZnodePath) -> Vec<ZnodePath> {
         let parent = format!("{znode}/");
         let names = self
             .by_path
@@ -210,11 +210,11 @@ impl InMemoryZnodes {
             .collect()
     }
 
-    fn notifications(&self, session: ZkSessionId, parent: &Znode) -> NotificationList {
-        NotificationList {
+    fn notifications(&self, session: ZkSessionId, parent: &ZnodePath) -> ZkChangeNotificationList {
+        ZkChangeNotificationList {
             parent: parent.clone(),
             existing: self.children(parent),
-            position: NotificationPosition {
+            position: ZkChangeNotificationCursor {
                 session,
                 parent_created_by: 0,
                 next: self.next_notifications.get(parent).copied().unwrap_or(0),
@@ -227,7 +227,7 @@ fn ready<T: Send + 'static>(result: Result<T, ZooKeeperError>) -> ZkResponseFutu
     Box::pin(std::future::ready(result))
 }
 
-impl ZooKeeper for InMemoryZooKeeper {
+impl ZooKeeperClient for InMemoryZooKeeper {
     fn session(&self) -> ZkSessionId {
         ZkSessionId(self.lock().session)
     }
@@ -236,7 +236,7 @@ impl ZooKeeper for InMemoryZooKeeper {
         Duration::ZERO
     }
 
-    fn read(&self, znode: &Znode) -> ZkResponseFuture<Option<VersionedZnode>> {
+    fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
         ready(Ok(self
             .lock()
             .znodes
@@ -247,7 +247,7 @@ impl ZooKeeper for InMemoryZooKeeper {
 
     fn watch(
         &self,
-        znode: &Znode,
+        znode: &ZnodePath,
     ) -> ZkResponseFuture<(Option<VersionedZnode>, ZnodeChangeFuture)> {
         let path = znode.to_string();
         let found = self.lock().znodes.by_path.get(&path).cloned();
@@ -256,26 +256,29 @@ impl ZooKeeper for InMemoryZooKeeper {
         ready(Ok((found, changed)))
     }
 
-    fn children(&self, znode: &Znode) -> ZkResponseFuture<Vec<Znode>> {
+    fn children(&self, znode: &ZnodePath) -> ZkResponseFuture<Vec<ZnodePath>> {
         ready(Ok(self.lock().znodes.children(znode)))
     }
 
-    fn watch_children(&self, znode: &Znode) -> ZkResponseFuture<(Vec<Znode>, ZnodeChangeFuture)> {
+    fn watch_children(
+        &self,
+        znode: &ZnodePath,
+    ) -> ZkResponseFuture<(Vec<ZnodePath>, ZnodeChangeFuture)> {
         let children = self.lock().znodes.children(znode);
         let (parent, before) = (znode.clone(), children.clone());
         let changed = self.watch_for(move |znodes| znodes.children(&parent) == before);
         ready(Ok((children, changed)))
     }
 
-    fn notifications(&self, parent: &Znode) -> ZkResponseFuture<NotificationList> {
+    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList> {
         let session = self.session();
         ready(Ok(self.lock().znodes.notifications(session, parent)))
     }
 
     fn watch_notifications(
         &self,
-        parent: &Znode,
-    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
+        parent: &ZnodePath,
+    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)> {
         let session = self.session();
         let list = self.lock().znodes.notifications(session, parent);
         let before = list.clone();
@@ -288,7 +291,7 @@ impl ZooKeeper for InMemoryZooKeeper {
         ready(self.lock().carry_out(steps))
     }
 
-    fn create_parents(&self, _: &Znode) -> ZkResponseFuture<()> {
+    fn create_parents(&self, _: &ZnodePath) -> ZkResponseFuture<()> {
         ready(Ok(())) // None is needed here.
     }
 }

@@ -1,11 +1,11 @@
-//! The operations of [`ZooKeeper`] as requests on one connection. They fail once that is lost.
+//! The operations of [`ZooKeeperClient`] as requests on one connection. They fail once that is lost.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use controller::zookeeper::Znode;
+use controller::zookeeper::ZnodePath;
 use protocol::ids::TimestampMs;
 use zookeeper_client::{
     Client, CreateMode, Error, MultiWriteError, MultiWriteResult, MultiWriter, OneshotWatcher,
@@ -13,12 +13,12 @@ use zookeeper_client::{
 };
 
 use super::security::ZkClientSecurity;
-use super::watches::{WatchedZnodeZxids, ZkConnectionNumber, ZkWatchManager};
+use super::watches::{SharedZkWatchTable, WatchedZnodeZxids, ZkConnectionNumber};
 use super::{
     VersionedZnode, ZkRejectionReason, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
-    ZnodeCreateMode, ZooKeeper, ZooKeeperError,
+    ZnodeCreateMode, ZooKeeperClient, ZooKeeperError,
 };
-use crate::zk::notifications::{NotificationList, NotificationPosition};
+use crate::zk::notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
 
 /// Sends requests on one connection, from any thread.
 pub struct ZkRequestSender {
@@ -26,7 +26,7 @@ pub struct ZkRequestSender {
     pub number: ZkConnectionNumber,
     /// What new znodes are protected with.
     pub security: Arc<ZkClientSecurity>,
-    pub watches: ZkWatchManager,
+    pub watches: SharedZkWatchTable,
 }
 
 impl ZkRequestSender {
@@ -48,7 +48,7 @@ impl ZkRequestSender {
 
     fn send_request<T, F>(
         &self,
-        znode: &Znode,
+        znode: &ZnodePath,
         request: impl FnOnce(Client, String) -> F,
     ) -> ZkResponseFuture<T>
     where
@@ -63,14 +63,14 @@ impl ZkRequestSender {
     /// Returns the function that makes a watcher of this znode a watch of the session.
     fn changed(
         &self,
-        znode: &Znode,
+        znode: &ZnodePath,
     ) -> impl FnOnce(WatchedZnodeZxids, OneshotWatcher) -> ZnodeChangeFuture + use<> {
         let (watches, number, znode) = (self.watches.clone(), self.number, znode.clone());
         move |seen, watcher| watches.add(number, znode, seen, watcher)
     }
 }
 
-impl ZooKeeper for ZkRequestSender {
+impl ZooKeeperClient for ZkRequestSender {
     fn session(&self) -> ZkSessionId {
         ZkSessionId(self.client.session_id().0)
     }
@@ -79,7 +79,7 @@ impl ZooKeeper for ZkRequestSender {
         Duration::ZERO
     }
 
-    fn read(&self, znode: &Znode) -> ZkResponseFuture<Option<VersionedZnode>> {
+    fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
         self.send_request(znode, |client, path| {
             let response = client.get_data(&path);
             async {
@@ -94,7 +94,7 @@ impl ZooKeeper for ZkRequestSender {
 
     fn watch(
         &self,
-        znode: &Znode,
+        znode: &ZnodePath,
     ) -> ZkResponseFuture<(Option<VersionedZnode>, ZnodeChangeFuture)> {
         let changed = self.changed(znode);
         sent(self.send_request(znode, |client, path| async move {
@@ -114,7 +114,7 @@ impl ZooKeeper for ZkRequestSender {
         }))
     }
 
-    fn children(&self, znode: &Znode) -> ZkResponseFuture<Vec<Znode>> {
+    fn children(&self, znode: &ZnodePath) -> ZkResponseFuture<Vec<ZnodePath>> {
         let parent = znode.clone();
         self.send_request(znode, |client, path| {
             let response = client.get_children(&path);
@@ -128,7 +128,10 @@ impl ZooKeeper for ZkRequestSender {
         })
     }
 
-    fn watch_children(&self, znode: &Znode) -> ZkResponseFuture<(Vec<Znode>, ZnodeChangeFuture)> {
+    fn watch_children(
+        &self,
+        znode: &ZnodePath,
+    ) -> ZkResponseFuture<(Vec<ZnodePath>, ZnodeChangeFuture)> {
         let (parent, changed) = (znode.clone(), self.changed(znode));
         self.send_request(znode, |client, path| async move {
             let (names, stat, watcher) = client.get_and_watch_children(&path).await?;
@@ -137,7 +140,7 @@ impl ZooKeeper for ZkRequestSender {
         })
     }
 
-    fn notifications(&self, znode: &Znode) -> ZkResponseFuture<NotificationList> {
+    fn notifications(&self, znode: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList> {
         let (parent, session) = (znode.clone(), self.session());
         self.send_request(znode, |client, path| async move {
             match client.get_children(&path).await {
@@ -150,8 +153,8 @@ impl ZooKeeper for ZkRequestSender {
 
     fn watch_notifications(
         &self,
-        znode: &Znode,
-    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
+        znode: &ZnodePath,
+    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)> {
         let (parent, session, changed) = (znode.clone(), self.session(), self.changed(znode));
         self.send_request(znode, |client, path| async move {
             let (names, stat, watcher) = client.get_and_watch_children(&path).await?;
@@ -187,7 +190,7 @@ impl ZooKeeper for ZkRequestSender {
         })
     }
 
-    fn create_parents(&self, znode: &Znode) -> ZkResponseFuture<()> {
+    fn create_parents(&self, znode: &ZnodePath) -> ZkResponseFuture<()> {
         let security = self.security.clone();
         self.send_request(znode, |client, path| async move {
             match path.rsplit_once('/') {
@@ -274,23 +277,23 @@ fn stored(data: Vec<u8>, stat: &Stat) -> VersionedZnode {
 }
 
 /// The children that Kafka has; others are ignored.
-fn known_children(parent: &Znode, names: &[String]) -> Vec<Znode> {
+fn known_children(parent: &ZnodePath, names: &[String]) -> Vec<ZnodePath> {
     names.iter().filter_map(|name| parent.child(name)).collect()
 }
 
 /// `stat` is that of the parent, if it exists.
 fn notification_list(
     session: ZkSessionId,
-    parent: Znode,
+    parent: ZnodePath,
     names: &[String],
     stat: Option<&Stat>,
-) -> NotificationList {
+) -> ZkChangeNotificationList {
     // `cversion` counts creations and deletions, so each child that is gone twice. The sum may use the sign's bit.
     let created = |stat: &Stat| (stat.cversion.wrapping_add(stat.num_children) >> 1) & i32::MAX;
-    NotificationList {
+    ZkChangeNotificationList {
         existing: known_children(&parent, names),
         parent,
-        position: NotificationPosition {
+        position: ZkChangeNotificationCursor {
             session,
             parent_created_by: stat.map_or(0, |stat| stat.czxid),
             next: stat.map_or(0, created),

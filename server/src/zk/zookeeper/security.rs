@@ -10,16 +10,16 @@ use std::path::Path;
 
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
 
-use self::login::{KafkaJvmOptions, ZkSaslLogin};
+use self::login::{KafkaJvmOptions, ZkSaslCredentials};
 use self::tls::ZkTlsContext;
-use self::tls_diagnosis::TlsDiagnosis;
+use self::tls_diagnosis::ZkTlsHandshakeDiagnosis;
 use super::connect_string::ZkServerAddress;
 use crate::config::ZooKeeperSettings;
 
 /// What a session needs besides the servers.
 #[derive(Debug)]
 pub struct ZkClientSecurity {
-    login: Option<ZkSaslLogin>,
+    login: Option<ZkSaslCredentials>,
     tls: Option<ZkTlsContext>,
     protects_znodes: bool,
 }
@@ -72,7 +72,7 @@ impl ZkClientSecurity {
 
     pub async fn connect(&self, connector: Connector, server: &str) -> Result<Client, Error> {
         let connector = match &self.login {
-            Some(ZkSaslLogin { user, password, .. }) => {
+            Some(ZkSaslCredentials { user, password, .. }) => {
                 let options = SaslOptions::digest_md5(user.clone(), password.0.clone());
                 connector.with_sasl(options)
             }
@@ -89,15 +89,15 @@ impl ZkClientSecurity {
 
     /// Finds out why the servers accept no encrypted connection; `None` if connections are not encrypted,
     /// or if there are no servers.
-    pub async fn trials(&self, servers: &[ZkServerAddress]) -> Option<TlsDiagnosis> {
+    pub async fn trials(&self, servers: &[ZkServerAddress]) -> Option<ZkTlsHandshakeDiagnosis> {
         let tls = self.tls.as_ref().filter(|_| !servers.is_empty())?;
-        Some(TlsDiagnosis::run(tls, servers).await)
+        Some(ZkTlsHandshakeDiagnosis::run(tls, servers).await)
     }
 
     /// Why ZooKeeper has rejected the user of this broker.
     pub fn rejected_login(&self) -> String {
         match &self.login {
-            Some(ZkSaslLogin { user, file, .. }) => {
+            Some(ZkSaslCredentials { user, file, .. }) => {
                 format!("ZooKeeper refuses the login of user {user}: check the password in {file}")
             }
             None => {

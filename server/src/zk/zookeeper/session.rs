@@ -12,23 +12,25 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use controller::zookeeper::Znode;
-use ring::event::{FirstFinished, first_of};
+use controller::zookeeper::ZnodePath;
+use ring::event::{FirstFinishedFutureOutput, first_of};
 use zookeeper_client::{Client, SessionInfo};
 
-use super::address_selection::{EstablishedZkConnection, UntriedZkServerStatus, ZkServerSelector};
+use super::address_selection::{
+    EstablishedZkConnection, UntriedZkServerAvailability, ZkRoundRobinConnector,
+};
 use super::connect_string::ZkConnectString;
 use super::connection::ZkConnection;
 use super::current_connection::{CurrentZkConnection, ZkResendPolicy};
 use super::requests::ZkRequestSender;
 use super::security::ZkClientSecurity;
-use super::watches::{ZkConnectionNumber, ZkWatchManager};
+use super::watches::{SharedZkWatchTable, ZkConnectionNumber};
 use super::{
-    VersionedZnode, ZkConnectionCheck, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
-    ZooKeeper,
+    VersionedZnode, ZkReconnectValidator, ZkResponseFuture, ZkSessionId, ZkWriteOp,
+    ZnodeChangeFuture, ZooKeeperClient,
 };
 use crate::config::ZooKeeperSettings;
-use crate::zk::notifications::NotificationList;
+use crate::zk::notifications::ZkChangeNotificationList;
 
 /// How long the end of the session is waited for. Without a response ZooKeeper ends it later.
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
@@ -47,13 +49,13 @@ pub struct ZkSession {
     settings: ZooKeeperSettings,
     security: Arc<ZkClientSecurity>,
     current: CurrentZkConnection,
-    watches: ZkWatchManager,
-    guard: Mutex<Option<Arc<dyn ZkConnectionCheck>>>,
+    watches: SharedZkWatchTable,
+    guard: Mutex<Option<Arc<dyn ZkReconnectValidator>>>,
 }
 
 /// Why the node cannot connect to ZooKeeper at startup.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum ZkConnectError {
+pub enum ZkStartupConnectError {
     #[error("zookeeper.connect={connect}: {why}")]
     Invalid { connect: String, why: String },
     /// A file for encryption or for the login cannot be used.
@@ -73,9 +75,9 @@ pub enum ZkConnectError {
 }
 
 /// Keeps a session alive and reconnects it, on the session's thread.
-struct ZkSessionKeepAlive {
+struct ZkSessionKeepAliveTask {
     session: Arc<ZkSession>,
-    connecting: ZkServerSelector,
+    connecting: ZkRoundRobinConnector,
     last_number: ZkConnectionNumber,
     /// The time without a connection at which its reasons are logged next.
     report_after: Duration,
@@ -94,7 +96,9 @@ struct ActiveZkConnection {
 
 impl ZkSession {
     /// Opens a session and keeps it alive. Runs on the control thread.
-    pub async fn open(settings: ZooKeeperSettings) -> Result<Arc<ZkSession>, ZkConnectError> {
+    pub async fn open(
+        settings: ZooKeeperSettings,
+    ) -> Result<Arc<ZkSession>, ZkStartupConnectError> {
         let ensemble =
             ZkConnectString::parse(&settings.connect).map_err(|why| invalid(&settings, why))?;
         if ensemble.root.contains(',') {
@@ -107,17 +111,17 @@ impl ZkSession {
         let java_options = std::env::var_os("KAFKA_OPTS").unwrap_or_default();
         let java_options = java_options.to_string_lossy();
         let security = ZkClientSecurity::read(&settings, &ensemble.servers, &java_options);
-        let security = Arc::new(security.map_err(ZkConnectError::Security)?);
+        let security = Arc::new(security.map_err(ZkStartupConnectError::Security)?);
         let session = Arc::new(ZkSession {
             settings: settings.clone(),
             security: security.clone(),
             current: CurrentZkConnection::default(),
-            watches: ZkWatchManager::default(),
+            watches: SharedZkWatchTable::default(),
             guard: Mutex::default(),
         });
-        let mut keeper = ZkSessionKeepAlive {
+        let mut keeper = ZkSessionKeepAliveTask {
             session: session.clone(),
-            connecting: ZkServerSelector::new(ensemble, security, settings.session_timeout),
+            connecting: ZkRoundRobinConnector::new(ensemble, security, settings.session_timeout),
             last_number: ZkConnectionNumber(0),
             report_after: FIRST_REPORT_AFTER,
             has_trials: Rc::default(),
@@ -136,7 +140,7 @@ impl ZkSession {
     }
 
     /// Has `guard` check each later connection before requests use it.
-    pub fn set_guard(&self, guard: Arc<dyn ZkConnectionCheck>) {
+    pub fn set_guard(&self, guard: Arc<dyn ZkReconnectValidator>) {
         *self.guard.lock().expect("lock poisoned") = Some(guard);
     }
 
@@ -186,8 +190,8 @@ impl ZkSession {
     /// Sends a request about a znode that may be carried out twice.
     fn send_request<T: Send + 'static>(
         &self,
-        znode: &Znode,
-        request: fn(&ZkRequestSender, &Znode) -> ZkResponseFuture<T>,
+        znode: &ZnodePath,
+        request: fn(&ZkRequestSender, &ZnodePath) -> ZkResponseFuture<T>,
     ) -> ZkResponseFuture<T> {
         let znode = znode.clone();
         let request = move |requests: &ZkRequestSender| request(requests, &znode);
@@ -196,9 +200,9 @@ impl ZkSession {
     }
 }
 
-impl ZkSessionKeepAlive {
+impl ZkSessionKeepAliveTask {
     /// Connects until that succeeds, until it is certain that it cannot, or until the start's time is over.
-    async fn connect_first(&mut self) -> Result<EstablishedZkConnection, ZkConnectError> {
+    async fn connect_first(&mut self) -> Result<EstablishedZkConnection, ZkStartupConnectError> {
         let session = self.session.clone();
         let (settings, began) = (&session.settings, ring::timer::now());
         let mut of_trials = None;
@@ -227,7 +231,7 @@ impl ZkSessionKeepAlive {
             let mut reasons = vec![advice, self.connecting.reasons()];
             reasons.extend(of_trials);
             reasons.retain(|it| !it.is_empty());
-            Err(ZkConnectError::NoResponse {
+            Err(ZkStartupConnectError::NoResponse {
                 connect: settings.connect.clone(),
                 within,
                 reasons: reasons.join("; "),
@@ -255,7 +259,7 @@ impl ZkSessionKeepAlive {
                  in-sync replicas wait until it is back"
             );
             let giving_up = session.give_up_after(used.timeout);
-            let FirstFinished::A(connected) =
+            let FirstFinishedFutureOutput::A(connected) =
                 first_of(self.connect_again(&used.session), giving_up).await;
             let away_s = session.away_for().as_secs_f64();
             tracing::info!(
@@ -290,7 +294,8 @@ impl ZkSessionKeepAlive {
         let requests = self.requests(connected.client.clone());
         let verifying = async {
             while guard.admits(&requests).await != Ok(true) {
-                if self.connecting.reject(&connected.server) == UntriedZkServerStatus::Untried {
+                if self.connecting.reject(&connected.server) == UntriedZkServerAvailability::Untried
+                {
                     return false;
                 }
                 ring::timer::sleep(GUARD_INTERVAL).await;
@@ -368,7 +373,7 @@ impl ZkSessionKeepAlive {
     }
 }
 
-impl ZooKeeper for ZkSession {
+impl ZooKeeperClient for ZkSession {
     fn session(&self) -> ZkSessionId {
         self.current.session()
     }
@@ -377,33 +382,36 @@ impl ZooKeeper for ZkSession {
         self.current.away_for()
     }
 
-    fn read(&self, znode: &Znode) -> ZkResponseFuture<Option<VersionedZnode>> {
+    fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
         self.send_request(znode, ZkRequestSender::read)
     }
 
     fn watch(
         &self,
-        znode: &Znode,
+        znode: &ZnodePath,
     ) -> ZkResponseFuture<(Option<VersionedZnode>, ZnodeChangeFuture)> {
         self.send_request(znode, ZkRequestSender::watch)
     }
 
-    fn children(&self, znode: &Znode) -> ZkResponseFuture<Vec<Znode>> {
+    fn children(&self, znode: &ZnodePath) -> ZkResponseFuture<Vec<ZnodePath>> {
         self.send_request(znode, ZkRequestSender::children)
     }
 
-    fn watch_children(&self, znode: &Znode) -> ZkResponseFuture<(Vec<Znode>, ZnodeChangeFuture)> {
+    fn watch_children(
+        &self,
+        znode: &ZnodePath,
+    ) -> ZkResponseFuture<(Vec<ZnodePath>, ZnodeChangeFuture)> {
         self.send_request(znode, ZkRequestSender::watch_children)
     }
 
-    fn notifications(&self, parent: &Znode) -> ZkResponseFuture<NotificationList> {
+    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList> {
         self.send_request(parent, ZkRequestSender::notifications)
     }
 
     fn watch_notifications(
         &self,
-        parent: &Znode,
-    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
+        parent: &ZnodePath,
+    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)> {
         self.send_request(parent, ZkRequestSender::watch_notifications)
     }
 
@@ -412,13 +420,13 @@ impl ZooKeeper for ZkSession {
         self.current.send_request(ZkResendPolicy::Never, write)
     }
 
-    fn create_parents(&self, znode: &Znode) -> ZkResponseFuture<()> {
+    fn create_parents(&self, znode: &ZnodePath) -> ZkResponseFuture<()> {
         self.send_request(znode, ZkRequestSender::create_parents)
     }
 }
 
-fn invalid(settings: &ZooKeeperSettings, why: String) -> ZkConnectError {
-    ZkConnectError::Invalid {
+fn invalid(settings: &ZooKeeperSettings, why: String) -> ZkStartupConnectError {
+    ZkStartupConnectError::Invalid {
         connect: settings.connect.clone(),
         why,
     }

@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
-use controller::zookeeper::{ConfigEntity, Znode};
+use controller::zookeeper::{ConfigEntity, ZnodePath};
 use zookeeper_client::{Client, Error, OneshotWatcher, Stat};
 
 use super::ZnodeChangeFuture;
@@ -44,7 +44,7 @@ impl WatchedZnodeZxids {
 
 /// The watches that are waited for, on any thread. Clones share them.
 #[derive(Clone, Default)]
-pub struct ZkWatchManager(Arc<Mutex<ZkWatchTable>>);
+pub struct SharedZkWatchTable(Arc<Mutex<ZkWatchTable>>);
 
 #[derive(Default)]
 struct ZkWatchTable {
@@ -56,7 +56,7 @@ struct ZkWatchTable {
 }
 
 struct ZnodeWatch {
-    znode: Znode,
+    znode: ZnodePath,
     seen: WatchedZnodeZxids,
     /// `None` until it is set on the current connection.
     watcher: Option<ZnodeChangeFuture>,
@@ -65,16 +65,16 @@ struct ZnodeWatch {
 
 /// The future of a watch. Dropping it removes the watch.
 struct ZnodeWatchFuture {
-    watches: ZkWatchManager,
+    watches: SharedZkWatchTable,
     id: u64,
 }
 
-impl ZkWatchManager {
+impl SharedZkWatchTable {
     /// Adds a watch that was set on `connection`. It has ended already if that is lost.
     pub fn add(
         &self,
         connection: ZkConnectionNumber,
-        znode: Znode,
+        znode: ZnodePath,
         seen: WatchedZnodeZxids,
         watcher: OneshotWatcher,
     ) -> ZnodeChangeFuture {
@@ -223,10 +223,10 @@ async fn set(
     Ok((found == seen).then_some(watcher))
 }
 
-fn rank(znode: &Znode) -> u8 {
+fn rank(znode: &ZnodePath) -> u8 {
     match znode {
-        Znode::Config(ConfigEntity::Topic(_)) => 2,
-        Znode::Topic(_) => 1,
+        ZnodePath::Config(ConfigEntity::Topic(_)) => 2,
+        ZnodePath::Topic(_) => 1,
         _ => 0,
     }
 }

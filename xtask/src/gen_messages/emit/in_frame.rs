@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 
-use super::super::schema::{MessageSchema, SchemaFieldType, SchemaStruct};
+use super::super::schema::{MessageSchema, MessageSchemaFieldType, MessageSchemaStruct};
 use super::field::rust_type;
 use super::read::emit_read;
 use super::{describe_field, layout_of};
@@ -34,7 +34,7 @@ pub fn emit_in_frame(out: &mut String, message: &MessageSchema) {
     }
     out.push_str(
         "\n/// The request, its arrays left in the frame: to hold one costs no memory.
-pub mod in_frame {\nuse super::*;\nuse crate::wire::Elements;\n",
+pub mod in_frame {\nuse super::*;\nuse crate::wire::LazilyDecodedWireArray;\n",
     );
     let structs = message.structs.iter().enumerate();
     for (at, s) in structs.filter(|(_, s)| holds_arrays(message, s)) {
@@ -43,15 +43,20 @@ pub mod in_frame {\nuse super::*;\nuse crate::wire::Elements;\n",
     out.push_str("}\n");
 }
 
-fn holds_arrays(message: &MessageSchema, s: &SchemaStruct) -> bool {
+fn holds_arrays(message: &MessageSchema, s: &MessageSchemaStruct) -> bool {
     s.fields.iter().any(|field| match &field.ty {
-        SchemaFieldType::Array(_) => true,
-        SchemaFieldType::Struct(name) => holds_arrays(message, message.find(name)),
+        MessageSchemaFieldType::Array(_) => true,
+        MessageSchemaFieldType::Struct(name) => holds_arrays(message, message.find(name)),
         _ => false,
     })
 }
 
-fn emit_struct(out: &mut String, message: &MessageSchema, s: &SchemaStruct, is_message: bool) {
+fn emit_struct(
+    out: &mut String,
+    message: &MessageSchema,
+    s: &MessageSchemaStruct,
+    is_message: bool,
+) {
     let name = &s.name;
     write!(
         out,
@@ -61,9 +66,9 @@ fn emit_struct(out: &mut String, message: &MessageSchema, s: &SchemaStruct, is_m
     .unwrap();
     for field in &s.fields {
         let mut ty = rust_type(message, field);
-        if let SchemaFieldType::Array(element) = &field.ty {
-            ty = ty.replace("Vec<", "Elements<'a, ");
-            if let SchemaFieldType::Struct(inner) = &**element
+        if let MessageSchemaFieldType::Array(element) = &field.ty {
+            ty = ty.replace("Vec<", "LazilyDecodedWireArray<'a, ");
+            if let MessageSchemaFieldType::Struct(inner) = &**element
                 && holds_arrays(message, message.find(inner))
                 && !ty.contains(&format!("{inner}<'a>"))
             {
@@ -78,7 +83,7 @@ fn emit_struct(out: &mut String, message: &MessageSchema, s: &SchemaStruct, is_m
         write!(
             out,
             "/// Reads a message of this version.
-pub fn decode(d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {{
+pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {{
 if !(super::{name}::VERSION_MIN..=super::{name}::VERSION_MAX).contains(&version) {{
 return Err(DecodeError::UnsupportedVersion(version));
 }}
@@ -96,7 +101,7 @@ d.finish(message)
     let read = read
         .replace("d.array(", "d.elements(")
         .replace("d.nullable_array(", "d.nullable_elements(")
-        .replace("Vec::new()", "Elements::empty()");
+        .replace("Vec::new()", "LazilyDecodedWireArray::empty()");
     out.push_str(&read);
     out.push_str("}\n");
 }

@@ -3,12 +3,18 @@
 use std::fmt::Write;
 
 use super::super::schema::{
-    MessageSchema, SchemaField, SchemaFieldType, SchemaStruct, SchemaVersionRange,
+    MessageSchema, MessageSchemaField, MessageSchemaFieldType, MessageSchemaStruct,
+    MessageSchemaVersionRange,
 };
 use super::field::{can_be_null, condition, default_of, number_name, uses_version};
 use super::type_borrows;
 
-pub fn emit_read(out: &mut String, message: &MessageSchema, s: &SchemaStruct, lifetime: &str) {
+pub fn emit_read(
+    out: &mut String,
+    message: &MessageSchema,
+    s: &MessageSchemaStruct,
+    lifetime: &str,
+) {
     let mut body = String::new();
     for field in &s.fields {
         let mutable = if field.tagged.is_empty() { "" } else { "mut " };
@@ -24,7 +30,8 @@ pub fn emit_read(out: &mut String, message: &MessageSchema, s: &SchemaStruct, li
         writeln!(body, "let {mutable}{} = {value};", local(field)).unwrap();
         emit_null_check(&mut body, field, s.versions);
     }
-    let tagged: Vec<&SchemaField> = s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
+    let tagged: Vec<&MessageSchemaField> =
+        s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
     if !tagged.is_empty() {
         body.push_str(
             "let mut tags = d.tags();\nwhile let Some(tag) = d.next_tag(&mut tags) {\nmatch tag {\n",
@@ -60,14 +67,14 @@ pub fn emit_read(out: &mut String, message: &MessageSchema, s: &SchemaStruct, li
     let frame = if lifetime.is_empty() { "'_" } else { "'a" };
     write!(
         out,
-        "\npub(crate) fn read({d}: &mut Decoder<{frame}>, {version}: i16) -> Self {{
+        "\npub(crate) fn read({d}: &mut WireDecoder<{frame}>, {version}: i16) -> Self {{
 {body}Self {{ {names} }}\n}}\n"
     )
     .unwrap();
 }
 
 /// The name of the variable for a field.
-fn local(field: &SchemaField) -> String {
+fn local(field: &MessageSchemaField) -> String {
     match field.name.as_str() {
         name @ ("version" | "tag" | "tags" | "d") => format!("{name}_"),
         name => name.to_owned(),
@@ -75,12 +82,16 @@ fn local(field: &SchemaField) -> String {
 }
 
 /// Generates a check after reading the field, for versions in which it must not be null.
-fn emit_null_check(body: &mut String, field: &SchemaField, possible: SchemaVersionRange) {
+fn emit_null_check(
+    body: &mut String,
+    field: &MessageSchemaField,
+    possible: MessageSchemaVersionRange,
+) {
     let nullable = field.plain.and(field.nullable);
     let never = nullable.is_empty();
     if !field.is_option()
         || field.plain.is_empty()
-        || (never && field.ty != SchemaFieldType::Records)
+        || (never && field.ty != MessageSchemaFieldType::Records)
     {
         return;
     }
@@ -113,13 +124,13 @@ fn emit_null_check(body: &mut String, field: &SchemaField, possible: SchemaVersi
     }
 }
 
-fn read_expression(message: &MessageSchema, field: &SchemaField) -> String {
+fn read_expression(message: &MessageSchema, field: &MessageSchemaField) -> String {
     let null = if can_be_null(field) { "nullable_" } else { "" };
     let read = match &field.ty {
-        SchemaFieldType::String => format!("d.{null}string()"),
-        SchemaFieldType::Bytes => format!("d.{null}bytes()"),
-        SchemaFieldType::Records => "d.records()".to_owned(),
-        SchemaFieldType::Struct(name) if !null.is_empty() => {
+        MessageSchemaFieldType::String => format!("d.{null}string()"),
+        MessageSchemaFieldType::Bytes => format!("d.{null}bytes()"),
+        MessageSchemaFieldType::Records => "d.records()".to_owned(),
+        MessageSchemaFieldType::Struct(name) if !null.is_empty() => {
             let tagged = if field.tagged.is_empty() {
                 ""
             } else {
@@ -127,13 +138,13 @@ fn read_expression(message: &MessageSchema, field: &SchemaField) -> String {
             };
             format!("d.nullable_{tagged}struct(version, {name}::read)")
         }
-        SchemaFieldType::Struct(name) => format!("{name}::read(d, version)"),
-        SchemaFieldType::Array(element) => {
+        MessageSchemaFieldType::Struct(name) => format!("{name}::read(d, version)"),
+        MessageSchemaFieldType::Array(element) => {
             let least = least_size(message, element);
             let read = match &**element {
-                SchemaFieldType::Struct(name) => format!("{name}::read"),
-                SchemaFieldType::String => "element::read_string".to_owned(),
-                SchemaFieldType::Bytes => "element::read_bytes".to_owned(),
+                MessageSchemaFieldType::Struct(name) => format!("{name}::read"),
+                MessageSchemaFieldType::String => "element::read_string".to_owned(),
+                MessageSchemaFieldType::Bytes => "element::read_bytes".to_owned(),
                 number => format!("element::read_{}", number_name(number)),
             };
             format!("d.{null}array({least}, version, {read})")
@@ -145,7 +156,7 @@ fn read_expression(message: &MessageSchema, field: &SchemaField) -> String {
     } else {
         read
     };
-    if field.is_option() && null.is_empty() && field.ty != SchemaFieldType::Records {
+    if field.is_option() && null.is_empty() && field.ty != MessageSchemaFieldType::Records {
         format!("Some({read})")
     } else {
         read
@@ -153,14 +164,14 @@ fn read_expression(message: &MessageSchema, field: &SchemaField) -> String {
 }
 
 /// The minimum size of an element in bytes, in all versions.
-fn least_size(message: &MessageSchema, ty: &SchemaFieldType) -> usize {
+fn least_size(message: &MessageSchema, ty: &MessageSchemaFieldType) -> usize {
     match ty {
-        SchemaFieldType::Bool | SchemaFieldType::I8 => 1,
-        SchemaFieldType::I16 | SchemaFieldType::U16 => 2,
-        SchemaFieldType::I32 => 4,
-        SchemaFieldType::I64 | SchemaFieldType::F64 => 8,
-        SchemaFieldType::Uuid => 16,
-        SchemaFieldType::Struct(name) => {
+        MessageSchemaFieldType::Bool | MessageSchemaFieldType::I8 => 1,
+        MessageSchemaFieldType::I16 | MessageSchemaFieldType::U16 => 2,
+        MessageSchemaFieldType::I32 => 4,
+        MessageSchemaFieldType::I64 | MessageSchemaFieldType::F64 => 8,
+        MessageSchemaFieldType::Uuid => 16,
+        MessageSchemaFieldType::Struct(name) => {
             let s = message.find(name);
             (s.versions.low..=s.versions.high)
                 .map(|version| least_size_in(message, s, version))
@@ -168,34 +179,36 @@ fn least_size(message: &MessageSchema, ty: &SchemaFieldType) -> usize {
                 .unwrap_or(1)
                 .max(1)
         }
-        SchemaFieldType::String
-        | SchemaFieldType::Bytes
-        | SchemaFieldType::Records
-        | SchemaFieldType::Array(_) => 1,
+        MessageSchemaFieldType::String
+        | MessageSchemaFieldType::Bytes
+        | MessageSchemaFieldType::Records
+        | MessageSchemaFieldType::Array(_) => 1,
     }
 }
 
-fn least_size_in(message: &MessageSchema, s: &SchemaStruct, version: i16) -> usize {
+fn least_size_in(message: &MessageSchema, s: &MessageSchemaStruct, version: i16) -> usize {
     let flexible = message.flexible.contains(version);
     let fields = s
         .fields
         .iter()
         .filter(|field| field.plain.contains(version));
     let sizes = fields.map(|field| match &field.ty {
-        SchemaFieldType::String if !flexible => 2,
-        SchemaFieldType::Bytes | SchemaFieldType::Records | SchemaFieldType::Array(_)
+        MessageSchemaFieldType::String if !flexible => 2,
+        MessageSchemaFieldType::Bytes
+        | MessageSchemaFieldType::Records
+        | MessageSchemaFieldType::Array(_)
             if !flexible =>
         {
             4
         }
-        SchemaFieldType::Struct(_) if field.is_option() => 1,
-        SchemaFieldType::Struct(name) => least_size_in(message, message.find(name), version),
+        MessageSchemaFieldType::Struct(_) if field.is_option() => 1,
+        MessageSchemaFieldType::Struct(name) => least_size_in(message, message.find(name), version),
         other => least_size(message, other),
     });
     sizes.sum::<usize>() + usize::from(flexible)
 }
 
-pub fn emit_into_owned(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
+pub fn emit_into_owned(out: &mut String, message: &MessageSchema, s: &MessageSchemaStruct) {
     write!(
         out,
         "\n/// The same, not borrowed from the frame.
@@ -208,18 +221,18 @@ pub fn into_owned(self) -> {0}<'static> {{\n{0} {{\n",
         let null = if field.is_option() { "nullable_" } else { "" };
         let value = match &field.ty {
             ty if !type_borrows(message, ty) => it,
-            SchemaFieldType::String => format!("owned::{null}string({it})"),
-            SchemaFieldType::Bytes => format!("owned::{null}bytes({it})"),
-            SchemaFieldType::Records => format!("{it}.map(Records::into_owned)"),
-            SchemaFieldType::Struct(name) if field.is_option() => {
+            MessageSchemaFieldType::String => format!("owned::{null}string({it})"),
+            MessageSchemaFieldType::Bytes => format!("owned::{null}bytes({it})"),
+            MessageSchemaFieldType::Records => format!("{it}.map(Records::into_owned)"),
+            MessageSchemaFieldType::Struct(name) if field.is_option() => {
                 format!("{it}.map({name}::into_owned)")
             }
-            SchemaFieldType::Struct(_) => format!("{it}.into_owned()"),
-            SchemaFieldType::Array(element) => {
+            MessageSchemaFieldType::Struct(_) => format!("{it}.into_owned()"),
+            MessageSchemaFieldType::Array(element) => {
                 let each = match &**element {
-                    SchemaFieldType::String => "owned::string".to_owned(),
-                    SchemaFieldType::Bytes => "owned::bytes".to_owned(),
-                    SchemaFieldType::Struct(name) => format!("{name}::into_owned"),
+                    MessageSchemaFieldType::String => "owned::string".to_owned(),
+                    MessageSchemaFieldType::Bytes => "owned::bytes".to_owned(),
+                    MessageSchemaFieldType::Struct(name) => format!("{name}::into_owned"),
                     other => panic!("an array of {other:?} does not borrow"),
                 };
                 format!("owned::{null}array({it}, {each})")

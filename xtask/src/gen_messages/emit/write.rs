@@ -3,8 +3,8 @@
 use std::fmt::Write;
 
 use super::super::schema::{
-    MessageSchema, SchemaField, SchemaFieldType, SchemaMessageKind, SchemaStruct,
-    SchemaVersionRange,
+    MessageSchema, MessageSchemaField, MessageSchemaFieldType, MessageSchemaKind,
+    MessageSchemaStruct, MessageSchemaVersionRange,
 };
 use super::field::{
     can_be_null, condition, differs_from_default, number_name, outside, uses_version,
@@ -13,11 +13,14 @@ use super::layout_of;
 
 /// The array of a response whose elements can be written one by one: the last array of structs in
 /// each struct.
-pub fn streamed<'a>(message: &MessageSchema, s: &'a SchemaStruct) -> Option<&'a SchemaField> {
-    let is_response = message.kind == SchemaMessageKind::Response;
-    let is_long = |field: &&SchemaField| {
+pub fn streamed<'a>(
+    message: &MessageSchema,
+    s: &'a MessageSchemaStruct,
+) -> Option<&'a MessageSchemaField> {
+    let is_response = message.kind == MessageSchemaKind::Response;
+    let is_long = |field: &&MessageSchemaField| {
         let of_structs =
-            matches!(&field.ty, SchemaFieldType::Array(of) if of.struct_name().is_some());
+            matches!(&field.ty, MessageSchemaFieldType::Array(of) if of.struct_name().is_some());
         of_structs && !field.is_option() && field.tagged.is_empty()
     };
     s.fields.iter().rfind(is_long).filter(|_| is_response)
@@ -32,7 +35,7 @@ pub fn emit_begin(out: &mut String, message: &MessageSchema) {
         "
 /// Writes what is before the elements of `{name}`, of which `count` are written next, and then
 /// what is behind them (`end_{name}`). The message's own are not written.
-pub fn begin(&self, e: &mut Encoder, version: i16, count: usize) {{
+pub fn begin(&self, e: &mut WireEncoder, version: i16, count: usize) {{
 e.set_layout({});
 self.begin_{name}(e, version, count);
 }}
@@ -42,7 +45,7 @@ self.begin_{name}(e, version, count);
     .unwrap();
 }
 
-pub fn emit_write(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
+pub fn emit_write(out: &mut String, message: &MessageSchema, s: &MessageSchemaStruct) {
     let mut body = String::new();
     let streamed = streamed(message, s);
     // The code before the streamed array, including its length, and the position of the code after
@@ -57,7 +60,8 @@ pub fn emit_write(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
             parted = Some((format!("{}{counted}", &body[..from]), body.len()));
         }
     }
-    let mut tagged: Vec<&SchemaField> = s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
+    let mut tagged: Vec<&MessageSchemaField> =
+        s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
     tagged.sort_by_key(|field| field.tag);
     if !tagged.is_empty() {
         body.push_str("if e.is_flexible() {\nlet mut tags = e.begin_tags();\n");
@@ -81,13 +85,13 @@ pub fn emit_write(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
     }
     // Callers write the elements of responses one by one.
     let (doc, public) = match message.kind {
-        SchemaMessageKind::Response => ("/// Writes it as this version.\n", "pub"),
+        MessageSchemaKind::Response => ("/// Writes it as this version.\n", "pub"),
         _ => ("", "pub(crate)"),
     };
     let (e, version) = parameters(&body);
     write!(
         out,
-        "\n{doc}{public} fn write(&self, {e}: &mut Encoder, {version}: i16) {{\n{body}}}\n"
+        "\n{doc}{public} fn write(&self, {e}: &mut WireEncoder, {version}: i16) {{\n{body}}}\n"
     )
     .unwrap();
     if let (Some((before, behind_at)), Some(field)) = (parted, streamed) {
@@ -95,14 +99,14 @@ pub fn emit_write(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
     }
 }
 
-fn emit_write_parted(out: &mut String, field: &SchemaField, before: &str, behind: &str) {
+fn emit_write_parted(out: &mut String, field: &MessageSchemaField, before: &str, behind: &str) {
     let name = &field.name;
     let (_, version) = parameters(before);
     write!(
         out,
         "
 /// Writes what is before the elements of `{name}`, of which `count` are written next.
-pub fn begin_{name}(&self, e: &mut Encoder, {version}: i16, count: usize) {{\n{before}}}\n"
+pub fn begin_{name}(&self, e: &mut WireEncoder, {version}: i16, count: usize) {{\n{before}}}\n"
     )
     .unwrap();
     let (e, version) = parameters(behind);
@@ -110,7 +114,7 @@ pub fn begin_{name}(&self, e: &mut Encoder, {version}: i16, count: usize) {{\n{b
         out,
         "
 /// Writes what is behind the elements of `{name}`.
-pub fn end_{name}(&self, {e}: &mut Encoder, {version}: i16) {{\n{behind}}}\n"
+pub fn end_{name}(&self, {e}: &mut WireEncoder, {version}: i16) {{\n{behind}}}\n"
     )
     .unwrap();
 }
@@ -128,9 +132,13 @@ fn parameters(body: &str) -> (&'static str, &'static str) {
     (e, version)
 }
 
-fn emit_write_plain(body: &mut String, field: &SchemaField, possible: SchemaVersionRange) {
+fn emit_write_plain(
+    body: &mut String,
+    field: &MessageSchemaField,
+    possible: MessageSchemaVersionRange,
+) {
     let write = write_expression(field);
-    let present = SchemaVersionRange {
+    let present = MessageSchemaVersionRange {
         low: if field.plain.is_empty() {
             field.tagged.low
         } else {
@@ -182,7 +190,7 @@ fn emit_write_plain(body: &mut String, field: &SchemaField, possible: SchemaVers
     }
 }
 
-fn write_expression(field: &SchemaField) -> String {
+fn write_expression(field: &MessageSchemaField) -> String {
     let it = format!("self.{}", field.name);
     let null = if can_be_null(field) { "nullable_" } else { "" };
     let required = |write: &str| {
@@ -193,10 +201,10 @@ fn write_expression(field: &SchemaField) -> String {
     };
     let is_required_option = field.is_option() && null.is_empty();
     let write = match &field.ty {
-        SchemaFieldType::Records if is_required_option => required("e.records(Some(value))"),
-        SchemaFieldType::Records => format!("e.records({it}.as_ref())"),
-        SchemaFieldType::String | SchemaFieldType::Bytes => {
-            let name = if field.ty == SchemaFieldType::String {
+        MessageSchemaFieldType::Records if is_required_option => required("e.records(Some(value))"),
+        MessageSchemaFieldType::Records => format!("e.records({it}.as_ref())"),
+        MessageSchemaFieldType::String | MessageSchemaFieldType::Bytes => {
+            let name = if field.ty == MessageSchemaFieldType::String {
                 "string"
             } else {
                 "bytes"
@@ -209,7 +217,7 @@ fn write_expression(field: &SchemaField) -> String {
                 format!("e.{name}(&{it})")
             }
         }
-        SchemaFieldType::Struct(name) if !null.is_empty() => {
+        MessageSchemaFieldType::Struct(name) if !null.is_empty() => {
             let tagged = if field.tagged.is_empty() {
                 ""
             } else {
@@ -217,13 +225,15 @@ fn write_expression(field: &SchemaField) -> String {
             };
             format!("e.nullable_{tagged}struct({it}.as_ref(), version, {name}::write)")
         }
-        SchemaFieldType::Struct(_) if is_required_option => required("value.write(e, version)"),
-        SchemaFieldType::Struct(_) => format!("{it}.write(e, version)"),
-        SchemaFieldType::Array(element) => {
+        MessageSchemaFieldType::Struct(_) if is_required_option => {
+            required("value.write(e, version)")
+        }
+        MessageSchemaFieldType::Struct(_) => format!("{it}.write(e, version)"),
+        MessageSchemaFieldType::Array(element) => {
             let write = match &**element {
-                SchemaFieldType::Struct(name) => format!("{name}::write"),
-                SchemaFieldType::String => "element::write_string".to_owned(),
-                SchemaFieldType::Bytes => "element::write_bytes".to_owned(),
+                MessageSchemaFieldType::Struct(name) => format!("{name}::write"),
+                MessageSchemaFieldType::String => "element::write_string".to_owned(),
+                MessageSchemaFieldType::Bytes => "element::write_bytes".to_owned(),
                 number => format!("element::write_{}", number_name(number)),
             };
             if is_required_option {
@@ -234,10 +244,12 @@ fn write_expression(field: &SchemaField) -> String {
                 format!("e.array(&{it}, version, {write})")
             }
         }
-        SchemaFieldType::I32 if field.name == "throttle_time_ms" => {
+        MessageSchemaFieldType::I32 if field.name == "throttle_time_ms" => {
             format!("e.throttle_time_ms({it})")
         }
-        SchemaFieldType::I16 if field.name.ends_with("error_code") => format!("e.error_code({it})"),
+        MessageSchemaFieldType::I16 if field.name.ends_with("error_code") => {
+            format!("e.error_code({it})")
+        }
         number => format!("e.{}({it})", number_name(number)),
     };
     if field.never_flexible {

@@ -3,7 +3,7 @@
 use protocol::messages::fetch::FetchResponse;
 
 use crate::handle::records::fetch::session::FetchSessionContext;
-use crate::quota::request_quotas::FetchAdmission;
+use crate::quota::request_quotas::FetchThrottleDecision;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard_requests::fetch_records::LogReadResult;
 
@@ -15,7 +15,7 @@ pub(super) fn throttled_response(
     reads: &[LogReadResult],
 ) -> Option<RequestOutcome> {
     let bytes = || reads.iter().map(LogReadResult::bytes).sum();
-    if request.quotas.admit_fetch(bytes, ring::timer::now()) == FetchAdmission::Send {
+    if request.quotas.admit_fetch(bytes, ring::timer::now()) == FetchThrottleDecision::Send {
         return None;
     }
     let response = FetchResponse {

@@ -10,8 +10,8 @@ use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::legacy_record_set::{
-    DownConversionError, LegacyEntryIter, LegacyMagic, LegacyRecordSetBuilder, down_convert, read,
-    too_large_message,
+    DownConversionError, LegacyMagic, LegacyRecordSetBuilder, LegacyRecordSetEntryIter,
+    down_convert, read, too_large_message,
 };
 
 use crate::partition::kafka_error;
@@ -132,7 +132,7 @@ fn convert_one(
 
 /// Converts a message of an old format, which an adopted log may contain.
 fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<(Vec<u8>, usize)>, ErrorCode> {
-    let mut entries = LegacyEntryIter::new(bytes);
+    let mut entries = LegacyRecordSetEntryIter::new(bytes);
     let Some(Ok(entry)) = entries.next() else {
         return Ok(None);
     };

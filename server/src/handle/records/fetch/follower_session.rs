@@ -11,30 +11,33 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
-use replication::fetch_linger::FetchResponseLinger;
+use replication::fetch_linger::AdaptiveFollowerFetchLinger;
 
 use super::byte_budget::FetchByteBudget;
 use super::response::{respond, session_error};
 use super::session::{
     CACHED_PARTITIONS_MAX, EVICTION_AFTER, FetchPartitionKey, FetchSessionIdAllocator,
-    FetchSessionMetadata, INITIAL_EPOCH, RequestedFetchPartition, TopicNaming, next_epoch,
+    FetchSessionMetadata, FetchTopicIdentifierKind, INITIAL_EPOCH, RequestedFetchPartition,
+    next_epoch,
 };
 use super::{FetchParams, limit, read_part, reject};
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::fetch_records::{FetchAttempt, LogReadResult, PartitionToRead};
-use crate::shard_requests::fetch_wakeups::FetchWakeups;
+use crate::shard_requests::fetch_records::{
+    FirstOrRepeatedFetchRead, LogReadResult, PartitionToFetch,
+};
+use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
 use crate::shard_requests::fetch_watchers::DelayedFetchId;
 use crate::shard_requests::follower_fetch_sessions::{
-    FollowerFetchShardRequest, FollowerFetchShardResponse, FollowerSessionKey, SessionReadResult,
-    ShardFetchSessions,
+    FetchSessionPartitionReadResult, FollowerFetchSessionKey, FollowerFetchShardRequest,
+    FollowerFetchShardResponse, ShardFollowerFetchSessions,
 };
 use crate::shard_requests::leader_throttle::count_sent;
 
 /// The sessions of followers whose connections are on one shard.
-pub struct FollowerSessionCache {
+pub struct FollowerFetchSessionCache {
     by_id: HashMap<i32, FollowerFetchSession>,
     slots_max: usize,
     ids: FetchSessionIdAllocator,
@@ -46,7 +49,7 @@ struct FollowerFetchSession {
     number: u64,
     epoch: i32,
     last_used: Instant,
-    linger: FetchResponseLinger,
+    linger: AdaptiveFollowerFetchLinger,
     /// The number of partitions on each shard.
     partitions: Vec<usize>,
 }
@@ -57,14 +60,14 @@ pub(super) struct FollowerFetchContext {
     /// The epoch after this fetch.
     epoch: i32,
     number: u64,
-    linger: FetchResponseLinger,
+    linger: AdaptiveFollowerFetchLinger,
     partitions: Vec<usize>,
 }
 
-impl FollowerSessionCache {
+impl FollowerFetchSessionCache {
     /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: FetchSessionIdAllocator) -> FollowerSessionCache {
-        FollowerSessionCache {
+    pub fn new(slots_max: usize, ids: FetchSessionIdAllocator) -> FollowerFetchSessionCache {
+        FollowerFetchSessionCache {
             by_id: HashMap::new(),
             slots_max,
             ids,
@@ -83,7 +86,7 @@ impl FollowerSessionCache {
             number: self.count,
             epoch: next_epoch(INITIAL_EPOCH),
             last_used: now,
-            linger: FetchResponseLinger::default(),
+            linger: AdaptiveFollowerFetchLinger::default(),
             partitions: vec![0; shards],
         };
         let fetch = FollowerFetchContext::of(id, &session);
@@ -154,10 +157,10 @@ pub(super) fn begin(
     claim: FetchSessionMetadata,
     now: Instant,
 ) -> Option<Result<FollowerFetchContext, ErrorCode>> {
-    if !claim.is_follower || claim.naming == TopicNaming::ByName {
+    if !claim.is_follower || claim.naming == FetchTopicIdentifierKind::ByName {
         return None;
     }
-    let sessions = shard.service::<RefCell<FollowerSessionCache>>();
+    let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
     if claim.is_incremental() {
         return sessions.borrow_mut().resume(claim, now);
     }
@@ -171,13 +174,15 @@ pub(super) fn begin(
 
 /// Ends a session on the shards that own its partitions.
 fn end(shard: &Rc<Shard>, session: &FollowerFetchSession) {
-    let key = FollowerSessionKey {
+    let key = FollowerFetchSessionKey {
         connection_shard: shard.id,
         number: session.number,
     };
     for owner in 0..session.partitions.len() {
         shard.post_to(ShardId(owner), move |there| {
-            there.service::<ShardFetchSessions>().end(there, key);
+            there
+                .service::<ShardFollowerFetchSessions>()
+                .end(there, key);
         });
     }
 }
@@ -190,13 +195,13 @@ pub(super) async fn fetch(
     limits: FetchParams,
     (named, forgotten): (Vec<RequestedFetchPartition>, Vec<FetchPartitionKey>),
 ) -> RequestOutcome {
-    let mut changes = FollowerSessionChanges::new(shard, named, forgotten);
-    let mut changed = FollowerResponsePartitions {
+    let mut changes = FollowerFetchSessionChanges::new(shard, named, forgotten);
+    let mut changed = FollowerFetchResponsePartitions {
         reads: std::mem::take(&mut changes.rejected),
         places: TrustedKeyMap::default(),
     };
     read_until_enough(shard, &limits, &mut session, changes, &mut changed).await;
-    let sessions = shard.service::<RefCell<FollowerSessionCache>>();
+    let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
     let is_current = sessions.borrow_mut().end_fetch(&session);
     let has_room = sessions.borrow().partitions() <= CACHED_PARTITIONS_MAX;
     if !is_current || !has_room || session.is_empty() {
@@ -209,7 +214,7 @@ pub(super) async fn fetch(
     let reads = changed.within(&limits);
     let reads = reads.inspect(|(_, _, read)| count_sent(shard, read));
     let session_id = if session.is_empty() { 0 } else { session.id };
-    respond(request, session_id, reads, TopicNaming::ById)
+    respond(request, session_id, reads, FetchTopicIdentifierKind::ById)
 }
 
 /// Reads from the shards. If they have too few bytes, it waits for more or for the end of the wait time, and
@@ -218,17 +223,17 @@ async fn read_until_enough(
     shard: &Rc<Shard>,
     limits: &FetchParams,
     session: &mut FollowerFetchContext,
-    mut changes: FollowerSessionChanges,
-    changed: &mut FollowerResponsePartitions,
+    mut changes: FollowerFetchSessionChanges,
+    changed: &mut FollowerFetchResponsePartitions,
 ) {
-    let waits = shard.service::<FetchWakeups>();
+    let waits = shard.service::<DelayedFetchWakeupRegistry>();
     let waiting = waits.register();
     let ticket = DelayedFetchId {
         connection_shard: shard.id,
         number: waiting.number,
     };
     let mut may_wait = !limits.wait.is_zero() && waits.may_wait();
-    let mut attempt = FetchAttempt::First;
+    let mut attempt = FirstOrRepeatedFetchRead::First;
     let mut appends = 0;
     loop {
         let owners = changes.owners(session);
@@ -237,7 +242,7 @@ async fn read_until_enough(
         let missing = gather.map_or(0, |gather| gather.appends - appends);
         let min_bytes = limits.min_bytes as u64;
         let shard_request = |owner: usize| FollowerFetchShardRequest {
-            session: FollowerSessionKey {
+            session: FollowerFetchSessionKey {
                 connection_shard: shard.id,
                 number: session.number,
             },
@@ -273,30 +278,30 @@ async fn read_until_enough(
         let left = until.saturating_duration_since(ring::timer::now());
         let woken = ring::timer::timeout(left, waiting.woken.wait()).await;
         may_wait = (woken.is_ok() || until < limits.deadline) && waits.may_wait();
-        attempt = FetchAttempt::Repeated;
+        attempt = FirstOrRepeatedFetchRead::Repeated;
     }
 }
 
 /// The changes of a session in a request, by the shard that owns the partitions.
-struct FollowerSessionChanges {
-    named: Vec<Vec<PartitionToRead>>,
-    forgotten: Vec<Vec<PartitionKey>>,
+struct FollowerFetchSessionChanges {
+    named: Vec<Vec<PartitionToFetch>>,
+    forgotten: Vec<Vec<TopicIdAndPartitionIndex>>,
     /// A follower names these again later. Until then they are not in the session.
-    rejected: Vec<SessionReadResult>,
+    rejected: Vec<FetchSessionPartitionReadResult>,
 }
 
-impl FollowerSessionChanges {
+impl FollowerFetchSessionChanges {
     fn new(
         shard: &Shard,
         named: Vec<RequestedFetchPartition>,
         forgotten: Vec<FetchPartitionKey>,
-    ) -> FollowerSessionChanges {
-        let mut changes = FollowerSessionChanges {
+    ) -> FollowerFetchSessionChanges {
+        let mut changes = FollowerFetchSessionChanges {
             named: (0..shard.count()).map(|_| Vec::new()).collect(),
             forgotten: vec![Vec::new(); shard.count()],
             rejected: Vec::new(),
         };
-        let key_of = |target: &FetchPartitionKey| PartitionKey {
+        let key_of = |target: &FetchPartitionKey| TopicIdAndPartitionIndex {
             topic_id: target.topic_id,
             partition: target.partition,
         };
@@ -307,7 +312,7 @@ impl FollowerSessionChanges {
                 None => changes.named[owner].push(read_part(key, &part)),
                 Some(error) => {
                     changes.forgotten[owner].push(key);
-                    changes.rejected.push(SessionReadResult {
+                    changes.rejected.push(FetchSessionPartitionReadResult {
                         key,
                         max_bytes: 0,
                         has_changed: true,
@@ -334,19 +339,19 @@ impl FollowerSessionChanges {
 }
 
 /// The partitions with new records or a changed state for a follower.
-struct FollowerResponsePartitions {
-    reads: Vec<SessionReadResult>,
-    places: TrustedKeyMap<PartitionKey, usize>,
+struct FollowerFetchResponsePartitions {
+    reads: Vec<FetchSessionPartitionReadResult>,
+    places: TrustedKeyMap<TopicIdAndPartitionIndex, usize>,
 }
 
-impl FollowerResponsePartitions {
+impl FollowerFetchResponsePartitions {
     /// Adds a result, or replaces an earlier one of the same partition.
-    fn add(&mut self, new: SessionReadResult) {
+    fn add(&mut self, new: FetchSessionPartitionReadResult) {
         let place = *self.places.entry(new.key).or_insert(self.reads.len());
         match self.reads.get_mut(place) {
             None => self.reads.push(new),
             Some(known) => {
-                *known = SessionReadResult {
+                *known = FetchSessionPartitionReadResult {
                     has_changed: new.has_changed || known.has_changed,
                     ..new
                 };

@@ -12,7 +12,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::fetch::in_frame::{FetchRequest, FetchTopic};
 use protocol::messages::fetch::{FetchPartition, FetchResponse, FetchableTopicResponse};
-use protocol::wire::Encoder;
+use protocol::wire::WireEncoder;
 
 use super::authorization::denial_of;
 use super::consumer_quota::throttled_response;
@@ -23,12 +23,12 @@ use super::{
 };
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::partition_walker::{
-    TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
+    RequestTopicOrPartitionItem, RequestTopicPartitionIterator, yield_between_steps,
 };
 use crate::handle::records::fetch::session;
 use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchSessionCache, FetchSessionContext, FetchSessionMetadata,
-    RequestedFetchPartition, TopicNaming,
+    FetchTopicIdentifierKind, RequestedFetchPartition,
 };
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
@@ -79,7 +79,7 @@ pub(super) async fn named_partitions(
     shard: &Shard,
     authorizer: &RequestAuthorizer,
     body: &FetchRequest<'_>,
-    naming: TopicNaming,
+    naming: FetchTopicIdentifierKind,
 ) -> Option<Vec<RequestedFetchPartition>> {
     let topics = body.forgotten_topics_data.iter();
     let forgotten: usize = topics.map(|topic| topic.partitions.len()).sum();
@@ -92,13 +92,13 @@ pub(super) async fn named_partitions(
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            TopicPartitionStep::Topic(named) => {
+            RequestTopicOrPartitionItem::Topic(named) => {
                 let (name, _) = topic.insert(topic_of(shard, &named, naming));
                 is_denied = count > STEPS_MAX
                     && !authorizer.allows_silently(AclOperation::Read, AclResource::Topic(name));
             }
-            TopicPartitionStep::End => {}
-            TopicPartitionStep::Partition(part) => {
+            RequestTopicOrPartitionItem::End => {}
+            RequestTopicOrPartitionItem::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 if count > STEPS_MAX && (is_denied || !exists(shard, &part)) {
                     unknown += 1;
@@ -145,15 +145,15 @@ pub(super) async fn fetch(
     let (mut topic, mut denial) = (None, None);
     for (n, step) in walk(body).enumerate() {
         match step {
-            TopicPartitionStep::Topic(named) => {
+            RequestTopicOrPartitionItem::Topic(named) => {
                 let (name, _) = topic.insert(topic_of(shard, &named, claim.naming));
                 denial = denial_of(authorizer, name, named.partitions.len());
                 begin_topic(&named, version, &mut encoder);
             }
-            TopicPartitionStep::End => {
+            RequestTopicOrPartitionItem::End => {
                 FetchableTopicResponse::default().end_partitions(&mut encoder, version)
             }
-            TopicPartitionStep::Partition(part) => {
+            RequestTopicOrPartitionItem::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 let index = part.target.partition;
                 let data = match known.place_of(&part.target) {
@@ -177,15 +177,17 @@ pub(super) async fn fetch(
 async fn known_partitions(
     shard: &Shard,
     body: &FetchRequest<'_>,
-    naming: TopicNaming,
+    naming: FetchTopicIdentifierKind,
 ) -> UniqueFetchPartitions {
     let mut known = UniqueFetchPartitions::default();
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            TopicPartitionStep::Topic(named) => topic = Some(topic_of(shard, &named, naming)),
-            TopicPartitionStep::End => {}
-            TopicPartitionStep::Partition(part) => {
+            RequestTopicOrPartitionItem::Topic(named) => {
+                topic = Some(topic_of(shard, &named, naming))
+            }
+            RequestTopicOrPartitionItem::End => {}
+            RequestTopicOrPartitionItem::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 if exists(shard, &part) {
                     known.add(part);
@@ -199,11 +201,15 @@ async fn known_partitions(
 
 pub(super) fn walk<'a>(
     body: &FetchRequest<'a>,
-) -> TopicPartitionWalker<'a, FetchTopic<'a>, FetchPartition> {
-    TopicPartitionWalker::new(&body.topics, |topic| topic.partitions)
+) -> RequestTopicPartitionIterator<'a, FetchTopic<'a>, FetchPartition> {
+    RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions)
 }
 
-fn topic_of(shard: &Shard, topic: &FetchTopic<'_>, naming: TopicNaming) -> OwnedTopicNameAndId {
+fn topic_of(
+    shard: &Shard,
+    topic: &FetchTopic<'_>,
+    naming: FetchTopicIdentifierKind,
+) -> OwnedTopicNameAndId {
     session::topic_of(shard, &topic.topic, topic.topic_id, naming)
 }
 
@@ -226,7 +232,7 @@ fn exists(shard: &Shard, part: &RequestedFetchPartition) -> bool {
     reject(shard, part).is_none()
 }
 
-pub(super) fn begin_topic(topic: &FetchTopic<'_>, version: i16, encoder: &mut Encoder) {
+pub(super) fn begin_topic(topic: &FetchTopic<'_>, version: i16, encoder: &mut WireEncoder) {
     let response = FetchableTopicResponse {
         topic: Cow::Borrowed(&topic.topic),
         topic_id: topic.topic_id,

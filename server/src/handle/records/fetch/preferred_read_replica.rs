@@ -1,21 +1,27 @@
 //! Selects the replicas a consumer may read from: those of its own rack, if `replica.selector.class` is
 //! rack-aware (KIP-392).
 
-use crate::config::replication::ReplicaSelector;
+use crate::config::replication::ReadReplicaSelectionPolicy;
 use crate::request::ApiRequest;
 use crate::shard::Shard;
-use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 
 /// The first version whose clients read from followers, and send their rack.
 const ANY_REPLICA_SINCE: i16 = 11;
 
 /// The replicas for a consumer with this rack, which is empty if it has none.
-pub(super) fn replicas_for(shard: &Shard, request: &ApiRequest, rack: &str) -> ReadableReplicas {
+pub(super) fn replicas_for(
+    shard: &Shard,
+    request: &ApiRequest,
+    rack: &str,
+) -> ReplicasAllowedToServeFetch {
     if request.version() < ANY_REPLICA_SINCE {
-        return ReadableReplicas::Leader;
+        return ReplicasAllowedToServeFetch::Leader;
     }
-    if rack.is_empty() || shard.config.replication.replica_selector == ReplicaSelector::Leader {
-        return ReadableReplicas::Any;
+    if rack.is_empty()
+        || shard.config.replication.replica_selector == ReadReplicaSelectionPolicy::Leader
+    {
+        return ReplicasAllowedToServeFetch::Any;
     }
     let image = shard.image();
     let listener = shard.node.listener_names.name(request.listener);
@@ -23,5 +29,5 @@ pub(super) fn replicas_for(shard: &Shard, request: &ApiRequest, rack: &str) -> R
         let is_in_rack = broker.rack.as_deref() == Some(rack);
         is_in_rack && !broker.fenced && broker.endpoint(&listener).is_some()
     });
-    ReadableReplicas::Near(near.map(|broker| broker.id).collect())
+    ReplicasAllowedToServeFetch::Near(near.map(|broker| broker.id).collect())
 }

@@ -10,9 +10,9 @@ use protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 use protocol::wire::Records;
-use ring::net::OutgoingChunk;
+use ring::net::BytesOrFileSliceToSend;
 
-use crate::handle::records::fetch::session::TopicNaming;
+use crate::handle::records::fetch::session::FetchTopicIdentifierKind;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard_requests::fetch_records::LogReadResult;
 
@@ -27,7 +27,7 @@ pub(super) fn respond<'a>(
     request: &ApiRequest,
     session_id: i32,
     reads: impl Iterator<Item = (TopicNameAndId<'a>, PartitionIndex, &'a mut LogReadResult)>,
-    naming: TopicNaming,
+    naming: FetchTopicIdentifierKind,
 ) -> RequestOutcome {
     let mut slices = Vec::new();
     let mut topics: Vec<FetchableTopicResponse<'static>> = Vec::new();
@@ -36,8 +36,8 @@ pub(super) fn respond<'a>(
         let place = *places.entry(topic).or_insert_with(|| {
             topics.push(FetchableTopicResponse {
                 topic: match naming {
-                    TopicNaming::ByName => Cow::Owned(topic.0.to_owned()),
-                    TopicNaming::ById => Cow::Borrowed(""),
+                    FetchTopicIdentifierKind::ByName => Cow::Owned(topic.0.to_owned()),
+                    FetchTopicIdentifierKind::ById => Cow::Borrowed(""),
                 },
                 topic_id: topic.1,
                 ..Default::default()
@@ -112,11 +112,11 @@ fn aborted_transactions(read: &LogReadResult) -> Option<Vec<AbortedTransaction>>
 }
 
 /// Takes the slice that a record set of the response refers to.
-pub(super) fn piece_of(slices: &mut [Option<LogSlice>], token: u64) -> OutgoingChunk {
+pub(super) fn piece_of(slices: &mut [Option<LogSlice>], token: u64) -> BytesOrFileSliceToSend {
     let slice = slices[token as usize]
         .take()
         .expect("each slice is sent once");
-    OutgoingChunk::File {
+    BytesOrFileSliceToSend::File {
         file: slice.file,
         position: slice.position,
         len: slice.len,

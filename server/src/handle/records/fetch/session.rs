@@ -16,7 +16,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use security::principal::KafkaPrincipal;
 
-use crate::partition::PartitionKey;
+use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::LogReadResult;
 
@@ -44,15 +44,20 @@ pub struct FetchPartitionKey {
 
 /// Returns the name and id of the topic in a fetch. The name is empty if the id is unknown, and the
 /// id is zero if the request has the name.
-pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: TopicNaming) -> (Arc<str>, Uuid) {
+pub fn topic_of(
+    shard: &Shard,
+    name: &str,
+    id: Uuid,
+    naming: FetchTopicIdentifierKind,
+) -> (Arc<str>, Uuid) {
     let image = shard.image();
     match naming {
-        TopicNaming::ByName => {
+        FetchTopicIdentifierKind::ByName => {
             let known = image.topic(name);
             let name = known.map_or_else(|| name.into(), |topic| topic.name.clone());
             (name, Uuid::ZERO)
         }
-        TopicNaming::ById => {
+        FetchTopicIdentifierKind::ById => {
             let known = image.topic_by_id(id);
             let name = known.map_or_else(|| "".into(), |topic| topic.name.clone());
             (name, id)
@@ -75,9 +80,9 @@ pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedFetchPa
 
 impl FetchPartitionKey {
     /// The partition, if its topic exists.
-    pub fn key(&self, shard: &Shard) -> Option<PartitionKey> {
+    pub fn key(&self, shard: &Shard) -> Option<TopicIdAndPartitionIndex> {
         let topic_id = shard.image().topic(&self.topic)?.id;
-        Some(PartitionKey {
+        Some(TopicIdAndPartitionIndex {
             topic_id,
             partition: self.partition,
         })
@@ -113,17 +118,17 @@ pub struct RequestedFetchPartition {
     /// The first offset to return.
     pub fetch_offset: Offset,
     pub max_bytes: i32,
-    /// See [`crate::shard_requests::fetch_records::PartitionToRead`].
+    /// See [`crate::shard_requests::fetch_records::PartitionToFetch`].
     pub current_leader_epoch: LeaderEpoch,
-    /// See [`crate::shard_requests::fetch_records::PartitionToRead`].
+    /// See [`crate::shard_requests::fetch_records::PartitionToFetch`].
     pub last_fetched_epoch: LeaderEpoch,
-    /// See [`crate::shard_requests::fetch_records::PartitionToRead`].
+    /// See [`crate::shard_requests::fetch_records::PartitionToFetch`].
     pub log_start_offset: Offset,
 }
 
 /// How a request identifies topics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TopicNaming {
+pub enum FetchTopicIdentifierKind {
     /// By name, in versions 0 to 12.
     ByName,
     /// By id, since version 13.
@@ -136,7 +141,7 @@ pub struct FetchSessionMetadata {
     /// The session's id, 0 for none.
     pub id: i32,
     pub epoch: i32,
-    pub naming: TopicNaming,
+    pub naming: FetchTopicIdentifierKind,
     /// Whether the client is a broker that replicates the partitions.
     pub is_follower: bool,
 }
@@ -156,7 +161,7 @@ pub enum FetchSessionContext {
     /// A session that is created after the fetch.
     New {
         /// How its requests identify topics.
-        naming: TopicNaming,
+        naming: FetchTopicIdentifierKind,
         /// Whether it is evicted only when it is old.
         is_follower: bool,
     },
@@ -170,7 +175,7 @@ pub enum FetchSessionContext {
 
 /// A partition with its last response; the fields are `None` if it must be included in the next
 /// one.
-struct CachedPartition {
+struct FetchSessionCachedPartition {
     part: RequestedFetchPartition,
     high_watermark: Option<Offset>,
     log_start_offset: Option<Offset>,
@@ -178,13 +183,13 @@ struct CachedPartition {
 
 struct FetchSession {
     epoch: i32,
-    naming: TopicNaming,
+    naming: FetchTopicIdentifierKind,
     is_follower: bool,
     /// The only principal that may use it; `None` without an authorizer.
     owner: Option<KafkaPrincipal>,
     last_used: Instant,
     /// Ordered by the next response: partitions with data move to the end.
-    partitions: BTreeMap<u64, CachedPartition>,
+    partitions: BTreeMap<u64, FetchSessionCachedPartition>,
     places: HashMap<FetchPartitionKey, u64>,
     next_place: u64,
 }
@@ -357,7 +362,7 @@ impl FetchSessionCache {
         reads: &[LogReadResult],
     ) -> i32 {
         for (part, read) in partitions.iter().zip(reads) {
-            session.add(CachedPartition {
+            session.add(FetchSessionCachedPartition {
                 part: part.clone(),
                 high_watermark: Some(read.high_watermark),
                 log_start_offset: Some(read.log_start_offset),
@@ -402,7 +407,7 @@ impl FetchSession {
                     let cached = self.partitions.get_mut(place);
                     cached.expect("a place has its partition").part = part;
                 }
-                None => self.add(CachedPartition {
+                None => self.add(FetchSessionCachedPartition {
                     part,
                     high_watermark: None,
                     log_start_offset: None,
@@ -416,7 +421,7 @@ impl FetchSession {
         }
     }
 
-    fn add(&mut self, cached: CachedPartition) {
+    fn add(&mut self, cached: FetchSessionCachedPartition) {
         let place = self.next_place;
         self.next_place += 1;
         self.places.insert(cached.part.target.clone(), place);
@@ -453,7 +458,7 @@ pub(super) fn next_epoch(epoch: i32) -> i32 {
 #[cfg(test)]
 mod tests {
     use controller::MetadataRecord;
-    use controller::image::MetadataLoader;
+    use controller::image::TransactionalMetadataImageReplayer;
     use controller::record::TopicRecord;
 
     use super::*;
@@ -492,7 +497,7 @@ mod tests {
         let now = Instant::now();
         let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(0, 1));
         let (id, by_id) = (Uuid([1; 16]), |id, epoch| FetchSessionMetadata {
-            naming: TopicNaming::ById,
+            naming: FetchTopicIdentifierKind::ById,
             ..claim(id, epoch)
         });
         let mut unknown = fetch_partition(0, 0);
@@ -505,7 +510,7 @@ mod tests {
             .end(session_use, &partitions, &failed, now)
             .unwrap();
 
-        let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
+        let mut loader = TransactionalMetadataImageReplayer::new(MetadataImage::new("cluster"));
         let topic = TopicRecord {
             name: "t".into(),
             topic_id: id,
@@ -537,7 +542,7 @@ mod tests {
         FetchSessionMetadata {
             id,
             epoch,
-            naming: TopicNaming::ByName,
+            naming: FetchTopicIdentifierKind::ByName,
             is_follower: false,
         }
     }
@@ -594,7 +599,7 @@ mod tests {
         let skipped = sessions.begin(claim(id, 2), vec![], &[], now);
         assert_eq!(skipped.unwrap_err(), ErrorCode::InvalidFetchSessionEpoch);
         let by_id = FetchSessionMetadata {
-            naming: TopicNaming::ById,
+            naming: FetchTopicIdentifierKind::ById,
             ..claim(id, 1)
         };
         let mixed = sessions.begin(by_id, vec![], &[], now);

@@ -3,14 +3,14 @@
 //! `server.properties` has no setting for it. Kafka gets the file's name as an option of its JVM, in the
 //! environment variable KAFKA_OPTS, and so does this node: a migration changes neither.
 
-use text::jaas::{self, LoginModule};
+use text::jaas::{self, JaasLoginModuleEntry};
 use text::jvm_options::JvmOptions;
 
 use security::secret::Secret;
 
 /// A user with a password.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ZkSaslLogin {
+pub struct ZkSaslCredentials {
     pub user: String,
     pub password: Secret,
     /// The file that has them, for messages.
@@ -49,7 +49,7 @@ impl KafkaJvmOptions {
     }
 
     /// The login that the content of the file has for ZooKeeper. A file without one is for other uses.
-    pub fn login(&self, file: &str, content: &[u8]) -> Result<Option<ZkSaslLogin>, String> {
+    pub fn login(&self, file: &str, content: &[u8]) -> Result<Option<ZkSaslCredentials>, String> {
         let reject = |reason: String| Err(format!("{file}, named by KAFKA_OPTS: {reason}"));
         let sections = match text::decode(content).and_then(|text| jaas::parse(&text)) {
             Ok(sections) => sections,
@@ -70,7 +70,7 @@ impl KafkaJvmOptions {
             return reject(format!("section {name} has no login module"));
         };
         match self.of_module(&module) {
-            Ok((user, password)) => Ok(Some(ZkSaslLogin {
+            Ok((user, password)) => Ok(Some(ZkSaslCredentials {
                 user,
                 password: Secret(password),
                 file: file.to_owned(),
@@ -79,7 +79,7 @@ impl KafkaJvmOptions {
         }
     }
 
-    fn of_module(&self, module: &LoginModule) -> Result<(String, String), String> {
+    fn of_module(&self, module: &JaasLoginModuleEntry) -> Result<(String, String), String> {
         let (class, digest) = (module.class.as_str(), WITH_PASSWORD[0]);
         if class == KERBEROS {
             return Err(format!(

@@ -14,7 +14,7 @@ use rustls::{
 };
 use zookeeper_client::TlsOptions;
 
-use crate::config::ZooKeeperTls;
+use crate::config::ZooKeeperTlsSettings;
 use crate::config::zookeeper_tls::TlsStoreFile;
 use crate::zk::zookeeper::connect_string::ZkServerAddress;
 use security::key_store::{KeyStore, KeyStoreError, NO_TRUSTED_CERTIFICATE, PrivateKeyEntry};
@@ -22,7 +22,7 @@ use security::key_store::{KeyStore, KeyStoreError, NO_TRUSTED_CERTIFICATE, Priva
 /// How connections are encrypted.
 #[derive(Debug)]
 pub struct ZkTlsContext {
-    pub(super) settings: ZooKeeperTls,
+    pub(super) settings: ZooKeeperTlsSettings,
     /// For the client library.
     pub(super) options: TlsOptions,
     /// The same for a connection without the client library.
@@ -32,7 +32,7 @@ pub struct ZkTlsContext {
 impl ZkTlsContext {
     /// Reads the stores for connections to the servers of `zookeeper.connect`.
     pub fn read(
-        settings: &ZooKeeperTls,
+        settings: &ZooKeeperTlsSettings,
         servers: &[ZkServerAddress],
     ) -> Result<ZkTlsContext, String> {
         // The client library panics at such a name.
@@ -108,7 +108,7 @@ fn read_identity(file: &TlsStoreFile) -> Result<PrivateKeyEntry, String> {
 }
 
 /// The cryptography with the configured cipher suites. The client library takes that of the process.
-fn provider(settings: &ZooKeeperTls) -> Result<Arc<CryptoProvider>, String> {
+fn provider(settings: &ZooKeeperTlsSettings) -> Result<Arc<CryptoProvider>, String> {
     let provider = CryptoProvider {
         cipher_suites: settings.cipher_suites.clone(),
         ..aws_lc_rs::default_provider()
@@ -123,7 +123,7 @@ fn provider(settings: &ZooKeeperTls) -> Result<Arc<CryptoProvider>, String> {
 }
 
 fn options(
-    settings: &ZooKeeperTls,
+    settings: &ZooKeeperTlsSettings,
     trusted: &[CertificateDer<'_>],
     identity: Option<&PrivateKeyEntry>,
 ) -> Result<TlsOptions, zookeeper_client::Error> {
@@ -153,7 +153,7 @@ fn pem(label: &str, der: &[u8]) -> String {
 }
 
 fn config(
-    settings: &ZooKeeperTls,
+    settings: &ZooKeeperTlsSettings,
     provider: Arc<CryptoProvider>,
     roots: RootCertStore,
     identity: Option<PrivateKeyEntry>,
@@ -167,7 +167,7 @@ fn config(
         true => builder.with_webpki_verifier(verifier),
         false => builder
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyHostnameVerifier(verifier))),
+            .with_custom_certificate_verifier(Arc::new(ZkAnyHostnameCertVerifier(verifier))),
     };
     match identity {
         Some(PrivateKeyEntry { chain, key }) => builder.with_client_auth_cert(chain, key),
@@ -178,9 +178,9 @@ fn config(
 /// Checks certificates, but not the name of their holders. It uses webpki as the client library does, because
 /// `security::tls` accepts more certificates.
 #[derive(Debug)]
-struct AnyHostnameVerifier(Arc<WebPkiServerVerifier>);
+struct ZkAnyHostnameCertVerifier(Arc<WebPkiServerVerifier>);
 
-impl ServerCertVerifier for AnyHostnameVerifier {
+impl ServerCertVerifier for ZkAnyHostnameCertVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

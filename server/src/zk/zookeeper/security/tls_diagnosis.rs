@@ -10,7 +10,7 @@ use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, ClientConnection, Error};
 
 use super::tls::ZkTlsContext;
-use crate::config::ZooKeeperTls;
+use crate::config::ZooKeeperTlsSettings;
 use crate::zk::zookeeper::connect_string::ZkServerAddress;
 
 /// The time for each step of a trial.
@@ -20,15 +20,18 @@ const LATE_REJECTION_MAX: Duration = Duration::from_millis(300);
 
 /// The outcome of a handshake with each server.
 #[derive(Debug)]
-pub struct TlsDiagnosis {
+pub struct ZkTlsHandshakeDiagnosis {
     /// What failed, with the server's name.
     pub reasons: String,
     /// Whether all servers and this broker reject each other. Waiting does not help then.
     pub is_final: bool,
 }
 
-impl TlsDiagnosis {
-    pub(super) async fn run(tls: &ZkTlsContext, servers: &[ZkServerAddress]) -> TlsDiagnosis {
+impl ZkTlsHandshakeDiagnosis {
+    pub(super) async fn run(
+        tls: &ZkTlsContext,
+        servers: &[ZkServerAddress],
+    ) -> ZkTlsHandshakeDiagnosis {
         let (mut reasons, mut is_final) = (Vec::new(), true);
         for server in servers {
             let (config, host, port) = (tls.config.clone(), server.host.clone(), server.port);
@@ -49,7 +52,7 @@ impl TlsDiagnosis {
             reasons.push(format!("{server}: {reason}"));
         }
         let reasons = reasons.join("; ");
-        TlsDiagnosis { reasons, is_final }
+        ZkTlsHandshakeDiagnosis { reasons, is_final }
     }
 }
 
@@ -77,7 +80,7 @@ fn shake_hands(config: Arc<ClientConfig>, host: &str, port: u16) -> io::Result<(
 }
 
 /// The reason with the setting to check.
-fn explained(error: &Error, host: &str, tls: &ZooKeeperTls) -> String {
+fn explained(error: &Error, host: &str, tls: &ZooKeeperTlsSettings) -> String {
     let trust_store = tls.trust_store.path.display();
     match error {
         // The signature does not fit if two authorities have the same name.

@@ -16,18 +16,18 @@ use std::sync::Arc;
 /// The maximum number of entries in a chunk. More make a change slower, fewer make a clone slower.
 const CHUNK_MAX: usize = 128;
 
-type SharedMapChunk<K, V> = Vec<(K, V)>;
+type CopyOnWriteSortedMapChunk<K, V> = Vec<(K, V)>;
 
 /// An ordered map with cheap clones.
 #[derive(Clone)]
-pub struct SharedMap<K, V> {
-    chunks: Vec<Arc<SharedMapChunk<K, V>>>,
+pub struct CopyOnWriteSortedMap<K, V> {
+    chunks: Vec<Arc<CopyOnWriteSortedMapChunk<K, V>>>,
     len: usize,
 }
 
 /// A key whose entries differ between two maps.
 #[derive(Debug, PartialEq, Eq)]
-pub struct SharedMapDifference<'a, K, V> {
+pub struct MapEntryBeforeAndAfter<'a, K, V> {
     /// Present in at least one of the two maps.
     pub key: &'a K,
     /// The value in the earlier map.
@@ -36,7 +36,7 @@ pub struct SharedMapDifference<'a, K, V> {
     pub after: Option<&'a V>,
 }
 
-impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
+impl<K: Ord + Clone, V: Clone> CopyOnWriteSortedMap<K, V> {
     /// Inserts or replaces the value of a key.
     pub fn insert(&mut self, key: K, value: V) {
         let at = self.chunk_of(&key);
@@ -93,7 +93,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     }
 }
 
-impl<K: Ord, V> SharedMap<K, V> {
+impl<K: Ord, V> CopyOnWriteSortedMap<K, V> {
     /// The value of a key.
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
@@ -122,8 +122,8 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// All entries, sorted by key.
-    pub fn iter(&self) -> SharedMapIter<'_, K, V> {
-        SharedMapIter {
+    pub fn iter(&self) -> CopyOnWriteSortedMapIter<'_, K, V> {
+        CopyOnWriteSortedMapIter {
             chunks: &self.chunks,
             slot: 0,
             left: self.len,
@@ -131,7 +131,7 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// All entries from a key on, sorted by key.
-    pub fn iter_from<Q: Ord + ?Sized>(&self, key: &Q) -> SharedMapIter<'_, K, V>
+    pub fn iter_from<Q: Ord + ?Sized>(&self, key: &Q) -> CopyOnWriteSortedMapIter<'_, K, V>
     where
         K: Borrow<Q>,
     {
@@ -141,7 +141,7 @@ impl<K: Ord, V> SharedMap<K, V> {
             chunk.partition_point(|(other, _)| other.borrow() < key)
         });
         let before: usize = self.chunks[..at].iter().map(|chunk| chunk.len()).sum();
-        let mut iter = SharedMapIter {
+        let mut iter = CopyOnWriteSortedMapIter {
             chunks,
             slot,
             left: self.len - before - slot,
@@ -162,7 +162,7 @@ impl<K: Ord, V> SharedMap<K, V> {
 
     /// The entries that differ from those of an earlier map, sorted by key. Shared chunks are
     /// skipped.
-    pub fn differences<'a>(&'a self, before: &'a Self) -> Vec<SharedMapDifference<'a, K, V>>
+    pub fn differences<'a>(&'a self, before: &'a Self) -> Vec<MapEntryBeforeAndAfter<'a, K, V>>
     where
         V: PartialEq,
     {
@@ -181,7 +181,7 @@ impl<K: Ord, V> SharedMap<K, V> {
             let (key, _) = before.or(after).expect("the key is in one of the maps");
             let (before, after) = (before.map(|(_, v)| v), after.map(|(_, v)| v));
             if before != after {
-                differences.push(SharedMapDifference { key, before, after });
+                differences.push(MapEntryBeforeAndAfter { key, before, after });
             }
         }
     }
@@ -191,7 +191,7 @@ impl<K: Ord, V> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let is_reached = |chunk: &Arc<SharedMapChunk<K, V>>| chunk[0].0.borrow() <= key;
+        let is_reached = |chunk: &Arc<CopyOnWriteSortedMapChunk<K, V>>| chunk[0].0.borrow() <= key;
         self.chunks.partition_point(is_reached).saturating_sub(1)
     }
 
@@ -206,16 +206,16 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 }
 
-/// An iterator over the entries of a [`SharedMap`], sorted by key.
-pub struct SharedMapIter<'a, K, V> {
+/// An iterator over the entries of a [`CopyOnWriteSortedMap`], sorted by key.
+pub struct CopyOnWriteSortedMapIter<'a, K, V> {
     /// The chunks with remaining entries.
-    chunks: &'a [Arc<SharedMapChunk<K, V>>],
+    chunks: &'a [Arc<CopyOnWriteSortedMapChunk<K, V>>],
     /// The index of the next entry in the first chunk.
     slot: usize,
     left: usize,
 }
 
-impl<'a, K, V> SharedMapIter<'a, K, V> {
+impl<'a, K, V> CopyOnWriteSortedMapIter<'a, K, V> {
     fn peek(&self) -> Option<(&'a K, &'a V)> {
         let (key, value) = self.chunks.first()?.get(self.slot)?;
         Some((key, value))
@@ -249,7 +249,7 @@ impl<'a, K, V> SharedMapIter<'a, K, V> {
     }
 }
 
-impl<'a, K, V> Iterator for SharedMapIter<'a, K, V> {
+impl<'a, K, V> Iterator for CopyOnWriteSortedMapIter<'a, K, V> {
     type Item = (&'a K, &'a V);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -265,18 +265,18 @@ impl<'a, K, V> Iterator for SharedMapIter<'a, K, V> {
     }
 }
 
-impl<K, V> ExactSizeIterator for SharedMapIter<'_, K, V> {}
+impl<K, V> ExactSizeIterator for CopyOnWriteSortedMapIter<'_, K, V> {}
 
-impl<'a, K: Ord, V> IntoIterator for &'a SharedMap<K, V> {
+impl<'a, K: Ord, V> IntoIterator for &'a CopyOnWriteSortedMap<K, V> {
     type Item = (&'a K, &'a V);
-    type IntoIter = SharedMapIter<'a, K, V>;
+    type IntoIter = CopyOnWriteSortedMapIter<'a, K, V>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()
     }
 }
 
-impl<K, V> Default for SharedMap<K, V> {
+impl<K, V> Default for CopyOnWriteSortedMap<K, V> {
     fn default() -> Self {
         Self {
             chunks: Vec::new(),
@@ -285,7 +285,7 @@ impl<K, V> Default for SharedMap<K, V> {
     }
 }
 
-impl<K: Ord, V: PartialEq> PartialEq for SharedMap<K, V> {
+impl<K: Ord, V: PartialEq> PartialEq for CopyOnWriteSortedMap<K, V> {
     fn eq(&self, other: &Self) -> bool {
         let (mut mine, mut its) = (self.iter(), other.iter());
         self.len == other.len
@@ -300,9 +300,9 @@ impl<K: Ord, V: PartialEq> PartialEq for SharedMap<K, V> {
     }
 }
 
-impl<K: Ord, V: Eq> Eq for SharedMap<K, V> {}
+impl<K: Ord, V: Eq> Eq for CopyOnWriteSortedMap<K, V> {}
 
-impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for SharedMap<K, V> {
+impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for CopyOnWriteSortedMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
@@ -321,7 +321,7 @@ mod tests {
     }
 
     fn change(
-        map: &mut SharedMap<u16, u8>,
+        map: &mut CopyOnWriteSortedMap<u16, u8>,
         model: &mut BTreeMap<u16, u8>,
         changes: &[(u16, Option<u8>)],
     ) {
@@ -364,7 +364,7 @@ mod tests {
 
     #[test]
     fn one_change_copies_one_chunk() {
-        let mut map = SharedMap::default();
+        let mut map = CopyOnWriteSortedMap::default();
         (0..100_000).for_each(|key| map.insert(key, 0));
         assert_eq!(map.chunks.len(), 100_000usize.div_ceil(CHUNK_MAX));
         let before = map.clone();
