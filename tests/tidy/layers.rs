@@ -12,9 +12,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("replication", &["protocol"]),
     ("coordinator", &["protocol"]),
     ("controller", &["protocol"]),
+    ("metrics", &[]),
     (
         "server",
         &[
+            "metrics",
             "text",
             "protocol",
             "security",
@@ -25,6 +27,12 @@ const LAYERS: &[(&str, &[&str])] = &[
             "controller",
         ],
     ),
+    ("client", &["text", "protocol", "security", "controller"]),
+    (
+        "console",
+        &["protocol", "security", "controller", "server", "client"],
+    ),
+    ("web", &["security", "ring", "metrics", "server", "console"]),
     // The load harness uses the protocol; micro-benchmarks measure single layers.
     (
         "benches",
@@ -42,6 +50,8 @@ const LAYERS: &[(&str, &[&str])] = &[
             "coordinator",
             "controller",
             "server",
+            "client",
+            "web",
             "benches",
         ],
     ),
@@ -53,6 +63,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tests/clients", &["tests"]),
     ("tests/cluster", &["tests"]),
     ("tests/crowd", &["tests"]),
+    ("tests/operations", &["tests"]),
     // The tests of any crate may use it.
     ("tests/rng", &[]),
     // Kafka's znodes are compared with what this code writes.

@@ -18,9 +18,9 @@ use protocol::messages::describe_acls::{
 };
 use serde_json::json;
 
-use crate::client::{ToolClientError, ToolClusterClient};
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
+use client::note;
+use client::{ToolClientError, ToolClusterClient};
 pub use options::AclCommandOptions;
 use options::{AclEntries, AclToolAction};
 

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-use crate::note::note;
+use client::note;
 
 /// What to measure.
 #[derive(Subcommand)]

@@ -12,10 +12,10 @@ use std::io::Write;
 use clap::Args;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::client::{ClientTopicPartition, ToolClusterClient, host_and_port};
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::note;
+use client::{ClientTopicPartition, ToolClusterClient, host_and_port};
 
 /// The options.
 #[derive(Args)]

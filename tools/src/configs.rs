@@ -15,9 +15,9 @@ use std::process::ExitCode;
 use clap::Args;
 
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
-use crate::join::join;
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
+use client::join::join;
+use client::note;
 
 use entity::ConfigEntityType::{
     BrokerLoggers, Brokers, ClientMetrics, Clients, Ips, Topics, Users,

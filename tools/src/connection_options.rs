@@ -9,12 +9,10 @@ use clap::{Args, ValueEnum};
 use controller::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
 
-use crate::client::{
-    ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, unknown,
-};
 use crate::input_file;
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::note;
+use client::{ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, unknown};
 
 /// A short timeout of calls shortens that of a single response to no less than this.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(5);

@@ -17,12 +17,12 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use crate::client::{ClientTopicPartition, OffsetSpec, ToolClientError, ToolClusterClient};
 use crate::connection_options::{self, ToolOutputFormatOptions, required};
-use crate::interrupt;
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
+use client::interrupt;
+use client::note;
+use client::{ClientTopicPartition, OffsetSpec, ToolClientError, ToolClusterClient};
 
 use fetcher::ConsoleConsumerFetcher;
 use formatter::MessageFormatter;

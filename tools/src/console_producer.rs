@@ -22,12 +22,12 @@ use controller::config_values::ValidatedConfigValues;
 use protocol::batch::Compression;
 use security::properties_file::ConfigKeySourceLocations;
 
-use crate::client::{ToolClusterClient, known_properties};
 use crate::connection_options::{key_values, required, settings};
 use crate::input_file;
-use crate::interrupt::{self, CHECK_INTERVAL};
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::interrupt::{self, CHECK_INTERVAL};
+use client::note;
+use client::{ToolClusterClient, known_properties};
 
 use parse_line::LineMessageReader;
 use sender::SingleTopicProducer;

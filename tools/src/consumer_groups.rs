@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::client::ToolClusterClient;
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, given_names};
 use crate::java_order::{java_hash, map_order};
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::ToolClusterClient;
+use client::note;
 
 /// kafka-consumer-groups' options, under its names.
 #[derive(Args)]

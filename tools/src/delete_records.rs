@@ -11,13 +11,13 @@ use protocol::messages::delete_records::{
 };
 use serde_json::{Value, json};
 
-use crate::client::{
-    ClientResult, ClientTopicPartition, ResultsByPartition, ToolClientError, ToolClusterClient,
-};
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, required};
 use crate::input_file;
 use crate::java_order::{map_order, partition_hash};
 use crate::tool_error::{ToolError, ToolResult};
+use client::{
+    ClientResult, ClientTopicPartition, ResultsByPartition, ToolClientError, ToolClusterClient,
+};
 
 /// kafka-delete-records' options, under its names.
 #[derive(Args)]

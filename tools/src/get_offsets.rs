@@ -9,11 +9,11 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::is_internal;
+use client::note;
+use client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
 
 use partition_rules::TopicPartitionFilter;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 
 use security::properties_file::{ConfigKeySourceLocations, PropertiesFile};
 
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::note;
 
 /// Reads a text file, such as JSON or CSV.
 pub fn text(path: &Path) -> ToolResult<String> {

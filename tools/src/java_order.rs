@@ -1,6 +1,6 @@
 //! The iteration order of Java's hash maps, which is the order of the output of Kafka's tools.
 
-use crate::client::ClientTopicPartition;
+use client::ClientTopicPartition;
 
 /// Sorts entries in the iteration order of a `java.util.HashMap` into which they are inserted one by
 /// one.

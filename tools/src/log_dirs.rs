@@ -10,12 +10,12 @@ use protocol::messages::describe_log_dirs::{
 };
 use serde_json::json;
 
-use crate::client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::java_order::{java_hash, map_order, partition_hash};
-use crate::join::join;
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::note;
+use client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 
 /// kafka-log-dirs' options, under its names.
 #[derive(Args)]

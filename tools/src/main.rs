@@ -2,7 +2,6 @@
 
 mod acls;
 mod bench;
-mod client;
 mod clock;
 mod cluster;
 mod completion;
@@ -15,12 +14,9 @@ mod delete_records;
 mod dump_log;
 mod get_offsets;
 mod input_file;
-mod interrupt;
 mod java_order;
-mod join;
 mod log_dirs;
 mod log_lines;
-mod note;
 mod recover_zookeeper;
 mod serve;
 mod table;
@@ -33,8 +29,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::note::note;
 use crate::tool_error::run_tool;
+use client::{interrupt, note};
 
 #[global_allocator]
 static ALLOCATOR: ring::CachingAllocator = ring::CachingAllocator;

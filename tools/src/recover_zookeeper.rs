@@ -8,9 +8,9 @@ use clap::Args;
 use protocol::ids::BrokerId;
 use server::ZkMetadataRebuildProgress;
 
-use crate::join::join;
-use crate::note::note;
 use crate::{log_lines, serve};
+use client::join::join;
+use client::note;
 
 const ACLS_NOTE: &str = "The ACLs are those of the backup, or none without a backup: repeat all later changes. \
     With allow.everyone.if.no.acl.found=true, what has lost its ACLs is open to all users.";

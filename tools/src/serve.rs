@@ -8,7 +8,7 @@ use server::BootstrapScramCredentials;
 use server::config::ServerConfig;
 
 use crate::log_lines;
-use crate::note::note;
+use client::note;
 
 /// The options of `chiplog serve`.
 #[derive(Args)]

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use controller::config_key::InvalidConfig;
 
-use crate::client;
-use crate::note::note;
+use client;
+use client::note;
 
 pub type ToolResult<T = ()> = Result<T, ToolError>;
 

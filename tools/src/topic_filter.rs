@@ -2,8 +2,8 @@
 
 use security::java_pattern::CompiledJavaRegex;
 
-use crate::client::ClientTopicMetadata;
 use crate::tool_error::{ToolError, ToolResult};
+use client::ClientTopicMetadata;
 
 /// A pattern for names of topics.
 pub struct TopicFilter {

@@ -15,15 +15,15 @@ use protocol::messages::create_partitions::{
 use protocol::messages::delete_topics::DeleteTopicsRequest;
 use serde_json::json;
 
-use crate::client::{
-    AdminChangeResult, ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient,
-};
 use crate::connection_options::{
     ToolConnectionOptions, ToolOutputFormatOptions, given_names, required,
 };
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::{TopicFilter, is_internal};
+use client::note;
+use client::{
+    AdminChangeResult, ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient,
+};
 
 /// kafka-topics' options, under its names.
 #[derive(Args)]

@@ -10,13 +10,13 @@ use clap::{Args, Subcommand};
 use protocol::messages::describe_producers::ProducerState;
 use protocol::messages::describe_transactions::TransactionState;
 
-use crate::client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 use crate::clock::now_millis;
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::java_order::{partition_hash, sized_map_order};
-use crate::join::join;
 use crate::table::TextTable;
 use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 
 /// kafka-transactions' options, under its names.
 #[derive(Args)]

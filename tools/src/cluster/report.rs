@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use super::{ClusterReplicationStatus, ClusterStatusBrokerEntry, PartitionReplicationStatus};
-use crate::join::join;
 use crate::table::{NOTHING, TextTable, or_nothing};
+use client::join::join;
 
 /// The replicas of one broker.
 #[derive(Default)]
@@ -190,7 +190,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::client::ClientTopicPartition;
+    use client::ClientTopicPartition;
 
     fn partition(
         index: i32,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::ConfigCommandOptions;
 use crate::input_file;
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::note;
 
 /// Reads `--add-config-file` or `--add-config`.
 pub fn read(options: &ConfigCommandOptions) -> ToolResult<BTreeMap<String, String>> {

@@ -15,10 +15,10 @@ use serde_json::{Value, json};
 
 use super::entity::{ConfigEntitySelector, ConfigEntityType};
 use super::{ConfigCommandOptions, scram};
-use crate::client::{ToolClientError, ToolClusterClient};
 use crate::java_order::{java_hash, sized_map_order};
-use crate::join::join;
 use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::{ToolClientError, ToolClusterClient};
 
 /// Matches the entity with this name.
 const EXACT: i8 = 0;

@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 
 use super::ConfigCommandOptions;
 use super::entity::ConfigEntitySelector;
-use crate::client::{ToolClientError, ToolClusterClient};
 use crate::java_order::{java_hash, map_order};
-use crate::join::join;
 use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::{ToolClientError, ToolClusterClient};
 
 /// The operation that sets a value.
 const SET: i8 = 0;

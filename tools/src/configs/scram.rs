@@ -14,9 +14,9 @@ use protocol::messages::describe_user_scram_credentials::{
 use protocol::scram_formatter::ScramMechanism;
 use serde_json::{Value, json};
 
-use crate::client::{ToolClientError, ToolClusterClient};
-use crate::join::join;
 use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::{ToolClientError, ToolClusterClient};
 
 const ITERATIONS_MIN: i32 = 4096;
 /// The length of a salt: 130 random bits, encoded in 32 letters and digits.

@@ -17,8 +17,8 @@ use protocol::messages::fetch::{
 use protocol::wire::Records;
 
 use super::unavailable_partitions::ConsumerPartitionOutageTracker;
-use crate::client::backoff::pause;
-use crate::client::{
+use client::backoff::pause;
+use client::{
     ClientIsolationLevel, ClientResult, ClientTopicPartition, OffsetSpec, ResultsByPartition,
     ToolClientError, ToolClusterClient,
 };

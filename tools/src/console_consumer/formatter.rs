@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::fetcher::ConsumerRecord;
 use super::internal_records::InternalTopicFormatterKind;
 use crate::connection_options::ToolOutputFormatOptions;
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::note;
 
 pub enum MessageFormatter {
     /// Prints the columns that the properties select.

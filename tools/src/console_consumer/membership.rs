@@ -19,12 +19,12 @@ use protocol::records::consumer_protocol::{
 use protocol::wire::{EncodeError, WireDecoder, WireEncoder};
 
 use super::ConsoleConsumerSettings;
-use crate::client::backoff::pause;
-use crate::client::{
+use client::backoff::pause;
+use client::note;
+use client::{
     ClientResult, ClientTopicPartition, CoordinatorType, RETRIES_REPORTED_AFTER, ToolClientError,
     ToolClusterClient, assigned_partitions, check_commit, commit_request,
 };
-use crate::note::note;
 
 /// The version of encoded subscriptions and assignments.
 const PROTOCOL_VERSION: i16 = 1;

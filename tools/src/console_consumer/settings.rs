@@ -8,10 +8,10 @@ use controller::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
 
 use super::{ConsoleConsumerOptions, ConsoleConsumerStartOffset};
-use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
 use crate::connection_options::key_values;
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};
+use client::{ClientIsolationLevel, OffsetSpec, known_properties};
 
 #[derive(Clone, Debug)]
 pub struct ConsoleConsumerSettings {

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::client::{
+use client::note;
+use client::{
     ClientResult, ClientTopicPartition, ResultsByPartition, ToolClientError, ToolClientSettings,
 };
-use crate::note::note;
 
 /// How long a partition is missing before it is reported. Those of a new topic may be missing
 /// briefly.

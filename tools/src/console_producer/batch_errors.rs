@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol::error::ErrorCode;
 use protocol::messages::produce::PartitionProduceResponse;
 
-use crate::client::ToolClientError;
+use client::ToolClientError;
 
 /// Why a batch was not stored.
 #[derive(Debug)]

@@ -161,7 +161,7 @@ fn find(bytes: &[u8], piece: &[u8]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::known_properties;
+    use client::known_properties;
 
     fn reader(pairs: &[(&str, &str)]) -> ToolResult<LineMessageReader> {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());

@@ -21,9 +21,9 @@ use super::accumulator::{
 use super::batch_errors::{ProducerBatchError, ProducerBatchErrorAction, split};
 use super::parse_line::ProducerRecord;
 use super::partitioner::{StickyPartitioner, of_key};
-use crate::client::backoff::pause;
-use crate::client::{ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient};
-use crate::note::note;
+use client::backoff::pause;
+use client::note;
+use client::{ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient};
 
 /// The length to which keys are truncated in messages.
 const KEY_SHOWN_CHARS: usize = 40;

@@ -6,8 +6,8 @@ use protocol::error::ErrorCode;
 use serde_json::{Value, json};
 
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, topics};
-use crate::client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
+use client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 
 /// Deletes groups, and prints the errors.
 pub fn delete_groups(

@@ -8,15 +8,15 @@ use std::io::Write;
 use serde_json::{Value, json};
 
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error};
-use crate::client::{
+use crate::java_order::{map_order, partition_hash};
+use crate::table::{NOTHING, or_nothing};
+use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::note;
+use client::{
     ClientIsolationLevel, ClientTopicPartition, ConsumerGroupDescription, GroupMemberDescription,
     OffsetSpec, ToolClusterClient,
 };
-use crate::java_order::{map_order, partition_hash};
-use crate::join::join;
-use crate::note::note;
-use crate::table::{NOTHING, or_nothing};
-use crate::tool_error::{ToolError, ToolResult};
 
 /// A row of the table of offsets.
 struct DescribeGroupOffsetsRow {

@@ -5,9 +5,9 @@ use std::io::Write;
 use serde_json::{Value, json};
 
 use super::ConsumerGroupCommandOptions;
-use crate::client::ToolClusterClient;
 use crate::java_order::{java_hash, map_order};
 use crate::tool_error::{ToolError, ToolResult};
+use client::ToolClusterClient;
 
 const STATES: [&str; 7] = [
     "PreparingRebalance",

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use super::reset_plan::{self, OffsetResetPlan};
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, reset_time, topics};
-use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClusterClient};
 use crate::clock::now_millis;
 use crate::java_order::{map_order, partition_hash};
-use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
+use client::note;
+use client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClusterClient};
 
 /// Resets offsets, or only prints the new ones.
 pub fn reset(

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::client::ClientTopicPartition;
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};
+use client::ClientTopicPartition;
 
 /// The new offset of each partition.
 pub type OffsetResetPlan = BTreeMap<ClientTopicPartition, i64>;

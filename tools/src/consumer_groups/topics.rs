@@ -1,7 +1,7 @@
 //! Parses `--topic`: `topic` selects all partitions, `topic:0,1,2` some of them.
 
-use crate::client::{ClientTopicPartition, ToolClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
+use client::{ClientTopicPartition, ToolClusterClient};
 
 /// Returns the listed partitions, and the topics of which all partitions are selected.
 pub fn parse(arguments: &[String]) -> ToolResult<(Vec<ClientTopicPartition>, Vec<String>)> {

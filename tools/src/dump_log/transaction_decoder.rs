@@ -6,9 +6,9 @@ use protocol::wire::WireDecoder;
 use super::decoder::{DumpLogDecodedKeyAndPayload, DumpLogDecoderInput};
 use super::fatal_error::{DumpLogFatalError, DumpResult};
 use super::scala_order::ScalaIterationOrderSet;
-use crate::client::ClientTopicPartition;
 use crate::java_order::partition_hash;
-use crate::join::join;
+use client::ClientTopicPartition;
+use client::join::join;
 
 const STATES: [&str; 8] = [
     "Empty",

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use crate::client::ClientTopicPartition;
 use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
+use client::ClientTopicPartition;
 
 /// Rules that select partitions. One matching rule is enough.
 pub struct TopicPartitionFilter(Vec<TopicPartitionFilterRule>);

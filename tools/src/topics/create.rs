@@ -8,9 +8,9 @@ use protocol::messages::create_topics::{
 };
 
 use super::TopicCommandOptions;
-use crate::client::{ToolClientError, ToolClusterClient};
 use crate::connection_options::required;
 use crate::tool_error::{ToolError, ToolResult};
+use client::{ToolClientError, ToolClusterClient};
 
 pub fn create(
     client: &mut ToolClusterClient,

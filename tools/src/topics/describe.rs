@@ -14,13 +14,13 @@ use protocol::messages::list_partition_reassignments::{
 use serde_json::{Value, json};
 
 use super::{TopicCommandOptions, chosen_topics, ensure_topic_exists};
-use crate::client::{
+use crate::java_order::{java_hash, map_order, sized_map_order};
+use crate::tool_error::{ToolError, ToolResult};
+use client::join::join;
+use client::{
     ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ToolClientError,
     ToolClusterClient,
 };
-use crate::java_order::{java_hash, map_order, sized_map_order};
-use crate::join::join;
-use crate::tool_error::{ToolError, ToolResult};
 
 /// The resource type of topics.
 const TOPIC: i8 = 2;

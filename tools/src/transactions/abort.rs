@@ -3,8 +3,8 @@
 use clap::Args;
 
 use super::{failed, producers_of};
-use crate::client::{AbortTransactionSpec, ClientTopicPartition, ToolClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
+use client::{AbortTransactionSpec, ClientTopicPartition, ToolClusterClient};
 
 /// The options that identify the transaction.
 #[derive(Args)]

@@ -8,11 +8,11 @@ use protocol::error::ErrorCode;
 use protocol::messages::describe_producers::ProducerState;
 
 use super::{failed, partitions_of};
-use crate::client::{ClientTopicMetadata, ClientTopicPartition, ToolClusterClient};
 use crate::clock::now_millis;
 use crate::java_order::{java_hash, map_order};
 use crate::table::TextTable;
 use crate::tool_error::{ToolError, ToolResult};
+use client::{ClientTopicMetadata, ClientTopicPartition, ToolClusterClient};
 
 /// The maximum number of partitions in a request.
 const PARTITIONS_PER_REQUEST: usize = 500;

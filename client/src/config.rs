@@ -63,7 +63,7 @@ pub fn unknown(values: &ValidatedConfigValues) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::known_properties;
+    use crate::known_properties;
 
     fn values(pairs: &[(&str, &str)]) -> Result<ValidatedConfigValues, String> {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());

@@ -11,7 +11,7 @@ use super::{
     ClientResult, ClientTopicMetadata, ClientTopicPartition, RETRIES_REPORTED_AFTER,
     ToolClientError, ToolClusterClient,
 };
-use crate::note::note;
+use crate::note;
 
 /// The result for each partition.
 pub type ResultsByPartition<T> = BTreeMap<ClientTopicPartition, ClientResult<T>>;

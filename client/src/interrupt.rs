@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
-use crate::client::backoff::pause;
-use crate::note::note;
+use crate::backoff::pause;
+use crate::note;
 
 /// The time after a signal in which a tool sends its last records or commits its offsets.
 pub const GRACE: Duration = Duration::from_secs(3);

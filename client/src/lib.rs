@@ -12,9 +12,12 @@ mod connection;
 mod coordinators;
 mod error;
 mod groups;
+pub mod interrupt;
+pub mod join;
 pub mod known_properties;
 mod list_offsets;
 mod metadata;
+mod note;
 mod request_versions;
 mod send_to_leaders;
 mod transactions;
@@ -28,9 +31,6 @@ use protocol::messages::metadata::MetadataRequest;
 
 use backoff::ExponentialBackoff;
 use connection::{ToolBrokerConnection, ToolResponseTimeouts};
-
-use crate::interrupt;
-use crate::note::note;
 
 pub use addresses::host_and_port;
 pub use committed_offsets::{check_commit, commit_request};

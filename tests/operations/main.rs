@@ -1,0 +1,1 @@
+//! What operators use: metrics, alerts, probes, the console, the tools that move replicas, and packages.
