@@ -1,6 +1,6 @@
 //! Secures a client's connections according to Kafka's client properties: TLS, SASL, both or neither.
 //!
-//! For programs whose threads may block: the tools and the benchmark. The caller connects the socket, and
+//! For programs whose threads may block: the tools, the console and the benchmark. The caller connects the socket, and
 //! chooses its timeouts.
 
 mod error;
@@ -63,6 +63,11 @@ pub struct ClientSecurityConnector {
 }
 
 impl ClientSecurityConnector {
+    /// A connector with stores and credentials that are already loaded.
+    pub fn new(tls: Option<TlsClientContext>, sasl: Option<SaslMechanismAndCredentials>) -> Self {
+        Self { tls, sasl }
+    }
+
     /// Reads the properties for which [`is_security_key`] is true, and loads the stores and tokens that they name.
     /// As in Kafka's clients, those of TLS or SASL have no effect unless `security.protocol` selects it.
     pub fn from_properties(

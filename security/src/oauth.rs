@@ -34,6 +34,11 @@ pub const LOGIN_MODULE: &str =
 /// The message with which a client acknowledges that its token was rejected.
 pub const FAILURE_ACKNOWLEDGEMENT: &[u8] = b"\x01";
 
+/// A client's first message for this token, without extensions; `None` if no message can have the token.
+pub(crate) fn first_message_with(token: &str) -> Option<Vec<u8>> {
+    initial_response::is_token(token).then(|| initial_response::write(token, &Default::default()))
+}
+
 /// Passes bytes to each parser of what identity providers send, which needs no connection. For fuzzing.
 #[doc(hidden)]
 pub fn parse_provider_input(bytes: &[u8]) {

@@ -9,6 +9,7 @@ use super::mechanism::SaslMechanism;
 use super::plain;
 use super::scram::{ScramClientCredentials, ScramClientExchange};
 use crate::oauth::{self, AutoRefreshedOAuthToken};
+use crate::secret::Secret;
 
 /// What all connections of a client share. Its clones do not copy the credentials.
 #[derive(Clone)]
@@ -22,6 +23,8 @@ enum SaslClientCredentials {
     Plain(Arc<UserAndPassword>),
     Scram(Arc<ScramClientCredentials>),
     OAuthBearer(AutoRefreshedOAuthToken),
+    /// The first message for a token that is never refreshed.
+    FixedBearerToken(Arc<[u8]>),
 }
 
 /// An exchange that waits for the server's next message.
@@ -57,6 +60,35 @@ impl SaslMechanismAndCredentials {
         })
     }
 
+    /// The credentials of a user who has entered a password; `None` if the mechanism takes none.
+    pub fn of_password(mechanism: SaslMechanism, user: &str, password: Secret) -> Option<Self> {
+        let login = UserAndPassword {
+            user: user.to_owned(),
+            password,
+            is_token: false,
+        };
+        let credentials = match mechanism {
+            SaslMechanism::Plain => SaslClientCredentials::Plain(Arc::new(login)),
+            SaslMechanism::Scram(scram) => {
+                SaslClientCredentials::Scram(Arc::new(ScramClientCredentials::new(scram, login)))
+            }
+            SaslMechanism::OAuthBearer => return None,
+        };
+        Some(Self {
+            mechanism,
+            credentials,
+        })
+    }
+
+    /// The credentials of a user who has entered a token; `None` if it has characters that no token has.
+    pub fn of_bearer_token(token: &Secret) -> Option<Self> {
+        let message = oauth::first_message_with(&token.0)?;
+        Some(Self {
+            mechanism: SaslMechanism::OAuthBearer,
+            credentials: SaslClientCredentials::FixedBearerToken(message.into()),
+        })
+    }
+
     /// The mechanism that SaslHandshake requests.
     pub fn mechanism(&self) -> SaslMechanism {
         self.mechanism
@@ -74,6 +106,9 @@ impl SaslMechanismAndCredentials {
             }
             SaslClientCredentials::OAuthBearer(source) => {
                 (SaslClientExchangeState::OAuthBearer, source.first_message())
+            }
+            SaslClientCredentials::FixedBearerToken(message) => {
+                (SaslClientExchangeState::OAuthBearer, message.to_vec())
             }
         }
     }

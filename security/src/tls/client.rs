@@ -4,12 +4,13 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection};
 
+use super::certified_keys::ParsedTlsKeyStore;
 use super::stores::{LoadedKeyAndTrustStores, system_authorities};
 use super::verifier::TlsServerCertificateVerifier;
-use super::{TlsConfigError, TlsSettings, cipher_suites, printable, reject};
+use super::{TlsConfigError, TlsSettings, TrustedCertificates, cipher_suites, printable, reject};
 
 /// A client's settings with the content of its stores.
 #[derive(Clone, Debug)]
@@ -38,6 +39,31 @@ impl TlsClientContext {
     ) -> Result<TlsClientContext, TlsConfigError> {
         let verifier = verifier(&stores)?;
         Ok(TlsClientContext::with_verifier(stores, verifier))
+    }
+
+    /// A client of the listener that has these stores, which sends no certificate. It trusts what the
+    /// listener trusts, and the listener's own certificates with their issuers.
+    pub(super) fn without_certificate(stores: Arc<LoadedKeyAndTrustStores>) -> TlsClientContext {
+        // A listener without client certificates needs no usable trust store.
+        let others = match stores.trusted() {
+            Ok(Some(trusted)) => Some(trusted),
+            _ => system_authorities().ok().map(Arc::new),
+        };
+        let others = others.iter().flat_map(|trusted| trusted.certificates());
+        let own = stores.identities.usable.iter().flat_map(|key| &key.chain);
+        let all = own
+            .chain(&stores.identities.other_certificates)
+            .chain(others);
+        let all: Vec<CertificateDer<'_>> =
+            all.map(|it| CertificateDer::from(&it.der[..])).collect();
+        let verifier = TlsServerCertificateVerifier {
+            trusted: Arc::new(TrustedCertificates::new(&all)),
+            checks_host_names: stores.settings.checks_host_names,
+        };
+        let mut context = TlsClientContext::with_verifier(stores, verifier);
+        Arc::make_mut(&mut context.config).client_auth_cert_resolver =
+            Arc::new(ParsedTlsKeyStore::default());
+        context
     }
 
     /// A client for a handshake in memory, in which the server has no name.

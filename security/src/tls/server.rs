@@ -99,6 +99,12 @@ impl TlsServerContext {
         TlsClientContext::new(self.stores.clone())
     }
 
+    /// For connections to this listener, here or at other brokers, on behalf of a user: they do not have
+    /// the broker's certificate. Blocks if no trust store is set.
+    pub fn client_without_certificate(&self) -> TlsClientContext {
+        TlsClientContext::without_certificate(self.stores.clone())
+    }
+
     /// Whether the content of a store's file is no longer the one that was loaded. Blocks.
     pub fn files_changed(&self) -> bool {
         self.settings().file_digest() != self.stores.digest
