@@ -56,9 +56,9 @@ pub use request_batch::{
     UpdateMetadataContent, UpdateMetadataDeletedPartition,
 };
 pub use term::{
-    ActiveZkControllerStateMachine, LeaderAndIsrChangeCause, LoggedLeaderAndIsrChange,
-    StateChangeLogEntry, UncleanElectionReason, ZkClusterMetadataSnapshot,
-    ZkControllerDecisionSettings,
+    ActiveZkControllerStateMachine, ControllerPartitionCounts, LeaderAndIsrChangeCause,
+    LoggedLeaderAndIsrChange, StateChangeLogEntry, UncleanElectionReason,
+    ZkClusterMetadataSnapshot, ZkControllerDecisionSettings,
 };
 pub use valid_transitions::{
     PartitionPhase, PartitionTransitionEffect, ReplicaPhase, ReplicaTransitionEffect,

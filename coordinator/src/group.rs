@@ -30,6 +30,7 @@ pub mod request;
 mod retention_extension;
 mod settings;
 mod state;
+pub mod summary;
 mod sync;
 #[cfg(test)]
 mod tests;
@@ -55,6 +56,7 @@ use pending_write::PendingGroupWrite;
 use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
 use request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 pub use settings::GroupCoordinatorSettings;
+pub use state::GroupState;
 
 /// The state of the coordinator.
 pub struct GroupCoordinator {

@@ -86,6 +86,16 @@ impl CoordinatorPastEventTime {
         }
     }
 
+    /// The milliseconds since this time. Those of a time that was read from the log depend on the wall clock.
+    #[must_use]
+    pub fn age_ms(self, now: CoordinatorTime) -> i64 {
+        match self.elapsed {
+            Some(elapsed) => now.elapsed - elapsed,
+            None if self.wall == TimestampMs::NONE => now.elapsed.0,
+            None => now.wall.0.saturating_sub(self.wall.0).max(now.elapsed.0),
+        }
+    }
+
     /// Whether `ms` milliseconds have passed since this time.
     #[must_use]
     pub fn passed(self, ms: i64, now: CoordinatorTime) -> CoordinatorExpiryVerdict {
@@ -110,6 +120,14 @@ mod tests {
             wall: TimestampMs(wall),
             elapsed: CoordinatorMonotonicMs(elapsed),
         }
+    }
+
+    #[test]
+    fn a_recorded_time_is_at_least_as_old_as_the_load() {
+        let read = CoordinatorPastEventTime::recorded(TimestampMs(1_000));
+        assert_eq!(at(1_000, 10).stamp().age_ms(at(0, 30)), 20);
+        assert_eq!(read.age_ms(at(1_500, 30)), 500);
+        assert_eq!(read.age_ms(at(0, 30)), 30);
     }
 
     #[test]

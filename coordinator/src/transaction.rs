@@ -17,6 +17,7 @@
 //! | `markers` | transaction markers, from the decision to the end |
 //! | `timers` | timeouts, expired ids, retries |
 //! | `describe` | lists and descriptions for tools |
+//! | `summary` | the open transactions, for metrics |
 
 mod describe;
 mod markers;
@@ -24,6 +25,7 @@ mod metadata;
 mod record;
 mod requests;
 mod state;
+mod summary;
 mod timers;
 mod transactional_ids;
 
@@ -32,6 +34,7 @@ mod tests;
 
 pub use describe::ListTransactionsFilter;
 pub use state::TransactionState;
+pub use summary::OpenTransactionSummary;
 pub use transactional_ids::TransactionCoordinator;
 
 use std::collections::BTreeSet;

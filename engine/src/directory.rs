@@ -197,6 +197,15 @@ impl LogDirectory {
     /// Loads every log but the metadata log, several in parallel. Removes logs marked as deleted;
     /// leaves directories alone that are not partitions.
     pub fn load_logs(&self, options: &LogLoadOptions<'_>) -> io::Result<LogDirectoryLoadResult> {
+        self.load_logs_counted(options, &AtomicUsize::new(0))
+    }
+
+    /// Like [`LogDirectory::load_logs`], and adds one to `finished` for each log that is loaded or has failed.
+    pub fn load_logs_counted(
+        &self,
+        options: &LogLoadOptions<'_>,
+        finished: &AtomicUsize,
+    ) -> io::Result<LogDirectoryLoadResult> {
         self.begin_use()?;
         let (mut partitions, mut broken_links) = (Vec::new(), Vec::new());
         for entry in disk::list(&self.path)? {
@@ -232,7 +241,7 @@ impl LogDirectory {
         } else {
             tracing::info!(%directory, logs, "the last shutdown was not clean; recovering the logs");
         }
-        let mut loaded = self.load_all(&partitions, options);
+        let mut loaded = self.load_all(&partitions, options, finished);
         loaded.failed.append(&mut broken_links);
         Ok(loaded)
     }
@@ -241,6 +250,7 @@ impl LogDirectory {
         &self,
         partitions: &[TopicPartition],
         options: &LogLoadOptions<'_>,
+        finished: &AtomicUsize,
     ) -> LogDirectoryLoadResult {
         let next = AtomicUsize::new(0);
         let progress = LogLoadProgress::of(partitions.len());
@@ -251,6 +261,7 @@ impl LogDirectory {
                 let opened = self.load_log_at(self.directory_of(tp), tp, config, options.now);
                 let mut loaded = loaded.lock().expect("lock poisoned");
                 progress.one_more(&self.path);
+                finished.fetch_add(1, Ordering::Relaxed);
                 match opened {
                     Ok(log) => loaded.logs.push(log),
                     Err(error) => loaded.failed.push((self.directory_of(tp), error)),

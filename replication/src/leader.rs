@@ -237,6 +237,11 @@ impl LocalLeaderReplicaState {
         self.min_insync_replicas
     }
 
+    /// The number of replicas, including those that a reassignment adds.
+    pub fn replica_count(&self) -> usize {
+        1 + self.followers.len()
+    }
+
     /// The in-sync followers that lack records of the leader.
     pub fn behind(&self) -> impl Iterator<Item = BrokerId> {
         let behind = self.followers.iter().filter(|it| it.log_end < self.log_end);
@@ -346,7 +351,7 @@ impl LocalLeaderReplicaState {
 
     /// A `min.insync.replicas` above the number of replicas does not make a topic unwritable.
     fn has_min_insync(&self, in_sync: usize) -> bool {
-        in_sync >= self.min_insync_replicas.min(1 + self.followers.len())
+        in_sync >= self.min_insync_replicas.min(self.replica_count())
     }
 
     fn advance(&mut self) -> Option<Offset> {

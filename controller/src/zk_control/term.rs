@@ -2,6 +2,7 @@
 //! and collects the resulting actions.
 
 mod cluster_snapshot;
+mod partition_counts;
 mod reassignment_znode;
 mod reassignments;
 mod requested_elections;
@@ -30,6 +31,7 @@ use super::request_batch::{
 };
 use crate::zookeeper::ControllerEpoch;
 pub use cluster_snapshot::ZkClusterMetadataSnapshot;
+pub use partition_counts::ControllerPartitionCounts;
 use reassignment_znode::CachedReassignmentZnodeState;
 use reassignments::CachedTopicZnodeState;
 pub use state_change_log::{

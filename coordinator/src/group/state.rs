@@ -17,6 +17,15 @@ pub enum GroupState {
 }
 
 impl GroupState {
+    /// All states, in the order of their declaration.
+    pub const ALL: [GroupState; 5] = [
+        GroupState::Empty,
+        GroupState::PreparingRebalance,
+        GroupState::CompletingRebalance,
+        GroupState::Stable,
+        GroupState::Dead,
+    ];
+
     /// The name in responses.
     #[must_use]
     pub const fn name(self) -> &'static str {

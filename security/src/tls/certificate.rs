@@ -137,6 +137,11 @@ impl Certificate {
         self.subject.is_same(&self.issuer)
     }
 
+    /// The end of the validity, in seconds since the epoch.
+    pub fn expires_at_s(&self) -> i64 {
+        self.not_after.timestamp()
+    }
+
     /// Checks the dates. The error continues a sentence about the certificate.
     pub fn check_dates(&self, now: UnixTime) -> Result<(), String> {
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);

@@ -55,6 +55,16 @@ impl TlsServerContext {
         }
     }
 
+    /// When the first of the own certificates or of their issuers expires, in seconds since the epoch. An invalid
+    /// certificate that the store keeps beside the one in use does not count.
+    pub fn certificate_expires_at_s(&self) -> Option<i64> {
+        let now = UnixTime::now();
+        let identities = self.stores.identities.usable.iter().enumerate();
+        let used = identities.filter(|(n, it)| *n == 0 || it.chain[0].check_dates(now).is_ok());
+        let certificates = used.flat_map(|(_, identity)| &identity.chain);
+        certificates.map(|it| it.expires_at_s()).min()
+    }
+
     /// The warning about a new key store that may lack an intermediate certificate.
     pub fn shorter_chain_warning(&self, new: &TlsServerContext) -> Option<String> {
         let [old, new] = [self, new].map(|tls| &tls.stores.identities.usable[0].chain);

@@ -115,3 +115,30 @@ fn a_deletion_reports_the_brokers_that_it_waits_for() {
     };
     assert!(cluster.term.take_reports().contains(&began));
 }
+
+#[test]
+fn counts_leave_out_topics_that_are_being_deleted() {
+    let mut cluster = Cluster::new(&[&[1, 2], &[1], &[3, 1]]);
+    let healthy = ControllerPartitionCounts {
+        topics: 1,
+        partitions: 3,
+        live_brokers: 3,
+        ..ControllerPartitionCounts::default()
+    };
+    assert_eq!(cluster.term.partition_counts(), healthy);
+    cluster.change_brokers(&[1], &[]);
+    let failed = ControllerPartitionCounts {
+        offline: 1,
+        without_preferred_leader: 2,
+        live_brokers: 2,
+        ..healthy
+    };
+    assert_eq!(cluster.term.partition_counts(), failed);
+    cluster.delete();
+    let deleting = ControllerPartitionCounts {
+        topics_to_delete: 1,
+        live_brokers: 2,
+        ..healthy
+    };
+    assert_eq!(cluster.term.partition_counts(), deleting);
+}

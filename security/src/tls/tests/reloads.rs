@@ -111,3 +111,14 @@ fn a_successor_that_is_invalid_now_or_has_a_shorter_chain_is_noticed() {
     assert!(warning.contains("1 instead of 2"), "{warning}");
     assert_eq!(short.shorter_chain_warning(&whole), None);
 }
+
+#[test]
+fn a_chain_expires_with_its_first_certificate() {
+    const START_OF_2021_S: i64 = 1_609_459_200;
+    let of = |chain| {
+        let server = TestSettings::stores(chain, "root").server().unwrap();
+        server.certificate_expires_at_s().unwrap()
+    };
+    assert_eq!(of("expired"), START_OF_2021_S);
+    assert!(of("of-expired-middle,expired-middle") < of("of-expired-middle"));
+}
