@@ -20,6 +20,7 @@ mod metadata;
 mod note;
 mod request_versions;
 mod send_to_leaders;
+pub mod terminal;
 mod transactions;
 
 use std::borrow::Cow;

@@ -5,6 +5,6 @@
 macro_rules! note {
     ($($argument:tt)*) => {{
         use std::io::Write as _;
-        let _ = writeln!(std::io::stderr(), $($argument)*);
+        let _ = writeln!($crate::terminal::stderr(), $($argument)*);
     }};
 }

@@ -66,9 +66,12 @@ macro_rules! exchanges {
 
 exchanges! {
     alter_client_quotas::AlterClientQuotasRequest<'_> => AlterClientQuotasResponse<'static>, AlterClientQuotas, 0..=1;
+    alter_partition_reassignments::AlterPartitionReassignmentsRequest<'_> => AlterPartitionReassignmentsResponse<'static>, AlterPartitionReassignments, 0..=0;
+    alter_replica_log_dirs::AlterReplicaLogDirsRequest<'_> => AlterReplicaLogDirsResponse<'static>, AlterReplicaLogDirs, 0..=2;
     alter_user_scram_credentials::AlterUserScramCredentialsRequest<'_> => AlterUserScramCredentialsResponse<'static>, AlterUserScramCredentials, 0..=0;
     api_versions::ApiVersionsRequest<'_> => ApiVersionsResponse<'static>, ApiVersions, 3..=3;
     create_acls::CreateAclsRequest<'_> => CreateAclsResponse<'static>, CreateAcls, 1..=3;
+    create_delegation_token::CreateDelegationTokenRequest<'_> => CreateDelegationTokenResponse<'static>, CreateDelegationToken, 0..=3;
     create_topics::CreateTopicsRequest<'_> => CreateTopicsResponse<'static>, CreateTopics, 2..=7;
     create_partitions::CreatePartitionsRequest<'_> => CreatePartitionsResponse<'static>, CreatePartitions, 0..=3;
     delete_acls::DeleteAclsRequest<'_> => DeleteAclsResponse<'static>, DeleteAcls, 1..=3;
@@ -78,12 +81,15 @@ exchanges! {
     describe_acls::DescribeAclsRequest<'_> => DescribeAclsResponse<'static>, DescribeAcls, 1..=3;
     describe_client_quotas::DescribeClientQuotasRequest<'_> => DescribeClientQuotasResponse<'static>, DescribeClientQuotas, 0..=1;
     describe_configs::DescribeConfigsRequest<'_> => DescribeConfigsResponse<'static>, DescribeConfigs, 1..=4;
+    describe_delegation_token::DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'static>, DescribeDelegationToken, 0..=3;
     describe_groups::DescribeGroupsRequest<'_> => DescribeGroupsResponse<'static>, DescribeGroups, 0..=5;
     describe_log_dirs::DescribeLogDirsRequest<'_> => DescribeLogDirsResponse<'static>, DescribeLogDirs, 0..=4;
     describe_producers::DescribeProducersRequest<'_> => DescribeProducersResponse<'static>, DescribeProducers, 0..=0;
     describe_topic_partitions::DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'static>, DescribeTopicPartitions, 0..=0;
     describe_transactions::DescribeTransactionsRequest<'_> => DescribeTransactionsResponse<'static>, DescribeTransactions, 0..=0;
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest<'_> => DescribeUserScramCredentialsResponse<'static>, DescribeUserScramCredentials, 0..=0;
+    elect_leaders::ElectLeadersRequest<'_> => ElectLeadersResponse<'static>, ElectLeaders, 1..=2;
+    expire_delegation_token::ExpireDelegationTokenRequest<'_> => ExpireDelegationTokenResponse, ExpireDelegationToken, 0..=2;
     fetch::FetchRequest<'_> => FetchResponse<'static>, Fetch, 4..=12, throttled_by throttle_time_ms;
     find_coordinator::FindCoordinatorRequest<'_> => FindCoordinatorResponse<'static>, FindCoordinator, 0..=3;
     heartbeat::HeartbeatRequest<'_> => HeartbeatResponse, Heartbeat, 0..=4;
@@ -101,6 +107,7 @@ exchanges! {
     offset_delete::OffsetDeleteRequest<'_> => OffsetDeleteResponse<'static>, OffsetDelete, 0..=0;
     offset_fetch::OffsetFetchRequest<'_> => OffsetFetchResponse<'static>, OffsetFetch, 2..=7;
     produce::ProduceRequest<'_> => ProduceResponse<'static>, Produce, 3..=11, has_response |request| request.acks != 0, throttled_by throttle_time_ms;
+    renew_delegation_token::RenewDelegationTokenRequest<'_> => RenewDelegationTokenResponse, RenewDelegationToken, 0..=2;
     sync_group::SyncGroupRequest<'_> => SyncGroupResponse<'static>, SyncGroup, 0..=5;
     write_txn_markers::WriteTxnMarkersRequest<'_> => WriteTxnMarkersResponse<'static>, WriteTxnMarkers, 0..=1;
 }

@@ -49,4 +49,5 @@ mod testing;
 
 pub use decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse, RandomSource};
 pub use image::MetadataImage;
+pub use placement::{ReplicaPlacementBroker, ZkReplicaPlanner};
 pub use record::MetadataRecord;

@@ -7,13 +7,30 @@
 mod zk_planner;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use protocol::ids::BrokerId;
 
 use crate::decision::RandomSource;
 use crate::image::{MetadataImage, RegisteredBroker};
-pub(crate) use zk_planner::ZkReplicaPlanner;
+pub use zk_planner::ZkReplicaPlanner;
+
+/// A broker that may get replicas.
+#[derive(Clone, Copy, Debug)]
+pub struct ReplicaPlacementBroker<'a> {
+    /// `broker.id`.
+    pub id: BrokerId,
+    /// `broker.rack`, if set.
+    pub rack: Option<&'a str>,
+}
+
+impl<'a> ReplicaPlacementBroker<'a> {
+    fn of(broker: &'a RegisteredBroker) -> Self {
+        Self {
+            id: broker.id,
+            rack: broker.rack.as_deref(),
+        }
+    }
+}
 
 /// Returns the replicas of each new partition, or Kafka's error message.
 pub fn place(
@@ -27,7 +44,8 @@ pub fn place(
             "Invalid replication factor {replication_factor}: the replication factor must be positive."
         ));
     }
-    let brokers: Vec<_> = by_turns(image.brokers()).iter().map(|it| it.id).collect();
+    let brokers = by_turns(image.brokers().map(|it| ReplicaPlacementBroker::of(it)));
+    let brokers: Vec<_> = brokers.iter().map(|it| it.id).collect();
     let is_unfenced = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     if !brokers.iter().any(is_unfenced) {
         return Err("All brokers are currently fenced.".into());
@@ -56,11 +74,11 @@ pub fn place(
 
 /// The brokers, alternating between racks: a, b, c, a, b, a for racks of three, two and one.
 fn by_turns<'a>(
-    brokers: impl Iterator<Item = &'a Arc<RegisteredBroker>>,
-) -> Vec<&'a RegisteredBroker> {
-    let mut racks: BTreeMap<Option<&str>, Vec<&RegisteredBroker>> = BTreeMap::new();
+    brokers: impl Iterator<Item = ReplicaPlacementBroker<'a>>,
+) -> Vec<ReplicaPlacementBroker<'a>> {
+    let mut racks: BTreeMap<Option<&str>, Vec<ReplicaPlacementBroker<'a>>> = BTreeMap::new();
     for broker in brokers {
-        let rack = racks.entry(broker.rack.as_deref()).or_default();
+        let rack = racks.entry(broker.rack).or_default();
         rack.push(broker);
     }
     let deepest = racks.values().map(Vec::len).max().unwrap_or(0);

@@ -17,14 +17,14 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use super::by_turns;
+use super::{ReplicaPlacementBroker, by_turns};
 use crate::decision::{ApiError, RandomSource};
-use crate::image::{MetadataImage, RegisteredBroker};
+use crate::image::MetadataImage;
 
 /// Places partitions with one replication factor.
-pub(crate) struct ZkReplicaPlanner<'a> {
+pub struct ZkReplicaPlanner<'a> {
     /// The live brokers, alternating between racks.
-    brokers: Vec<&'a RegisteredBroker>,
+    brokers: Vec<ReplicaPlacementBroker<'a>>,
     racks: usize,
     factor: usize,
 }
@@ -32,7 +32,16 @@ pub(crate) struct ZkReplicaPlanner<'a> {
 impl<'a> ZkReplicaPlanner<'a> {
     /// Fails if the live brokers cannot have `factor` replicas, or if only some have a rack.
     pub fn new(image: &'a MetadataImage, factor: usize) -> Result<Self, ApiError> {
-        let brokers = by_turns(image.brokers().filter(|broker| !broker.fenced));
+        let live = image.brokers().filter(|broker| !broker.fenced);
+        Self::among(live.map(|it| ReplicaPlacementBroker::of(it)), factor)
+    }
+
+    /// Like [`ZkReplicaPlanner::new`], with these brokers.
+    pub fn among(
+        brokers: impl Iterator<Item = ReplicaPlacementBroker<'a>>,
+        factor: usize,
+    ) -> Result<Self, ApiError> {
+        let brokers = by_turns(brokers);
         let count = brokers.len();
         if !(1..=count).contains(&factor) {
             let text = match factor {
@@ -43,7 +52,7 @@ impl<'a> ZkReplicaPlanner<'a> {
             };
             return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
         }
-        let racks: BTreeSet<_> = brokers.iter().map(|it| it.rack.as_deref()).collect();
+        let racks: BTreeSet<_> = brokers.iter().map(|it| it.rack).collect();
         if racks.len() > 1 && racks.contains(&None) {
             let text = "Not all brokers have rack information for replica rack aware assignment.";
             return Err(ApiError::new(ErrorCode::UnknownServerError, text));
@@ -89,12 +98,12 @@ impl<'a> ZkReplicaPlanner<'a> {
             if chosen.len() == self.factor {
                 break;
             }
-            let conflicts = |other: &&RegisteredBroker| match chosen.len() < self.racks {
+            let conflicts = |other: &ReplicaPlacementBroker<'a>| match chosen.len() < self.racks {
                 true => other.rack == broker.rack,
                 false => other.id == broker.id,
             };
             if !chosen.iter().any(conflicts) {
-                chosen.push(broker);
+                chosen.push(*broker);
             }
         }
         chosen.iter().map(|broker| broker.id).collect()
