@@ -111,6 +111,22 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     }
 }
 
+/// Resolves names by /etc/hosts and DNS only, whatever /etc/nsswitch.conf lists.
+///
+/// A program with a static glibc must call this before its first lookup. It would otherwise load the
+/// machine's modules, and with them a second C library of another version.
+pub fn resolve_without_nss_modules() {
+    #[cfg(target_env = "gnu")]
+    {
+        use libc::{c_char, c_int};
+        unsafe extern "C" {
+            fn __nss_configure_lookup(database: *const c_char, services: *const c_char) -> c_int;
+        }
+        // SAFETY: both strings are static and end with a zero. It fails only for unknown databases.
+        unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
+    }
+}
+
 /// Connects to `address`.
 pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let descriptor = new_socket(address)?;
