@@ -206,33 +206,44 @@ impl fmt::Display for ErrorCode {
 
 impl std::error::Error for ErrorCode {}
 
-/// A set of error codes, without [`ErrorCode::None`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct ErrorCodeSet(u128);
+/// How often each error code is in a response. Allocates only for codes other than [`ErrorCode::None`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ErrorCodeCounts {
+    none: u32,
+    others: Vec<(ErrorCode, u32)>,
+}
 
-impl ErrorCodeSet {
-    /// Adds the code with this number. Other numbers than Kafka's count as
+impl ErrorCodeCounts {
+    /// Counts the code with this number. Other numbers than Kafka's count as
     /// [`ErrorCode::UnknownServerError`], as they do in its clients.
-    pub(crate) fn insert(&mut self, code: i16) {
-        self.0 |= Self::bit(code);
-    }
-
-    /// Whether the set has this code.
-    #[must_use]
-    pub fn contains(self, code: ErrorCode) -> bool {
-        !code.is_none() && self.0 & Self::bit(code.code()) != 0
-    }
-
-    /// The lowest bit is that of the code -1.
-    fn bit(code: i16) -> u128 {
+    #[inline]
+    pub fn add(&mut self, code: i16) {
         match code {
-            1..128 => 1 << code,
-            _ => 1,
+            0 => self.none = self.none.saturating_add(1),
+            _ => self.add_error(code),
+        }
+    }
+
+    /// Whether this code was counted.
+    #[must_use]
+    pub fn contains(&self, code: ErrorCode) -> bool {
+        self.iter().any(|(counted, _)| counted == code)
+    }
+
+    /// The codes that were counted, each with its count.
+    pub fn iter(&self) -> impl Iterator<Item = (ErrorCode, u32)> {
+        let none = (self.none > 0).then_some((ErrorCode::None, self.none));
+        none.into_iter().chain(self.others.iter().copied())
+    }
+
+    fn add_error(&mut self, code: i16) {
+        let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
+        match self.others.iter_mut().find(|(known, _)| *known == code) {
+            Some((_, count)) => *count = count.saturating_add(1),
+            None => self.others.push((code, 1)),
         }
     }
 }
-
-const _: () = assert!(ErrorCode::ALL.len() <= 129, "each code but NONE has a bit");
 
 #[cfg(test)]
 mod tests {

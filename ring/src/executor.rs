@@ -3,6 +3,7 @@
 //! Must not know files or sockets. Everything here belongs to the thread that created the runtime;
 //! other threads only use the notifier (see `cross_thread`).
 
+use crate::activity::{RuntimeActivity, RuntimeHeartbeat};
 use crate::allocator;
 use crate::cross_thread::RuntimeNotifier;
 use crate::driver::{self, IoDriver, IoDriverWaitTimeout};
@@ -31,6 +32,10 @@ pub struct RuntimeOptions {
     /// How long tasks run in one turn before the kernel is entered again. Checked after every few
     /// polls.
     pub turn_time_max: Duration,
+    /// Gets the time of each turn, for other threads.
+    pub heartbeat: Option<RuntimeHeartbeat>,
+    /// Called after each turn with its duration, which does not include waiting in the kernel.
+    pub on_turn: Option<fn(Duration)>,
 }
 
 impl Default for RuntimeOptions {
@@ -41,6 +46,8 @@ impl Default for RuntimeOptions {
             buffer_bytes_max: 256 << 20,
             buffer_bytes_cached_max: 64 << 20,
             turn_time_max: Duration::from_millis(1),
+            heartbeat: None,
+            on_turn: None,
         }
     }
 }
@@ -54,6 +61,9 @@ pub(crate) struct RuntimeState {
     pub(crate) timers: RefCell<TimerQueue>,
     /// The start time of this turn.
     pub(crate) now: Cell<Instant>,
+    /// The last reading of the clock.
+    pub(crate) latest: Cell<Instant>,
+    pub(crate) activity: RuntimeActivity,
     notifier: &'static RuntimeNotifier,
     tasks: RefCell<AsyncTaskSlab>,
     ready: RefCell<VecDeque<u32>>,
@@ -100,6 +110,8 @@ impl Runtime {
                 driver: RefCell::new(driver),
                 timers: RefCell::default(),
                 now: Cell::new(Instant::now()),
+                latest: Cell::new(Instant::now()),
+                activity: RuntimeActivity::new(options.heartbeat, options.on_turn),
                 notifier,
                 tasks: RefCell::default(),
                 ready: RefCell::default(),
@@ -125,7 +137,7 @@ impl Runtime {
         let waker = AsyncTaskId::main(core.notifier.runtime).waker();
         let mut cx = Context::from_waker(&waker);
         let mut future = pin!(future);
-        core.now.set(Instant::now());
+        core.begin_turn();
         core.main_ready.set(true);
         core.wake_from_outside();
         let mut release_at = core.now.get();
@@ -205,11 +217,22 @@ pub async fn yield_to_end_of_turn() {
 }
 
 impl RuntimeState {
+    pub(crate) fn read_clock(&self) -> Instant {
+        self.latest.set(Instant::now());
+        self.latest.get()
+    }
+
+    fn begin_turn(&self) {
+        self.now.set(self.read_clock());
+        self.activity.begin_turn(self.now.get());
+    }
+
     /// Polls ready tasks in order, including those that become ready meanwhile, until none is left
     /// or the time limit is reached.
     fn run_ready(&self, time_max: Duration) {
         for polls in 1.. {
-            if polls % POLLS_PER_LOOK_AT_CLOCK == 0 && self.now.get().elapsed() > time_max {
+            if polls % POLLS_PER_LOOK_AT_CLOCK == 0 && self.read_clock() - self.now.get() > time_max
+            {
                 return;
             }
             let Some(slot) = self.ready.borrow_mut().pop_front() else {
@@ -255,9 +278,13 @@ impl RuntimeState {
                 .next_deadline()
                 .map_or(IoDriverWaitTimeout::Forever, IoDriverWaitTimeout::Until)
         };
+        let began = self.now.get();
+        let waits_from = (wait != IoDriverWaitTimeout::No).then(Instant::now);
         driver::turn(&self.driver, wait);
         self.notifier.awake();
-        self.now.set(Instant::now());
+        self.begin_turn();
+        let ended = waits_from.unwrap_or(self.now.get());
+        self.activity.end_turn(ended - began);
         self.fire_timers();
         self.wake_from_outside();
     }

@@ -21,6 +21,7 @@
 #[cfg(not(all(target_os = "linux", target_pointer_width = "64")))]
 compile_error!("ring runs on 64-bit Linux only: it is built on io_uring and epoll");
 
+mod activity;
 pub mod affinity;
 mod allocator;
 pub mod buffer;
@@ -49,6 +50,7 @@ pub mod timer;
 mod uring_setup;
 mod write;
 
+pub use activity::{RuntimeBusyTime, RuntimeHeartbeat, busy_time};
 pub use allocator::CachingAllocator;
 pub use disk::{DiskCallKind, DiskWriteStallTrackingGuard, FileSystemHandle};
 pub use executor::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};

@@ -20,6 +20,17 @@ pub fn now() -> Instant {
     with_core_if_any(|core| core.now.get()).unwrap_or_else(Instant::now)
 }
 
+/// The current time, which [`latest`] returns from then on.
+pub fn read_clock() -> Instant {
+    with_core_if_any(|core| core.read_clock()).unwrap_or_else(Instant::now)
+}
+
+/// The last time that this thread's runtime has read: at the start of the turn, between its tasks, or in
+/// [`read_clock`]. Costs nothing, and never goes back. Outside of a runtime, the current time.
+pub fn latest() -> Instant {
+    with_core_if_any(|core| core.latest.get()).unwrap_or_else(Instant::now)
+}
+
 /// Waits for `duration`, counted from [`now`], but at most [`LONGEST`].
 pub fn sleep(duration: Duration) -> Sleep {
     sleep_until(now() + duration.min(LONGEST))

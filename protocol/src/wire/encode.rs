@@ -7,7 +7,7 @@
 
 use super::varint::{unsigned_varint_len, zigzag32, zigzag64};
 use super::{EncodeError, Layout, Records};
-use crate::error::ErrorCodeSet;
+use crate::error::ErrorCodeCounts;
 use crate::ids::Uuid;
 
 /// Writes a frame. Errors are kept, as described in [`wire`](super).
@@ -18,7 +18,7 @@ pub struct WireEncoder {
     layout: Layout,
     error: Option<EncodeError>,
     throttle_time_at: Option<usize>,
-    error_codes: ErrorCodeSet,
+    error_codes: ErrorCodeCounts,
 }
 
 /// The bytes of a frame, and the places where bytes from elsewhere are spliced in.
@@ -163,8 +163,8 @@ impl WireEncoder {
 
     /// The error codes that were written, at any depth of the message.
     #[must_use]
-    pub fn error_codes(&self) -> ErrorCodeSet {
-        self.error_codes
+    pub fn error_codes(&self) -> &ErrorCodeCounts {
+        &self.error_codes
     }
 
     /// Returns the frame, which is complete if [`WireEncoder::status`] returns no error.
@@ -213,12 +213,10 @@ impl WireEncoder {
         self.i32(value);
     }
 
-    /// Writes a field with an error code, and notes the code.
+    /// Writes a field with an error code, and counts the code.
     #[inline]
     pub fn error_code(&mut self, code: i16) {
-        if code != 0 {
-            self.error_codes.insert(code);
-        }
+        self.error_codes.add(code);
         self.i16(code);
     }
 

@@ -320,16 +320,18 @@ fn throttle_time_is_set_after_the_response_is_written() {
 }
 
 #[test]
-fn written_error_codes_are_noted() {
+fn written_error_codes_are_counted() {
     use crate::error::ErrorCode;
     for &written in ErrorCode::ALL {
         let mut e = WireEncoder::new();
         e.error_code(0);
         e.error_code(written.code());
-        for &code in ErrorCode::ALL {
-            let expected = code == written && !code.is_none();
-            assert_eq!(e.error_codes().contains(code), expected, "{written} {code}");
-        }
+        e.error_code(written.code());
+        let expected = match written {
+            ErrorCode::None => vec![(written, 3)],
+            _ => vec![(ErrorCode::None, 1), (written, 2)],
+        };
+        assert_eq!(e.error_codes().iter().collect::<Vec<_>>(), expected);
     }
     let mut e = WireEncoder::new();
     e.error_code(30_000);
