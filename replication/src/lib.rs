@@ -22,7 +22,8 @@
 //! | the log was truncated | `on_truncated` |
 //!
 //! [`role_change_effects`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
-//! fetch names, and [`throttle`] limits the rate of replication.
+//! fetch names, and [`throttle`] limits the rate of replication. [`restart_checks`] decides whether a broker is safe
+//! to stop, and in sync again.
 
 pub mod control_request;
 pub mod fetch_linger;
@@ -33,6 +34,7 @@ pub mod high_watermark;
 pub mod isr;
 pub mod leader;
 pub mod log_divergence;
+pub mod restart_checks;
 pub mod role;
 pub mod role_change_effects;
 pub mod throttle;
