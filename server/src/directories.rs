@@ -21,6 +21,7 @@ use crate::clock;
 pub(crate) mod disk_stalls;
 mod future_logs;
 mod last_seen_zk_state;
+pub(crate) mod load_progress;
 mod locate_metadata_log;
 mod log_identity;
 mod missing_directories;
@@ -32,6 +33,7 @@ mod replica_conditions;
 mod standalone_period;
 mod state_by_path;
 
+use load_progress::LogLoadCounters;
 use locate_metadata_log::LogDirLayoutError;
 use missing_logs::FailedLogOpensToRetry;
 pub use open_standalone::StandaloneLogDirOpener;
@@ -148,8 +150,9 @@ impl LogDirectories {
         threads: usize,
         is_stray: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
         config: &(dyn Fn(&str) -> Arc<LogConfig> + Sync),
+        progress: &LogLoadCounters,
     ) -> Result<HashMap<TopicPartition, Log>, LogDirectoriesError> {
-        self.reject_duplicates(is_stray)?;
+        progress.set_total(self.reject_duplicates(is_stray)?);
         let mut logs = HashMap::new();
         for (n, directory) in self.all.iter().enumerate() {
             let options = LogLoadOptions {
@@ -158,7 +161,8 @@ impl LogDirectories {
                 config,
             };
             let renamed = directory.rename_strays(is_stray);
-            let loaded = renamed.and_then(|()| directory.load_logs(&options));
+            let loaded =
+                renamed.and_then(|()| directory.load_logs_counted(&options, &progress.finished));
             let loaded = loaded.or_else(|source| {
                 let path = directory.path().to_owned();
                 directory.health().fail(&source.to_string());
@@ -192,6 +196,7 @@ impl LogDirectories {
                 logs.insert(partition, log);
             }
         }
+        progress.finish_all();
         Ok(logs)
     }
 

@@ -7,6 +7,7 @@ pub(crate) mod listener_security;
 pub(crate) mod memory_budget;
 pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
+pub(crate) mod published_metadata;
 pub(crate) mod rejected_first_batches;
 
 use std::path::Path;
@@ -29,6 +30,7 @@ use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
+use crate::node::published_metadata::PublishedMetadataAndConfig;
 use crate::node::rejected_first_batches::RejectedFirstProducerBatchTracker;
 use crate::partition::offline::OfflinePartitions;
 use crate::quota::address_rates::PerIpConnectionRateLimiter;
@@ -41,6 +43,8 @@ pub struct SharedNodeState {
     pub broker_id: BrokerId,
     /// Standalone or ZooKeeper mode, which decides who assigns the roles of partitions.
     pub metadata_mode: MetadataMode,
+    /// The current metadata, for threads that are no shards.
+    pub published: PublishedMetadataAndConfig,
     pub directories: Arc<LogDirectories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
@@ -83,6 +87,7 @@ impl SharedNodeState {
         image: &MetadataImage,
     ) -> SharedNodeState {
         let cores = thread::available_parallelism().map_or(1, |n| n.get());
+        let live = Arc::new(config.with_dynamic(image));
         SharedNodeState {
             shards: config.num_shards.unwrap_or(cores),
             broker_id: config.node_id,
@@ -97,8 +102,8 @@ impl SharedNodeState {
             leader_throttle: Mutex::default(),
             follower_throttle: Mutex::default(),
             move_slots: LogDirMoveSlots::new(config.num_replica_alter_log_dirs_threads),
-            connection_limits: ConnectionLimiter::new(&config.with_dynamic(image).connections)
-                .into(),
+            connection_limits: ConnectionLimiter::new(&live.connections).into(),
+            published: PublishedMetadataAndConfig::new(Arc::new(image.clone()), live),
             address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
             quota_buckets: Arc::default(),
             config: Arc::new(config),

@@ -39,6 +39,7 @@ use crate::maintenance::{
 };
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
+use crate::monitor::{BrokerState, NodeMonitor};
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
@@ -48,6 +49,7 @@ use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
 use crate::transport::reload_stores;
+use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
 use crate::zk::reregister_and_reload;
 
@@ -141,10 +143,21 @@ struct ShardThreadStartArgs {
     listeners: Option<Vec<BoundListener>>,
 }
 
-/// Runs a node until SIGTERM, SIGINT or SIGHUP.
+/// Runs a node until SIGTERM, SIGINT or SIGHUP. Other threads follow it through `monitor`.
 pub fn serve(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
+    monitor: &Arc<NodeMonitor>,
+) -> Result<(), BrokerStartOrRunError> {
+    let ended = start_and_run(config, credentials, monitor);
+    monitor.set_state(BrokerState::NotRunning);
+    ended
+}
+
+fn start_and_run(
+    config: ServerConfig,
+    credentials: &BootstrapScramCredentials,
+    monitor: &Arc<NodeMonitor>,
 ) -> Result<(), BrokerStartOrRunError> {
     let began = Instant::now();
     for warning in &config.warnings {
@@ -165,19 +178,24 @@ pub fn serve(
         ring::file::prefer_inline_writes();
     }
     let prepared = match config.zookeeper.clone() {
-        None => standalone::prepare(config, credentials)?,
-        Some(settings) => match zk_broker::prepare(&config, &settings, interface, credentials) {
-            Err(BrokerStartOrRunError::Join(JoinClusterError::Ended(signal))) => {
-                tracing::info!(?signal, "ended before the node has joined its cluster");
-                return Ok(());
+        None => standalone::prepare(config, credentials, monitor)?,
+        Some(settings) => {
+            match zk_broker::prepare(&config, &settings, interface, credentials, monitor) {
+                Err(BrokerStartOrRunError::Join(JoinClusterError::Ended(signal))) => {
+                    tracing::info!(?signal, "ended before the node has joined its cluster");
+                    return Ok(());
+                }
+                prepared => prepared?,
             }
-            prepared => prepared?,
-        },
+        }
     };
-    run_shards(setups(prepared), interface, began)
+    run_shards(setups(prepared, monitor), interface, began, monitor)
 }
 
-fn setups(prepared: BrokerStateBeforeShardsStart) -> Vec<ShardThreadStartArgs> {
+fn setups(
+    prepared: BrokerStateBeforeShardsStart,
+    monitor: &NodeMonitor,
+) -> Vec<ShardThreadStartArgs> {
     let (node, image) = (prepared.node, prepared.store.image());
     let authorizer = node.config.authorizer.as_ref();
     if authorizer.is_some_and(|it| it.allows_everything(image.acls())) {
@@ -189,6 +207,10 @@ fn setups(prepared: BrokerStateBeforeShardsStart) -> Vec<ShardThreadStartArgs> {
     let (senders, mailboxes): (Vec<_>, Vec<_>) = (0..node.shards)
         .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX))
         .unzip();
+    // A standalone node has added its registration since `node` was created.
+    node.published
+        .replace(image.clone(), node.published.config());
+    monitor.attach(node.clone(), senders.clone());
     let (mut store, mut listeners) = (Some(prepared.store), Some(prepared.listeners));
     let mut joined = prepared.joined;
     let setups = mailboxes.into_iter().zip(prepared.logs).enumerate();
@@ -212,15 +234,16 @@ fn run_shards(
     setups: Vec<ShardThreadStartArgs>,
     interface: ring::KernelIoInterfaceKind,
     began: Instant,
+    monitor: &Arc<NodeMonitor>,
 ) -> Result<(), BrokerStartOrRunError> {
     let (ended, ends) = mpsc::channel();
     let mut threads = Vec::new();
     for setup in setups {
-        let ended = ended.clone();
+        let (ended, monitor) = (ended.clone(), monitor.clone());
         let thread = thread::Builder::new()
             .name(format!("shard-{}", setup.id.0))
             .spawn(move || {
-                let result = run_shard(setup, interface, began);
+                let result = run_shard(setup, interface, began, monitor);
                 let _ = ended.send(result); // The main thread may have returned with an error.
             })
             .map_err(|source| BrokerStartOrRunError::System {
@@ -276,12 +299,14 @@ fn run_shard(
     mut setup: ShardThreadStartArgs,
     interface: ring::KernelIoInterfaceKind,
     began: Instant,
+    monitor: Arc<NodeMonitor>,
 ) -> Result<(), BrokerStartOrRunError> {
     let budget = setup.node.memory_budget;
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
         interface,
         buffer_bytes_max: budget.requests_bytes / setup.node.shards,
         buffer_bytes_cached_max: budget.cached_bytes / setup.node.shards,
+        heartbeat: monitor.heartbeat_of(setup.id),
         ..ring::RuntimeOptions::default()
     })?;
     runtime.block_on(async move {
@@ -297,9 +322,10 @@ fn run_shard(
         if let Some(listeners) = listeners {
             if let Some(joined) = joined {
                 ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));
+                ring::spawn(await_controller(shard.clone(), monitor.clone()));
             }
             ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
-            run_node(&shard, listeners, began).await;
+            run_node(&shard, listeners, began, &monitor).await;
             for to in shard.ids() {
                 shard.post_to(to, |there| there.ended.notify());
             }
@@ -351,13 +377,24 @@ async fn drain(shard: Rc<Shard>, mut mailbox: MailboxReceiver<ShardMessage>) {
     }
 }
 
+async fn await_controller(shard: Rc<Shard>, monitor: Arc<NodeMonitor>) {
+    ControlRequestQueue::first_metadata(&shard).await;
+    monitor.on_controller_metadata();
+}
+
 /// Runs on the metadata shard: starts the listeners, waits for a signal and stops the node.
-async fn run_node(shard: &Rc<Shard>, listeners: Vec<BoundListener>, began: Instant) {
+async fn run_node(
+    shard: &Rc<Shard>,
+    listeners: Vec<BoundListener>,
+    began: Instant,
+    monitor: &NodeMonitor,
+) {
     let id = shard.node.broker_id.0;
     checkpoints::start(shard);
     cleaner::start(shard);
     reconfigure::start(shard, listeners);
     ring::spawn(reload_stores::reload_forever(shard.clone()));
+    monitor.set_state(BrokerState::Running);
     tracing::info!(
         "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",
         shard.count(),
@@ -370,6 +407,6 @@ async fn run_node(shard: &Rc<Shard>, listeners: Vec<BoundListener>, began: Insta
         Ok(TerminationSignal::HangUp) => tracing::info!("the terminal was closed: shutting down"),
         Err(error) => tracing::error!(%error, "could not wait for signals; shutting down"),
     }
-    stop::stop_node(shard).await;
+    stop::stop_node(shard, monitor).await;
     tracing::info!("[KafkaServer id={id}] shut down completed");
 }

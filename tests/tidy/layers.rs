@@ -112,6 +112,7 @@ const SERVER_PARTS: &[&str] = &[
     "handle",
     "connection",
     "listeners",
+    "monitor",
     "stop",
     "start",
 ];

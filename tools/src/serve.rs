@@ -65,7 +65,8 @@ pub fn run(options: ServeCommandOptions) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    match server::serve(config, &credentials) {
+    let monitor = server::monitor::NodeMonitor::new(&config);
+    match server::serve(config, &credentials, &monitor) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("the node ended: {error}");

@@ -14,11 +14,11 @@ use super::{LogDirectories, LogDirectoriesError};
 impl LogDirectories {
     /// Returns an error if a partition has logs in two directories: as in Kafka the operator has to
     /// choose. It is called before any log is opened. A directory that cannot be read is handled
-    /// when its logs are loaded.
+    /// when its logs are loaded. Returns the number of logs.
     pub(super) fn reject_duplicates(
         &self,
         is_stray: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
-    ) -> Result<(), LogDirectoriesError> {
+    ) -> Result<usize, LogDirectoriesError> {
         let mut found: HashMap<TopicPartition, PathBuf> = HashMap::new();
         for directory in &self.all {
             let renamed = directory.rename_strays(is_stray);
@@ -34,7 +34,7 @@ impl LogDirectories {
                 }
             }
         }
-        Ok(())
+        Ok(found.len())
     }
 
     /// The topic ids in the logs, as far as they can be read.

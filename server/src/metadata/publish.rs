@@ -62,4 +62,5 @@ pub async fn publish(shard: &Rc<Shard>) {
         offset,
     };
     shard.broadcast(install).await;
+    shard.node.published.replace(image, live);
 }

@@ -15,6 +15,7 @@ use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::topic_settings;
 use crate::directories::{LogDirectories, LogDirectoriesError};
+use crate::monitor::{BrokerState, NodeMonitor};
 use crate::node::SharedNodeState;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::owner;
@@ -43,7 +44,9 @@ pub fn load(
     directories: &LogDirectories,
     image: &MetadataImage,
     is_own: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
+    monitor: &NodeMonitor,
 ) -> Result<LoadedLogs, LogDirectoriesError> {
+    monitor.set_state(BrokerState::Recovery);
     let broker = BrokerConfigDescriber::new(config, image);
     let log_config = |topic: &str| {
         let overrides = image.topic_overrides(topic);
@@ -57,7 +60,7 @@ pub fn load(
     let copies = directories.resolve_futures(&is_stray, &recorded);
     let live = config.with_dynamic(image);
     let threads = live.num_recovery_threads_per_data_dir.max(1);
-    let logs = directories.load(threads, &is_stray, &log_config)?;
+    let logs = directories.load(threads, &is_stray, &log_config, monitor.log_loading())?;
     let copies = directories.open_futures(copies, &log_config);
     let by_partition = |copy: (Log, Uuid)| (copy.0.topic_partition().clone(), copy);
     Ok(LoadedLogs {

@@ -17,6 +17,7 @@ use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::{assign_directories, startup_records, store};
+use crate::monitor::NodeMonitor;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
 
@@ -24,6 +25,7 @@ use crate::node::metadata_mode::MetadataMode;
 pub fn prepare(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
+    monitor: &NodeMonitor,
 ) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let listeners = accept::bind(&config)?;
     let opening = StandaloneLogDirOpener::begin(&config)?;
@@ -50,7 +52,7 @@ pub fn prepare(
     let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
         is_replica(&image, config.node_id, partition, topic_id)
     };
-    let found = load_logs::load(&config, &directories, &image, &is_own)?;
+    let found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
     let node = SharedNodeState::new(config, MetadataMode::Standalone, directories, &image);
     node.listener_security.set_all(security);
     let logs = found.assign_replicas(&node, &image);

@@ -29,6 +29,7 @@ use crate::directories::ZkModeLogDirOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use crate::monitor::NodeMonitor;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::encode_passwords::outdated_passwords;
@@ -41,6 +42,7 @@ pub fn prepare(
     settings: &ZooKeeperSettings,
     interface: ring::KernelIoInterfaceKind,
     credentials: &BootstrapScramCredentials,
+    monitor: &NodeMonitor,
 ) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let mut session = StartupZkSession::begin(settings, interface)?;
     let mut opener = ZkModeLogDirOpener::begin(config, session.cluster_id())?;
@@ -88,7 +90,7 @@ pub fn prepare(
     };
     let standalone_period = own_metadata.map(|it| directories.standalone_period(it));
     let standalone_period = standalone_period.transpose()?;
-    let mut found = load_logs::load(&config, &directories, &image, &is_own)?;
+    let mut found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
     let rejoining = BrokerRejoiningAfterStandalone {
         me: id,
         joining: &session,

@@ -52,6 +52,8 @@ pub struct ControlRequestQueue {
     verifier: Arc<WrongOrStaleZkDetector>,
     /// Notified when requests for the present registration are no longer admitted.
     revoked: LocalNotify,
+    /// Notified when the shards have metadata of a controller that knows this broker.
+    metadata_received: LocalNotify,
 }
 
 /// Assigns roles to partitions (LeaderAndIsr). Returns an error code for each partition, in the
@@ -106,8 +108,13 @@ impl ShardRequest for QueueUpdateMetadataShardRequest {
             if let Some(member) = shard.node.zk_broker() {
                 member.follow_controller(BrokerId(controller.max(BrokerId::NONE.0)));
             }
+            let is_known = request.live_brokers.iter().any(|it| it.id == me.0);
             let decide = move |image: &MetadataImage| published_records(image, me, &request);
-            queue.change_image(&shard, decide).await
+            queue.change_image(&shard, decide).await?;
+            if is_known {
+                queue.metadata_received.notify();
+            }
+            Ok(())
         });
     }
 }
@@ -130,12 +137,21 @@ impl ControlRequestQueue {
             requests_max,
             verifier,
             revoked: LocalNotify::new(),
+            metadata_received: LocalNotify::new(),
         }
     }
 
     /// Waits until a request was rejected because of a wrong ZooKeeper. The broker has to register again then.
     pub async fn revoked(shard: &Shard) {
         ControlRequestQueue::of(shard).revoked.wait().await;
+    }
+
+    /// Waits until the shards have metadata of a controller that knows this broker. One task may wait, once.
+    pub async fn first_metadata(shard: &Shard) {
+        ControlRequestQueue::of(shard)
+            .metadata_received
+            .wait()
+            .await;
     }
 
     fn of(shard: &Shard) -> &ControlRequestQueue {

@@ -38,8 +38,9 @@ impl ActiveZkControllerStateMachine {
             if partition.is_deleted() {
                 continue;
             }
-            let leader = stored.state.leader;
-            let is_led = leader.is_some_and(|id| self.live_brokers.is_online(id, name));
+            let brokers = &self.live_brokers;
+            let serves = |id| brokers.is_online(id, name) || brokers.is_leaving(id, name);
+            let is_led = stored.state.leader.is_some_and(serves);
             let is_balanced = has_preferred_leader(&partition.assignment, &stored.state);
             counts.offline += usize::from(!is_led);
             counts.without_preferred_leader += usize::from(!is_balanced);

@@ -1,0 +1,273 @@
+//! Shows the node to other threads of the process: its state for probes, its metadata, and its metrics.
+//!
+//! The steps of a scrape, which `scrape` takes on the caller's thread:
+//! 1. `replica_states` lists each shard's replicas from the image.
+//! 2. `shard_calls` has every shard copy its numbers (`shard_snapshot`), a few in each turn.
+//! 3. The `*_samples` modules turn the copies into samples.
+//!
+//! Invariant: a scrape waits for no disk and for no other process. What needs those is fetched by timers
+//! (`disk_space`, `leader_offsets`), which run only if the node has an HTTP port.
+
+mod broker_state;
+mod shard_calls;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, SystemTime};
+
+use controller::MetadataImage;
+use protocol::ids::BrokerId;
+use ring::RuntimeHeartbeat;
+use ring::mailbox::MailboxSender;
+use security::tls::TlsServerContext;
+
+use crate::config::ServerConfig;
+use crate::config::describe::BrokerConfigDescriber;
+use crate::config::topic_log::topic_settings;
+use crate::directories::load_progress::LogLoadCounters;
+pub use crate::directories::load_progress::StartupLogLoadProgress;
+use crate::node::SharedNodeState;
+use crate::shard::ShardId;
+use crate::shard::messaging::ShardMessage;
+pub use broker_state::{BrokerState, NodeNotReadyReason};
+pub use shard_calls::ShardUnresponsiveError;
+
+/// What other threads know of the node, from before its start until after its end. No method blocks unless it
+/// says so.
+pub struct NodeMonitor {
+    /// The configuration without dynamic settings.
+    config: Arc<ServerConfig>,
+    started_at: SystemTime,
+    has_metrics: AtomicBool,
+    status: Mutex<BrokerStartupStatus>,
+    status_changed: Condvar,
+    log_loading: LogLoadCounters,
+    shards: OnceLock<MonitoredShards>,
+    /// In seconds since the epoch.
+    http_certificate_expires_at_s: Mutex<Option<i64>>,
+}
+
+/// What readiness depends on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct BrokerStartupStatus {
+    state: BrokerState,
+    has_controller_metadata: bool,
+}
+
+/// The node, once its shards are about to start.
+struct MonitoredShards {
+    node: Arc<SharedNodeState>,
+    mailboxes: Vec<MailboxSender<ShardMessage>>,
+    heartbeats: Vec<RuntimeHeartbeat>,
+}
+
+/// A shard that has not completed a turn for too long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StalledShard {
+    /// The number of the shard.
+    pub shard: usize,
+    /// The time since its last turn.
+    pub since_last_turn: Duration,
+}
+
+impl NodeMonitor {
+    /// The monitor of a node that is about to start with this configuration.
+    pub fn new(config: &ServerConfig) -> Arc<NodeMonitor> {
+        Arc::new(NodeMonitor {
+            config: Arc::new(config.clone()),
+            started_at: SystemTime::now(),
+            has_metrics: AtomicBool::new(false),
+            status: Mutex::new(BrokerStartupStatus {
+                state: BrokerState::Starting,
+                has_controller_metadata: config.zookeeper.is_none(),
+            }),
+            status_changed: Condvar::new(),
+            log_loading: LogLoadCounters::default(),
+            shards: OnceLock::new(),
+            http_certificate_expires_at_s: Mutex::default(),
+        })
+    }
+
+    /// Makes the node run the timers that metrics need. To be called before [`crate::serve`].
+    pub fn enable_metrics(&self) {
+        self.has_metrics.store(true, Ordering::Relaxed);
+    }
+
+    /// Reports the certificate that the HTTP port uses from now on, for the series of its expiry.
+    pub fn set_http_certificate(&self, tls: &TlsServerContext) {
+        let expiry = self.http_certificate_expires_at_s.lock();
+        *expiry.expect("lock poisoned") = tls.certificate_expires_at_s();
+    }
+
+    /// Where the node is between its start and its end.
+    pub fn state(&self) -> BrokerState {
+        self.status().state
+    }
+
+    /// How many of the logs in the directories were loaded at the start.
+    pub fn log_load_progress(&self) -> StartupLogLoadProgress {
+        self.log_loading.progress()
+    }
+
+    /// Whether the node serves clients: its logs are loaded, its listeners accept, and in a cluster it has
+    /// received the controller's metadata once. It does not depend on ZooKeeper or on other brokers after that.
+    pub fn readiness(&self) -> Result<(), NodeNotReadyReason> {
+        let status = *self.status();
+        match status.state {
+            BrokerState::Running if status.has_controller_metadata => Ok(()),
+            BrokerState::Running => Err(NodeNotReadyReason::NoControllerMetadata),
+            BrokerState::Starting => Err(NodeNotReadyReason::Starting),
+            BrokerState::Recovery => Err(NodeNotReadyReason::LoadingLogs(self.log_load_progress())),
+            BrokerState::PendingControlledShutdown
+            | BrokerState::ShuttingDown
+            | BrokerState::NotRunning => Err(NodeNotReadyReason::Stopping),
+        }
+    }
+
+    /// The shard whose last turn is longest ago, if that is more than `limit`. Shards that have not started or
+    /// have ended are not stalled.
+    pub fn stalled_shard(&self, limit: Duration) -> Option<StalledShard> {
+        let heartbeats = self.shards.get()?.heartbeats.iter().enumerate();
+        let running = heartbeats.filter_map(|(shard, heartbeat)| {
+            let since_last_turn = heartbeat.since_last_turn()?;
+            Some(StalledShard {
+                shard,
+                since_last_turn,
+            })
+        });
+        let slowest = running.max_by_key(|it| it.since_last_turn);
+        slowest.filter(|it| it.since_last_turn > limit)
+    }
+
+    /// The configuration. Once the shards run, it has the dynamic settings and a generated broker id.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        let live = self.node().map(|node| node.published.config());
+        live.unwrap_or_else(|| self.config.clone())
+    }
+
+    /// The metadata that clients get; `None` before the shards start.
+    pub fn image(&self) -> Option<Arc<MetadataImage>> {
+        Some(self.node()?.published.image())
+    }
+
+    /// The node's id; `None` before the shards start, since it may have to be generated.
+    pub fn broker_id(&self) -> Option<BrokerId> {
+        Some(self.node()?.broker_id)
+    }
+
+    /// The broker that is the controller, if it is known. A standalone node is its own.
+    pub fn controller_id(&self) -> Option<BrokerId> {
+        self.node()?.controller()
+    }
+
+    /// When the node began to start.
+    pub fn started_at(&self) -> SystemTime {
+        self.started_at
+    }
+
+    /// The `min.insync.replicas` of a topic, which may be a default of this broker.
+    pub fn min_insync_replicas(&self, image: &MetadataImage, topic: &str) -> usize {
+        let config = self.node().map_or(&self.config, |node| &node.config);
+        let broker = BrokerConfigDescriber::new(config, image);
+        topic_settings(&broker, &image.topic_overrides(topic)).min_insync_replicas
+    }
+
+    /// Blocks until the state or the readiness changes, or for `timeout`.
+    pub fn wait_for_change(&self, timeout: Duration) {
+        let known = *self.status();
+        self.wait_for_change_from(known, timeout);
+    }
+
+    /// Blocks until `holds` returns true, or for `timeout`, and returns its last result. It is called again
+    /// whenever the state or the readiness changes.
+    pub fn wait_until(&self, timeout: Duration, holds: impl Fn(&NodeMonitor) -> bool) -> bool {
+        let began = std::time::Instant::now();
+        loop {
+            let known = *self.status();
+            if holds(self) {
+                return true;
+            }
+            match timeout.checked_sub(began.elapsed()) {
+                Some(left) => self.wait_for_change_from(known, left),
+                None => return false,
+            }
+        }
+    }
+
+    pub(crate) fn set_state(&self, state: BrokerState) {
+        self.status().state = state;
+        self.status_changed.notify_all();
+    }
+
+    pub(crate) fn on_controller_metadata(&self) {
+        self.status().has_controller_metadata = true;
+        self.status_changed.notify_all();
+    }
+
+    /// The counters that loading the logs advances.
+    pub(crate) fn log_loading(&self) -> &LogLoadCounters {
+        &self.log_loading
+    }
+
+    /// Makes the shards reachable. `mailboxes[n]` is that of shard n.
+    pub(crate) fn attach(
+        &self,
+        node: Arc<SharedNodeState>,
+        mailboxes: Vec<MailboxSender<ShardMessage>>,
+    ) {
+        let heartbeats = mailboxes.iter().map(|_| RuntimeHeartbeat::default());
+        let shards = MonitoredShards {
+            node,
+            heartbeats: heartbeats.collect(),
+            mailboxes,
+        };
+        assert!(self.shards.set(shards).is_ok(), "a monitor has one node");
+    }
+
+    /// The heartbeat for the runtime of an attached shard.
+    pub(crate) fn heartbeat_of(&self, shard: ShardId) -> Option<RuntimeHeartbeat> {
+        self.shards.get()?.heartbeats.get(shard.0).cloned()
+    }
+
+    /// `None` before the shards start.
+    pub(crate) fn node(&self) -> Option<&Arc<SharedNodeState>> {
+        Some(&self.shards.get()?.node)
+    }
+
+    fn wait_for_change_from(&self, known: BrokerStartupStatus, timeout: Duration) {
+        let is_same = |status: &mut BrokerStartupStatus| *status == known;
+        let changed = &self.status_changed;
+        let waited = changed.wait_timeout_while(self.status(), timeout, is_same);
+        drop(waited.expect("lock poisoned"));
+    }
+
+    fn status(&self) -> MutexGuard<'_, BrokerStartupStatus> {
+        self.status.lock().expect("lock poisoned")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_of_a_cluster_is_ready_between_its_first_metadata_and_the_stop_signal() {
+        let config = ServerConfig::local([("zookeeper.connect", "a:2181")]).unwrap();
+        let monitor = NodeMonitor::new(&config);
+        assert_eq!(monitor.readiness(), Err(NodeNotReadyReason::Starting));
+        monitor.set_state(BrokerState::Recovery);
+        monitor.log_loading().set_total(3);
+        let reason = monitor.readiness().unwrap_err().to_string();
+        assert!(reason.contains("3 of 3 logs"), "{reason}");
+        monitor.set_state(BrokerState::Running);
+        let reason = NodeNotReadyReason::NoControllerMetadata;
+        assert_eq!(monitor.readiness(), Err(reason));
+        assert!(!monitor.wait_until(Duration::ZERO, |it| it.readiness().is_ok()));
+        std::thread::scope(|scope| {
+            scope.spawn(|| monitor.on_controller_metadata());
+            assert!(monitor.wait_until(Duration::from_secs(600), |it| it.readiness().is_ok()));
+        });
+        monitor.set_state(BrokerState::PendingControlledShutdown);
+        assert_eq!(monitor.readiness(), Err(NodeNotReadyReason::Stopping));
+    }
+}

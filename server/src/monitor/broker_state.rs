@@ -1,0 +1,59 @@
+//! The states of a node from its start to its end, and why it may not be ready in them.
+
+use super::StartupLogLoadProgress;
+
+/// Kafka's `BrokerState`, with its numbers. A node passes through the states in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerState {
+    /// The node opens its directories and reads the cluster's metadata.
+    Starting = 1,
+    /// It loads its logs, and recovers them after an unclean shutdown. In a cluster it then registers.
+    Recovery = 2,
+    /// Its listeners accept connections.
+    Running = 3,
+    /// It hands its leaderships over to other brokers.
+    PendingControlledShutdown = 6,
+    /// It closes its connections and logs.
+    ShuttingDown = 7,
+    /// It has ended, or its start has failed.
+    NotRunning = 0,
+}
+
+impl BrokerState {
+    /// The value of the series `BrokerState`.
+    pub fn code(self) -> u8 {
+        self as u8
+    }
+
+    /// Kafka's name.
+    pub fn name(self) -> &'static str {
+        match self {
+            BrokerState::Starting => "STARTING",
+            BrokerState::Recovery => "RECOVERY",
+            BrokerState::Running => "RUNNING",
+            BrokerState::PendingControlledShutdown => "PENDING_CONTROLLED_SHUTDOWN",
+            BrokerState::ShuttingDown => "SHUTTING_DOWN",
+            BrokerState::NotRunning => "NOT_RUNNING",
+        }
+    }
+}
+
+/// Why clients should not be sent to the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NodeNotReadyReason {
+    /// It has not begun to load its logs.
+    #[error("the node opens its directories and reads the cluster's metadata")]
+    Starting,
+    /// It is in the state [`BrokerState::Recovery`].
+    #[error("the node is starting, and has {} of {} logs left to load", .0.remaining(), .0.total)]
+    LoadingLogs(StartupLogLoadProgress),
+    /// It is registered, but no controller has reached it.
+    #[error(
+        "the node is registered, and waits for the controller's metadata. If this lasts, check that the \
+         controller can reach the advertised listener"
+    )]
+    NoControllerMetadata,
+    /// It has received the signal to stop.
+    #[error("the node is shutting down")]
+    Stopping,
+}
