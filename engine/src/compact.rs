@@ -85,6 +85,11 @@ impl Log {
         );
     }
 
+    /// Whether compaction has failed, and is disabled for this log until the next start.
+    pub fn is_uncleanable(&self) -> bool {
+        self.compaction.failed
+    }
+
     /// Decides whether a compaction that failed with `error` can be repeated. If not, it disables
     /// compaction of this log until the next start.
     pub fn fail_compaction(&mut self, error: &io::Error) -> CompactionFailureRetryability {
