@@ -91,6 +91,9 @@ pub struct BrokerComparisonBenchOptions {
     /// Number of clients that connect at once in login-burst runs.
     #[arg(long, default_value_t = 1_000)]
     pub burst_clients: usize,
+    /// Number of replicas in scrape runs.
+    #[arg(long, default_value_t = 10_000)]
+    pub scraped_replicas: u32,
     /// Run servers only on core 0, and the load generator only on core 1.
     #[arg(long)]
     pub pin: bool,
@@ -144,6 +147,10 @@ pub enum BenchScenario {
     Quota,
     /// Many clients that connect at once over TLS and SCRAM, beside another client; needs openssl and is not run by default.
     LoginBurst,
+    /// Like small, at chiplog with its HTTP port and at --baseline, or else at chiplog without it; not run by default.
+    Counting,
+    /// Scrapes of chiplog's metrics with many replicas, beside small-paced; not run by default.
+    Scrape,
 }
 
 /// The participants, in the order in which they run.
@@ -199,6 +206,8 @@ impl BenchScenario {
             Self::Acls => "acls",
             Self::Quota => "quota",
             Self::LoginBurst => "login-burst",
+            Self::Counting => "counting",
+            Self::Scrape => "scrape",
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Runs the scenarios, alternating between the participants.
 
 mod acls;
+mod alternating_slices;
+mod monitoring;
 mod security;
 
 use std::fs;
@@ -17,8 +19,8 @@ use crate::jvm_warm_up::JvmWarmUp;
 use crate::kernel_events::KernelEventCounter;
 use crate::machine::MachineDescription;
 use crate::options::BenchScenario::{
-    Cleaning, Consume, FailOver, GroupCommit, LargeCluster, ManyPartitions, OpenLoop, ProduceMax,
-    ReplicatedMax, ReplicatedPaced, Small, SmallPaced, Startup, SystemCalls,
+    Cleaning, Consume, Counting, FailOver, GroupCommit, LargeCluster, ManyPartitions, OpenLoop,
+    ProduceMax, ReplicatedMax, ReplicatedPaced, Scrape, Small, SmallPaced, Startup, SystemCalls,
 };
 use crate::options::{
     BenchScenario, BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant,
@@ -114,7 +116,8 @@ impl BenchScenarioRunner<'_> {
         self.replicated()?;
         self.fail_over()?;
         self.security()?;
-        let measured = [Startup, FailOver, LargeCluster];
+        self.monitoring()?;
+        let measured = [Startup, FailOver, LargeCluster, Counting, Scrape];
         let starts_brokers = |it: BenchScenario| {
             !measured.contains(&it) && !it.is_replicated() && !it.is_of_security()
         };

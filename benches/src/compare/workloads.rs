@@ -37,6 +37,12 @@ const SETTLE_SECONDS: f64 = 1.0;
 /// Values with their names, which include the unit.
 pub type NamedMetrics = Vec<(&'static str, f64)>;
 
+/// The 99th percentile of a paced load's latencies from the intended send time.
+pub fn p99_ms(report: &ProduceBenchReport) -> f64 {
+    let latencies = report.latency_from_intended.as_ref();
+    latencies.expect("the load has a rate").p99_ns.millis()
+}
+
 /// The load of a scenario for a number of seconds, or for a number of bytes at the maximum rate.
 pub fn load(
     scenario: BenchScenario,

@@ -15,7 +15,7 @@ use crate::options::{
     BenchScenario, BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant,
 };
 use crate::secured_server::{self, BenchBrokerWithTlsAndSasl, LIMITED_USER};
-use crate::workloads::{self, NamedMetrics, cost};
+use crate::workloads::{self, NamedMetrics, cost, p99_ms};
 
 const QUOTA_BYTES_PER_S: f64 = 10e6;
 /// A quota that has no effect.
@@ -228,10 +228,4 @@ fn other_client(
     );
     let report = server.produce_by(&secured.tls_and_scram, topic, paced)?;
     server.delete(topic).map(|()| report)
-}
-
-/// The 99th percentile of a paced load's latencies from the intended send time.
-fn p99_ms(report: &ProduceBenchReport) -> f64 {
-    let latencies = report.latency_from_intended.as_ref();
-    latencies.expect("the load has a rate").p99_ns.millis()
 }

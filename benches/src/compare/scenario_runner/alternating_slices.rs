@@ -1,0 +1,150 @@
+//! Measures a difference between two brokers that is far smaller than the drift of a machine's speed. The load
+//! alternates between them in short slices, in blocks of the order A B B A, which cancels a steady drift.
+
+use benches::clock::Nanos;
+use benches::process_cost::ProcessResourceUsage;
+use benches::produce::PausableProduceBenchRun;
+use benches::thread_cpu::ThreadCpuMeter;
+use benches::{IoErrorContextExt, Result};
+
+use crate::compared_server::BenchServerUnderTest;
+
+/// About fifty requests of each connection.
+const SLICE: Nanos = Nanos(50_000_000);
+/// The load of each broker before the first slice that counts.
+const SETTLE: Nanos = Nanos(300_000_000);
+/// The maximum error of a difference of CPU times in clock ticks.
+const TICKS_ERROR_SECONDS: f64 = 0.02;
+const READING_COST: &str = "reading a broker's cost";
+
+/// The costs of one load at a broker without a feature and at a broker with it.
+pub struct AlternatedBenchCosts {
+    pub without: BenchRecordsAndCpuTime,
+    pub with: BenchRecordsAndCpuTime,
+    /// The standard error of `added_percent`, from the blocks of slices.
+    pub standard_error_percent: f64,
+}
+
+impl AlternatedBenchCosts {
+    /// The CPU time for a record that the feature adds.
+    pub fn added_percent(&self) -> f64 {
+        100.0 * (self.with.cpu_us_per_record() / self.without.cpu_us_per_record() - 1.0)
+    }
+}
+
+/// Runs each load at its broker for `seconds` in all, and checks the offsets of its records.
+pub fn alternate(
+    (without, to_without): (&BenchServerUnderTest, &mut PausableProduceBenchRun<'_>),
+    (with, to_with): (&BenchServerUnderTest, &mut PausableProduceBenchRun<'_>),
+    seconds: f64,
+) -> Result<AlternatedBenchCosts> {
+    to_without.run_for(SETTLE)?;
+    to_with.run_for(SETTLE)?;
+    let mut a = BenchBrokerCpuMeter::start(without)?;
+    let mut b = BenchBrokerCpuMeter::start(with)?;
+    let blocks = (seconds / SLICE.seconds() / 2.0).max(2.0) as usize;
+    let mut ratios = Vec::with_capacity(blocks);
+    for _ in 0..blocks {
+        let first = a.run_slice(to_without)?;
+        let middle = b.run_slice(to_with)?.plus(b.run_slice(to_with)?);
+        let outer = first.plus(a.run_slice(to_without)?);
+        ratios.push(middle.cpu_us_per_record() / outer.cpu_us_per_record());
+    }
+    let costs = AlternatedBenchCosts {
+        without: a.finish()?,
+        with: b.finish()?,
+        standard_error_percent: 100.0 * standard_error(&ratios),
+    };
+    to_without.check_offsets()?;
+    to_with.check_offsets()?;
+    Ok(costs)
+}
+
+/// The work and the cost of one or more slices.
+#[derive(Clone, Copy, Default)]
+pub struct BenchRecordsAndCpuTime {
+    records: u64,
+    seconds: f64,
+    cpu_seconds: f64,
+}
+
+impl BenchRecordsAndCpuTime {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            records: self.records + other.records,
+            seconds: self.seconds + other.seconds,
+            cpu_seconds: self.cpu_seconds + other.cpu_seconds,
+        }
+    }
+
+    pub fn cpu_us_per_record(self) -> f64 {
+        self.cpu_seconds * 1e6 / self.records as f64
+    }
+
+    pub fn records_per_second(self) -> f64 {
+        self.records as f64 / self.seconds
+    }
+}
+
+/// Measures one broker. What it uses between its slices counts for the next one.
+struct BenchBrokerCpuMeter {
+    pid: u32,
+    threads: ThreadCpuMeter,
+    at_start: ProcessResourceUsage,
+    total: BenchRecordsAndCpuTime,
+}
+
+impl BenchBrokerCpuMeter {
+    fn start(server: &BenchServerUnderTest) -> Result<Self> {
+        let pid = server.pid().expect("the server is a broker");
+        Ok(Self {
+            pid,
+            threads: ThreadCpuMeter::start(pid).context(READING_COST)?,
+            at_start: ProcessResourceUsage::of(pid).context(READING_COST)?,
+            total: BenchRecordsAndCpuTime::default(),
+        })
+    }
+
+    fn run_slice(
+        &mut self,
+        producer: &mut PausableProduceBenchRun<'_>,
+    ) -> Result<BenchRecordsAndCpuTime> {
+        let begun = Nanos::now();
+        let slice = BenchRecordsAndCpuTime {
+            records: producer.run_for(SLICE)?,
+            seconds: begun.elapsed().seconds(),
+            cpu_seconds: self.threads.take().context(READING_COST)?.seconds(),
+        };
+        self.total = self.total.plus(slice);
+        Ok(slice)
+    }
+
+    /// The sum of all slices. If the process's clock ticks show more, threads that have ended used the rest.
+    fn finish(self) -> Result<BenchRecordsAndCpuTime> {
+        let at_end = ProcessResourceUsage::of(self.pid).context(READING_COST)?;
+        let at_least = at_end.cpu_seconds - self.at_start.cpu_seconds - TICKS_ERROR_SECONDS;
+        Ok(BenchRecordsAndCpuTime {
+            cpu_seconds: self.total.cpu_seconds.max(at_least),
+            ..self.total
+        })
+    }
+}
+
+/// The standard error of the mean of at least two values.
+fn standard_error(values: &[f64]) -> f64 {
+    let count = values.len() as f64;
+    let mean = values.iter().sum::<f64>() / count;
+    let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
+    (squares / (count - 1.0) / count).sqrt()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_standard_error_is_that_of_the_mean() {
+        assert!((standard_error(&[1.0, 3.0]) - 1.0).abs() < 1e-9);
+        assert!((standard_error(&[1.0, 1.0, 1.0, 5.0]) - 1.0).abs() < 1e-9);
+    }
+}

@@ -1,0 +1,210 @@
+//! The scenarios that measure what chiplog's metrics cost: counting, and a scrape of many replicas.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use benches::admin_client::BenchTopicSpec;
+use benches::clock::Nanos;
+use benches::process_cost::ProcessResourceUsage;
+use benches::produce::PausableProduceBenchRun;
+use benches::{BenchError, IoErrorContextExt, Result};
+
+use super::alternating_slices::alternate;
+use super::{BenchScenarioRunner, IDLE};
+use crate::broker::{BenchBrokerExtraConfig, free_address};
+use crate::compared_server::BenchServerUnderTest;
+use crate::options::BenchScenario::{Counting, Scrape, Small, SmallPaced};
+use crate::options::BrokerComparisonBenchParticipant::{Baseline, Chiplog};
+use crate::summary::BenchMetricMedianAndRange;
+use crate::workloads::{self, NamedMetrics, p99_ms};
+
+const PARTITIONS_PER_TOPIC: u32 = 100;
+/// Far shorter than Prometheus's, so that scrapes take more than 1% of the time and show in a 99th percentile.
+const SCRAPE_INTERVAL: Duration = Duration::from_secs(1);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The start of a sample that each replica has.
+const SAMPLE_OF_A_REPLICA: &str = "kafka_log_log_size{";
+
+impl BenchScenarioRunner<'_> {
+    pub(super) fn monitoring(&mut self) -> Result<()> {
+        if self.options.wants(Counting) {
+            for run in 0..self.options.runs {
+                let figures = self.counting()?;
+                self.keep(Counting, Chiplog, run, figures);
+            }
+        }
+        if self.options.wants(Scrape) {
+            let (server, http) = self.start_with_http_port()?;
+            create_replicas(&server, self.options.scraped_replicas)?;
+            for run in 0..self.options.runs {
+                rustix::fs::sync();
+                let figures = self.scrapes(&server, http, run)?;
+                self.keep(Scrape, Chiplog, run, figures);
+            }
+            server.remove()?;
+        }
+        Ok(())
+    }
+
+    fn start_with_http_port(&self) -> Result<(BenchServerUnderTest, SocketAddr)> {
+        let (http, dir) = (free_address()?, self.dir.join("with-http"));
+        let additions = BenchBrokerExtraConfig {
+            settings: format!("chiplog.http.listener={http}\n"),
+            ..BenchBrokerExtraConfig::default()
+        };
+        let server = BenchServerUnderTest::start_with(Chiplog, self.options, &dir, &additions)?;
+        Ok((server, http))
+    }
+
+    /// Compares a new broker that has the HTTP port with the baseline, or else with one that has no such port.
+    fn counting(&self) -> Result<NamedMetrics> {
+        let options = self.options;
+        let other = options.baseline.as_ref().map_or(Chiplog, |_| Baseline);
+        let without = BenchServerUnderTest::start(other, options, &self.dir.join("without-http"))?;
+        let (with, http) = self.start_with_http_port()?;
+        let idle_mib = || {
+            IDLE.pause();
+            let usage = ProcessResourceUsage::of(with.pid().expect("the server is a broker"));
+            let usage = usage.context("reading a broker's cost");
+            usage.map(|it| it.rss_kib as f64 / 1024.0)
+        };
+        let before_scrape_mib = idle_mib()?;
+        scrape(http, "identity")?;
+        let after_scrape_mib = idle_mib()?;
+
+        let small = workloads::load(Small, options, options.seconds);
+        let load =
+            |server: &BenchServerUnderTest| server.load_by(&server.plain(), "small", small.clone());
+        rustix::fs::sync();
+        let costs = PausableProduceBenchRun::with(load(&without), |to_without| {
+            PausableProduceBenchRun::with(load(&with), |to_with| {
+                alternate((&without, to_without), (&with, to_with), options.seconds)
+            })
+        })?;
+        without.remove()?;
+        with.remove()?;
+        Ok(vec![
+            ("resident when idle, MiB", before_scrape_mib),
+            ("resident when idle after a scrape, MiB", after_scrape_mib),
+            (
+                "broker CPU-us/record without",
+                costs.without.cpu_us_per_record(),
+            ),
+            (
+                "broker CPU-us/record with metrics",
+                costs.with.cpu_us_per_record(),
+            ),
+            ("added by metrics, %", costs.added_percent()),
+            (
+                "its standard error within a run",
+                costs.standard_error_percent,
+            ),
+        ])
+    }
+
+    /// Runs small-paced without and with scrapes, in an order that alternates with the runs.
+    fn scrapes(
+        &self,
+        server: &BenchServerUnderTest,
+        http: SocketAddr,
+        run: usize,
+    ) -> Result<NamedMetrics> {
+        let options = self.options;
+        let text_bytes = require_all_replicas(http, options.scraped_replicas)?;
+        let client_p99_ms = |part: &str| {
+            let topic = format!("paced-{run}-{part}");
+            let load = workloads::load(SmallPaced, options, options.seconds);
+            let report = server.produce(&topic, load)?;
+            server.delete(&topic).map(|()| p99_ms(&report))
+        };
+        let alone_first = run.is_multiple_of(2).then(|| client_p99_ms("alone"));
+        let (beside, scrape_ms) = during_scrapes(http, || client_p99_ms("beside"))?;
+        let alone = alone_first.unwrap_or_else(|| client_p99_ms("alone"))?;
+        let scrape_ms = BenchMetricMedianAndRange::of(scrape_ms).expect("a scrape is made at once");
+        Ok(vec![
+            ("text of a scrape, MB", text_bytes as f64 / 1e6),
+            ("a scrape with gzip, median, ms", scrape_ms.median),
+            ("the slowest scrape, ms", scrape_ms.max),
+            ("a client's p99 alone, ms", alone),
+            ("its p99 with a scrape each second, ms", beside),
+            ("rise of that p99, ms", beside - alone),
+        ])
+    }
+}
+
+fn create_replicas(server: &BenchServerUnderTest, replicas: u32) -> Result<()> {
+    let mut admin = server.admin()?;
+    for first in (0..replicas).step_by(PARTITIONS_PER_TOPIC as usize) {
+        admin.create_topic(&BenchTopicSpec {
+            name: format!("scraped-{first}"),
+            partitions: PARTITIONS_PER_TOPIC.min(replicas - first),
+            replication_factor: 1,
+            replicas: Vec::new(),
+            settings: Vec::new(),
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns the size of a scrape's text. Fails if it does not list all replicas.
+fn require_all_replicas(http: SocketAddr, replicas: u32) -> Result<usize> {
+    let response = scrape(http, "identity")?;
+    let listed = String::from_utf8_lossy(&response)
+        .matches(SAMPLE_OF_A_REPLICA)
+        .count();
+    if listed < replicas as usize {
+        return Err(BenchError::Unusable(format!(
+            "a scrape lists {listed} of {replicas} replicas"
+        )));
+    }
+    Ok(response.len())
+}
+
+/// Scrapes as Prometheus does while `work` runs. Also returns the milliseconds of each scrape.
+fn during_scrapes<T>(http: SocketAddr, work: impl FnOnce() -> Result<T>) -> Result<(T, Vec<f64>)> {
+    let (working, ended) = mpsc::channel::<()>();
+    thread::scope(|scope| {
+        let scraper = scope.spawn(move || -> Result<_> {
+            let mut milliseconds = Vec::new();
+            loop {
+                let begun = Nanos::now();
+                scrape(http, "gzip")?;
+                milliseconds.push(begun.elapsed().millis());
+                if ended.recv_timeout(SCRAPE_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+                    return Ok(milliseconds);
+                }
+            }
+        });
+        let result = work();
+        drop(working);
+        Ok((
+            result?,
+            scraper.join().expect("the scraping thread panicked")?,
+        ))
+    })
+}
+
+/// Returns the whole response to a request for the metrics.
+fn scrape(http: SocketAddr, encoding: &str) -> Result<Vec<u8>> {
+    let mut response = Vec::new();
+    let mut exchange = || {
+        let mut socket = TcpStream::connect(http)?;
+        socket.set_read_timeout(Some(SCRAPE_TIMEOUT))?;
+        let head = format!(
+            "GET /metrics HTTP/1.1\r\nHost: {http}\r\nAccept-Encoding: {encoding}\r\nConnection: close\r\n\r\n"
+        );
+        socket.write_all(head.as_bytes())?;
+        socket.read_to_end(&mut response)
+    };
+    exchange().context(format!("scraping {http}"))?;
+    if !response.starts_with(b"HTTP/1.1 200") {
+        let response = String::from_utf8_lossy(&response);
+        return Err(BenchError::Unusable(format!(
+            "a scrape failed: {response:?}"
+        )));
+    }
+    Ok(response)
+}
