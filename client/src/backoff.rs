@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 use super::config::ToolClientSettings;
 use crate::interrupt::{self, CHECK_INTERVAL};
 
+/// The pauses between the attempts of one call.
 pub struct ExponentialBackoff {
     next: Duration,
     longest: Duration,
 }
 
 impl ExponentialBackoff {
+    /// Begins with the shortest pause.
     pub fn new(settings: &ToolClientSettings) -> ExponentialBackoff {
         ExponentialBackoff {
             next: settings.retry_backoff,

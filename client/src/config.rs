@@ -12,8 +12,10 @@ use super::{ClientResult, ToolClientError};
 /// has no leader for longer waits for a broker to return.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How a client connects, and how long it waits.
 #[derive(Clone, Debug)]
 pub struct ToolClientSettings {
+    /// `client.id`.
     pub client_id: String,
     /// `security.protocol`, `ssl.*` and `sasl.*`.
     pub connector: ClientSecurityConnector,

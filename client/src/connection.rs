@@ -19,7 +19,7 @@ use crate::interrupt::{self, CHECK_INTERVAL};
 
 /// The version of ApiVersions requests. Every broker since 2.4 supports it.
 const API_VERSIONS_VERSION: i16 = 3;
-/// The maximum size of a response.
+/// The maximum size of a response, unless another one is set.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// When a wait for a broker ends.
@@ -46,6 +46,7 @@ pub struct ToolBrokerConnection {
     client_id: String,
     versions: Vec<ApiVersion>,
     correlation: i32,
+    response_bytes_max: usize,
     /// Until when the broker reads no request, because the client has exceeded a quota.
     throttled_until: Instant,
 }
@@ -58,9 +59,20 @@ impl ToolBrokerConnection {
         settings: &ToolClientSettings,
         grace: Duration,
     ) -> ClientResult<ToolBrokerConnection> {
+        Self::open_with_certificate_host(address, host_of(address), settings, grace)
+    }
+
+    /// Like [`ToolBrokerConnection::open`], for a broker that is reached at another address than the
+    /// advertised one. Its certificate must be for `host`.
+    pub fn open_with_certificate_host(
+        address: &str,
+        host: &str,
+        settings: &ToolClientSettings,
+        grace: Duration,
+    ) -> ClientResult<ToolBrokerConnection> {
         let timeout = settings.connect_timeout.min(settings.request_timeout);
         let limits = ToolResponseTimeouts { timeout, grace };
-        let stream = connect_unless_interrupted(address, settings, limits);
+        let stream = connect_unless_interrupted(address, host, settings, limits);
         let mut connection = ToolBrokerConnection {
             stream: stream.map_err(|error| failed(address, error, grace))?,
             has_sasl: settings.connector.has_sasl(),
@@ -68,6 +80,7 @@ impl ToolBrokerConnection {
             client_id: settings.client_id.clone(),
             versions: Vec::new(),
             correlation: 0,
+            response_bytes_max: RESPONSE_BYTES_MAX,
             throttled_until: Instant::now(),
         };
         let request = ApiVersionsRequest {
@@ -78,6 +91,11 @@ impl ToolBrokerConnection {
         ToolClientError::check(response.error_code, None)?;
         connection.versions = response.api_keys;
         Ok(connection)
+    }
+
+    /// Lets larger responses fail.
+    pub fn limit_responses(&mut self, bytes_max: usize) {
+        self.response_bytes_max = bytes_max;
     }
 
     /// Returns the newest version that both sides support; fails if it is older than `oldest`.
@@ -182,7 +200,7 @@ impl ToolBrokerConnection {
         let keeps_waiting = |waited| limits.keeps_waiting(waited);
         match self
             .stream
-            .receive_frame(RESPONSE_BYTES_MAX, &keeps_waiting)
+            .receive_frame(self.response_bytes_max, &keeps_waiting)
         {
             // A listener with SASL responds to ApiVersions, and to nothing else before a login.
             Err(error) if is_closed(&error) && !self.has_sasl && self.correlation == 2 => {
@@ -218,16 +236,17 @@ fn failed(address: &str, source: io::Error, grace: Duration) -> ToolClientError 
 /// Connects on another thread, since neither the lookup of a name nor a connect can be interrupted.
 fn connect_unless_interrupted(
     address: &str,
+    host: &str,
     settings: &ToolClientSettings,
     limits: ToolResponseTimeouts,
 ) -> io::Result<BlockingClientStream> {
-    let (address, settings) = (address.to_owned(), settings.clone());
+    let (address, host, settings) = (address.to_owned(), host.to_owned(), settings.clone());
     let (sender, receiver) = channel();
     let establish = move || {
         let socket = connect(&address, &settings)?;
-        let (host, keeps_waiting) = (host_of(&address), |waited| limits.keeps_waiting(waited));
+        let keeps_waiting = |waited| limits.keeps_waiting(waited);
         let connector = &settings.connector;
-        connector.establish(socket, host, &settings.client_id, &keeps_waiting)
+        connector.establish(socket, &host, &settings.client_id, &keeps_waiting)
     };
     thread::Builder::new().spawn(move || drop(sender.send(establish())))?;
     loop {

@@ -11,6 +11,7 @@ use protocol::wire::{DecodeError, EncodeError};
 use security::connector::ClientSideAuthenticationError;
 use security::sasl::SaslClientLoginError;
 
+/// The result of a call.
 pub type ClientResult<T = ()> = Result<T, ToolClientError>;
 
 /// Why a request failed. An `address` is `host:port`.
@@ -22,22 +23,33 @@ pub enum ToolClientError {
     /// The broker cannot be reached, or the connection ended.
     #[error("Connection to {address} could not be used: {source}")]
     Connection {
+        /// The broker's address.
         address: String,
+        /// The cause.
         source: Arc<io::Error>,
     },
     /// The broker and this client do not accept each other.
     #[error("Connection to {address} failed authentication: {source}")]
     Authentication {
+        /// The broker's address.
         address: String,
+        /// The cause.
         source: ClientSideAuthenticationError,
     },
     /// The broker returned an error.
     #[error("{}", message_of(*code, message.as_deref()))]
-    Rejected { code: i16, message: Option<String> },
+    Rejected {
+        /// Kafka's error code.
+        code: i16,
+        /// The broker's text, if it gave one.
+        message: Option<String>,
+    },
     /// The broker supports no suitable version of the request.
     #[error("The broker {address} does not support {} in a version between {oldest} and {newest}", key.name())]
     Unsupported {
+        /// The broker's address.
         address: String,
+        /// The API of the request.
         key: ApiKey,
         /// The oldest suitable version.
         oldest: i16,
@@ -47,13 +59,21 @@ pub enum ToolClientError {
     /// The response cannot be decoded.
     #[error("the response of {address} to {} cannot be read: {source}", key.name())]
     Decode {
+        /// The broker's address.
         address: String,
+        /// The API of the request.
         key: ApiKey,
+        /// The cause.
         source: DecodeError,
     },
     /// The request cannot be encoded in the version that the broker supports.
     #[error("{} cannot be sent to this broker: {source}", key.name())]
-    Encode { key: ApiKey, source: EncodeError },
+    Encode {
+        /// The API of the request.
+        key: ApiKey,
+        /// The cause.
+        source: EncodeError,
+    },
     /// The metadata contain no broker with this id.
     #[error("There is no broker with id {0}")]
     NoSuchBroker(i32),
@@ -74,6 +94,7 @@ pub enum ToolClientError {
 }
 
 impl ToolClientError {
+    /// The error that a broker would return with this code and no message.
     pub fn of(code: ErrorCode) -> ToolClientError {
         ToolClientError::Rejected {
             code: code.code(),
@@ -81,6 +102,7 @@ impl ToolClientError {
         }
     }
 
+    /// The error that a broker would return with this code and message.
     pub fn with_message(code: ErrorCode, message: String) -> ToolClientError {
         ToolClientError::Rejected {
             code: code.code(),

@@ -18,26 +18,33 @@ use super::{
     ToolClientRequest, ToolClusterClient,
 };
 
+/// A consumer group as its coordinator describes it.
 #[derive(Clone, Debug)]
 pub struct ConsumerGroupDescription {
+    /// The group's id.
     pub id: String,
     /// `Stable`, `Empty`, `Dead` and so on.
     pub state: String,
     /// The name of the assignor chosen.
     pub assignor: String,
+    /// Its members.
     pub members: Vec<GroupMemberDescription>,
     /// The coordinator: its id and `host:port`.
     pub coordinator: (i32, String),
 }
 
+/// A member of a consumer group.
 #[derive(Clone, Debug)]
 pub struct GroupMemberDescription {
+    /// The id that the coordinator has given it.
     pub id: String,
     /// Its static id, if it has one.
     pub instance_id: Option<String>,
+    /// Its `client.id`.
     pub client_id: String,
     /// The host that it connects from.
     pub host: String,
+    /// The partitions that it reads.
     pub assignment: Vec<ClientTopicPartition>,
 }
 

@@ -3,7 +3,10 @@
 //!
 //! It is independent of the tools and prints only warnings. Each connection has one request in
 //! flight. A call returns within `default.api.timeout.ms`: the response or the last error.
+//!
+//! The console must not print or wait for an election, and uses only [`ToolBrokerConnection`].
 
+mod aborted_transactions;
 mod addresses;
 pub mod backoff;
 mod committed_offsets;
@@ -18,6 +21,7 @@ pub mod known_properties;
 mod list_offsets;
 mod metadata;
 mod note;
+pub mod partitioner;
 mod request_versions;
 mod send_to_leaders;
 pub mod terminal;
@@ -31,17 +35,18 @@ use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::metadata::MetadataRequest;
 
 use backoff::ExponentialBackoff;
-use connection::{ToolBrokerConnection, ToolResponseTimeouts};
 
+pub use aborted_transactions::AbortedTransactionFilter;
 pub use addresses::host_and_port;
 pub use committed_offsets::{check_commit, commit_request};
 pub use config::{ToolClientSettings, unknown};
+pub use connection::{ToolBrokerConnection, ToolResponseTimeouts};
 pub use coordinators::PartialResultsByBroker;
 pub use error::{ClientResult, ToolClientError};
 pub use groups::{ConsumerGroupDescription, GroupMemberDescription, assigned_partitions};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
-pub use request_versions::ToolClientRequest;
+pub use request_versions::{MultiGroupOffsetFetchRequest, ToolClientRequest};
 pub use send_to_leaders::ResultsByPartition;
 pub use transactions::AbortTransactionSpec;
 
@@ -54,7 +59,9 @@ pub const RETRIES_REPORTED_AFTER: Duration = Duration::from_secs(5);
 /// What a coordinator is responsible for, as encoded in requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CoordinatorType {
+    /// Consumer groups.
     Group = 0,
+    /// Transactional ids.
     Transaction = 1,
 }
 
@@ -94,6 +101,7 @@ impl ToolClusterClient {
         })
     }
 
+    /// The settings that the client was created with.
     pub fn settings(&self) -> &ToolClientSettings {
         &self.settings
     }

@@ -14,11 +14,14 @@ use super::{ClientResult, ToolClientError, ToolClusterClient, host_and_port};
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientTopicPartition {
+    /// The topic's name.
     pub topic: String,
+    /// The partition's number.
     pub partition: i32,
 }
 
 impl ClientTopicPartition {
+    /// The partition with this number of this topic.
     pub fn new(topic: impl Into<String>, partition: i32) -> ClientTopicPartition {
         ClientTopicPartition {
             topic: topic.into(),
@@ -51,21 +54,29 @@ impl fmt::Display for ClientTopicPartition {
     }
 }
 
+/// A topic as Metadata describes it.
 #[derive(Clone, Debug)]
 pub struct ClientTopicMetadata {
+    /// Its name.
     pub name: String,
     /// Its id; zero if the broker does not support topic ids.
     pub id: Uuid,
+    /// Whether a coordinator keeps its state in it.
     pub is_internal: bool,
     /// Its partitions, by number.
     pub partitions: Vec<ClientPartitionMetadata>,
 }
 
+/// A partition as Metadata describes it.
 #[derive(Clone, Debug, Default)]
 pub struct ClientPartitionMetadata {
+    /// Its number.
     pub index: i32,
+    /// `None` if it is offline.
     pub leader: Option<i32>,
+    /// The brokers that have it, the preferred leader first.
     pub replicas: Vec<i32>,
+    /// The ISR.
     pub in_sync: Vec<i32>,
     /// The eligible leader replicas, if the broker reports them.
     pub eligible_leaders: Option<Vec<i32>>,
@@ -148,10 +159,12 @@ impl ClientTopicMetadata {
         }
     }
 
+    /// The partition with this number.
     pub fn partition(&self, index: i32) -> Option<&ClientPartitionMetadata> {
         self.partitions.iter().find(|known| known.index == index)
     }
 
+    /// The names of its partitions, by number.
     pub fn all_partitions(&self) -> impl Iterator<Item = ClientTopicPartition> {
         let indexes = self.partitions.iter().map(|partition| partition.index);
         indexes.map(|index| ClientTopicPartition::new(&self.name, index))

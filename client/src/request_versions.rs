@@ -7,11 +7,13 @@ use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 
 /// A request with its response type and supported versions.
 pub trait ToolClientRequest {
+    /// The API.
     const KEY: ApiKey;
     /// The oldest version with all required fields.
     const OLDEST: i16;
     /// The newest version that the tools fill in correctly.
     const NEWEST: i16;
+    /// The response, which owns its data.
     type Response: Default;
     /// Encodes the body of the request.
     fn encode(&self, encoder: &mut WireEncoder, version: i16) -> Result<(), EncodeError>;
@@ -25,6 +27,24 @@ pub trait ToolClientRequest {
     /// than the timeout of a request.
     fn throttle_time_ms(_: &Self::Response) -> i32 {
         0
+    }
+}
+
+/// OffsetFetch with the field `groups`, which has replaced `group_id` and `topics` (KIP-709).
+pub struct MultiGroupOffsetFetchRequest<'a>(pub m::offset_fetch::OffsetFetchRequest<'a>);
+
+impl ToolClientRequest for MultiGroupOffsetFetchRequest<'_> {
+    const KEY: ApiKey = ApiKey::OffsetFetch;
+    const OLDEST: i16 = 8;
+    const NEWEST: i16 = 8;
+    type Response = m::offset_fetch::OffsetFetchResponse<'static>;
+
+    fn encode(&self, encoder: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
+        self.0.encode(encoder, version)
+    }
+
+    fn decode(decoder: &mut WireDecoder<'_>, version: i16) -> Result<Self::Response, DecodeError> {
+        m::offset_fetch::OffsetFetchResponse::decode(decoder, version).map(|it| it.into_owned())
     }
 }
 

@@ -18,7 +18,9 @@ use super::{
 /// The transaction to abort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortTransactionSpec {
+    /// The producer that has begun it.
     pub producer_id: i64,
+    /// That producer's epoch.
     pub producer_epoch: i16,
     /// The epoch of the coordinator that writes the marker.
     pub coordinator_epoch: i32,

@@ -5,7 +5,6 @@
 mod accumulator;
 mod batch_errors;
 mod parse_line;
-mod partitioner;
 mod sender;
 mod split_lines;
 

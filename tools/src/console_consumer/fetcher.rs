@@ -3,24 +3,22 @@
 //! Invariant: a position is the offset of the next record to return. No record is returned twice
 //! unless its partition is assigned again.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use protocol::batch::{BatchError, BatchView, TimestampType, control::ControlRecordType};
+use protocol::batch::{BatchError, BatchView, TimestampType};
 use protocol::error::ErrorCode;
 use protocol::legacy_record_set::{
     self, LegacyRecord, LegacyRecordError, LegacyRecordSetEntryIter,
 };
-use protocol::messages::fetch::{
-    AbortedTransaction, FetchPartition, FetchRequest, FetchTopic, PartitionData,
-};
+use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::wire::Records;
 
 use super::unavailable_partitions::ConsumerPartitionOutageTracker;
 use client::backoff::pause;
 use client::{
-    ClientIsolationLevel, ClientResult, ClientTopicPartition, OffsetSpec, ResultsByPartition,
-    ToolClientError, ToolClusterClient,
+    AbortedTransactionFilter, ClientIsolationLevel, ClientResult, ClientTopicPartition, OffsetSpec,
+    ResultsByPartition, ToolClientError, ToolClusterClient,
 };
 
 /// `fetch.max.bytes`; the default of Kafka's consumer.
@@ -332,45 +330,4 @@ impl ConsoleConsumerFetcher {
 
 fn corrupt<E>(_: E) -> ToolClientError {
     ToolClientError::of(ErrorCode::CorruptMessage)
-}
-
-/// The aborted transactions in a fetch response.
-struct AbortedTransactionFilter {
-    /// Transactions that start after the current batch.
-    upcoming: VecDeque<AbortedTransaction>,
-    /// Producers whose transaction at the current batch is aborted.
-    producers: BTreeSet<i64>,
-}
-
-impl AbortedTransactionFilter {
-    fn new(mut transactions: Vec<AbortedTransaction>) -> AbortedTransactionFilter {
-        transactions.sort_by_key(|transaction| transaction.first_offset);
-        AbortedTransactionFilter {
-            upcoming: transactions.into(),
-            producers: BTreeSet::new(),
-        }
-    }
-
-    /// Returns whether to skip the batch: it has control records or belongs to an aborted
-    /// transaction.
-    fn skips(&mut self, batch: &BatchView<'_>) -> bool {
-        let last = batch.header.last_offset().0;
-        while let Some(transaction) = self.upcoming.pop_front_if(|next| next.first_offset <= last) {
-            self.producers.insert(transaction.producer_id);
-        }
-        let producer = batch.header.producer_id.0;
-        if batch.header.attributes.is_control() {
-            let mut scratch = Vec::new();
-            let records = batch.records_in(&mut scratch, BATCH_BYTES_MAX);
-            let mut records = records.into_iter().flatten().flatten();
-            let is_abort = |key: Option<&[u8]>| {
-                key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort)
-            };
-            if records.any(|record| is_abort(record.key)) {
-                self.producers.remove(&producer);
-            }
-            return true;
-        }
-        batch.header.attributes.is_transactional() && self.producers.contains(&producer)
-    }
 }

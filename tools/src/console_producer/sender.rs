@@ -20,9 +20,9 @@ use super::accumulator::{
 };
 use super::batch_errors::{ProducerBatchError, ProducerBatchErrorAction, split};
 use super::parse_line::ProducerRecord;
-use super::partitioner::{StickyPartitioner, of_key};
 use client::backoff::pause;
 use client::note;
+use client::partitioner::{StickyPartitioner, of_key};
 use client::{ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient};
 
 /// The length to which keys are truncated in messages.

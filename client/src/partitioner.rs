@@ -4,7 +4,7 @@
 use std::hash::{BuildHasher, RandomState};
 
 /// Computes the Murmur2 hash with the seed of Kafka's clients.
-pub fn murmur2(data: &[u8]) -> u32 {
+fn murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
     let mut hash = 0x9747_b28c ^ data.len() as u32;
     let mut words = data.chunks_exact(4);
@@ -26,7 +26,7 @@ pub fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// Returns the partition of a key.
+/// Returns the partition of a key. `partitions` must not be 0.
 pub fn of_key(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & 0x7fff_ffff) as usize % partitions
 }
