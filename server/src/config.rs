@@ -1,8 +1,9 @@
 //! The configuration of the node: Kafka's `server.properties`, read once at startup.
 //!
-//! `file` reads it, `keys` is the table of its keys, `listeners` parses addresses, and `load` creates the
+//! `file` reads it, and `combine_sources` adds overrides and defaults.
+//! `keys` is the table of its keys, `listeners` parses addresses, and `load` creates the
 //! typed [`ServerConfig`], with `connections`, `coordinators` and `metadata_log` for parts of it.
-//! `listener_security` has the TLS and SASL settings of each listener.
+//! `listener_security` has the TLS and SASL settings of each listener, and `http` those of the HTTP port.
 //! `stored_passwords` decrypts those of dynamic settings, and `delegation_tokens` has the key of tokens.
 //! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
 //! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
@@ -13,17 +14,22 @@
 //! later step rejects a value.
 
 pub(crate) mod authorizer;
+mod cluster_id;
+mod combine_sources;
 pub(crate) mod connections;
 pub(crate) mod coordinators;
 pub(crate) mod delegation_tokens;
 pub(crate) mod describe;
 pub(crate) mod dynamic;
 mod file;
+pub mod http;
 pub(crate) mod keys;
 pub(crate) mod listener_security;
 pub(crate) mod listeners;
 pub(crate) mod load;
+mod logging_format;
 pub(crate) mod metadata_log;
+pub mod metrics_collection;
 mod misspelled_keys;
 mod quota_windows;
 pub(crate) mod replication;
@@ -48,11 +54,14 @@ use protocol::ids::{BrokerId, Uuid};
 use security::properties_file::ConfigKeySourceLocations;
 
 pub(crate) use authorizer::AuthorizerSettings;
+pub use cluster_id::CLUSTER_ID_KEY;
+pub use combine_sources::{SettingWithOrigin, is_known_key};
 pub(crate) use connections::ConnectionLimitSettings;
 pub(crate) use coordinators::{ConsumerGroupAndOffsetSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;
 pub(crate) use listeners::ListenerEndpoint;
 pub use load::ConfigError;
+pub use logging_format::LogLineFormat;
 pub(crate) use metadata_log::MetadataLogSettings;
 pub(crate) use quota_windows::QuotaWindowDurations;
 pub(crate) use replication::ReplicationSettings;
@@ -79,6 +88,8 @@ pub struct ServerConfig {
     pub(crate) password_codec: Option<Arc<stored_passwords::DynamicConfigPasswordCodec>>,
     /// `None` without `delegation.token.secret.key`.
     pub(crate) delegation_tokens: Option<delegation_tokens::DelegationTokenSettings>,
+    /// `chiplog.cluster.id`, for the new log directories of a standalone node.
+    pub(crate) cluster_id: Option<String>,
     pub(crate) rack: Option<String>,
     /// `None` if there is no authorizer: then every client may do everything.
     pub(crate) authorizer: Option<AuthorizerSettings>,
@@ -89,6 +100,8 @@ pub struct ServerConfig {
     pub(crate) advertised_listeners: Vec<ListenerEndpoint>,
     /// The TLS and SASL settings of each of `listeners`.
     pub(crate) listener_security: listener_security::ListenerSecurityMap,
+    /// The HTTP port: metrics, probes and the console.
+    pub http: http::HttpPortSettings,
     /// `log.dirs` or `log.dir`; at least one, without duplicates.
     pub(crate) log_dirs: Vec<PathBuf>,
     pub(crate) metadata_log_dir: Option<PathBuf>,

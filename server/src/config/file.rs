@@ -14,6 +14,7 @@ use super::{ConfigError, keys};
 const DIRECTORIES: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
 
 /// The contents of a file.
+#[derive(Default)]
 pub(super) struct ServerProperties {
     /// The settings. Directories are spelled as on disk.
     pub(super) given: BTreeMap<String, String>,

@@ -1,13 +1,10 @@
-//! Creates a validated [`ServerConfig`] from a file and the command line.
+//! Creates a validated [`ServerConfig`] from the given settings.
 //!
-//! Without a file the node is local: it listens on 127.0.0.1, stores its data in `./data`, and its
-//! internal topics have one replica. With a file, Kafka's defaults apply, except that the internal
-//! topics of a standalone node have one replica too. If ignoring an
-//! unsupported feature would be unsafe, the node does not start (`unsupported_features`): a quorum of
-//! several nodes, tiered storage.
+//! If ignoring an unsupported feature would be unsafe, the node does not start (`unsupported_features`): a
+//! quorum of several nodes, tiered storage.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use controller::config_key::{ConfigValue, InvalidConfig};
@@ -17,14 +14,14 @@ use security::properties_file::ConfigKeySourceLocations;
 use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, ConsumerGroupAndOffsetSettings, TransactionSettings};
 use super::delegation_tokens::DelegationTokenSettings;
-use super::file::{self, ServerProperties};
+use super::http::HttpPortSettings;
 use super::listener_security;
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::stored_passwords::DynamicConfigPasswordCodec;
 use super::{
     AuthorizerSettings, BatchValidationLevel, MetadataLogSettings, QuotaWindowDurations,
     ReplicationSettings, ServerConfig, ValidatedConfigValues, ZkControllerSettings,
-    ZooKeeperSettings, keys, replication, unsupported_features, warnings, zk_mode_hints,
+    ZooKeeperSettings, cluster_id, keys, replication, unsupported_features, warnings,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -62,39 +59,7 @@ pub enum ConfigError {
     },
 }
 
-/// The settings of a node without a file, besides [`zk_mode_hints::DEFAULTS`].
-const LOCAL: &[(&str, &str)] = &[
-    ("listeners", "PLAINTEXT://127.0.0.1:9092"),
-    ("log.dirs", "./data"),
-    ("group.initial.rebalance.delay.ms", "0"),
-];
-
 impl ServerConfig {
-    /// Reads the file, if there is one, and applies the overrides.
-    pub fn load(
-        file: Option<&Path>,
-        overrides: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Self, ConfigError> {
-        let properties = file.map_or_else(|| Ok(local_defaults()), file::read)?;
-        let (mut given, mut origins) = (properties.given, properties.origins);
-        let overrides = BTreeMap::from_iter(overrides);
-        origins.set_by_option("--override", overrides.keys());
-        given.extend(overrides);
-        name_node_both_ways(&mut given);
-        if !joins(&given) {
-            for (name, value) in zk_mode_hints::DEFAULTS {
-                given.entry(name.to_owned()).or_insert(value.to_owned());
-            }
-        }
-        let mut config = Self::from_given(given).map_err(|error| error.with_origin(&origins))?;
-        if let Some(zookeeper) = &config.zookeeper {
-            zookeeper.check_broker_id()?;
-        }
-        config.warnings.extend(properties.warnings);
-        config.origins = origins;
-        Ok(config)
-    }
-
     /// The same configuration with the id that a broker got in ZooKeeper mode.
     pub fn with_broker_id(&self, id: BrokerId) -> Self {
         let mut given = self.values.given().clone();
@@ -145,33 +110,10 @@ impl ServerConfig {
     }
 }
 
-/// `node.id` and `broker.id` are synonyms: if only one is set, the other gets its value. Without
-/// either the id is 0, except in ZooKeeper mode, where the id is generated.
-fn name_node_both_ways(given: &mut BTreeMap<String, String>) {
-    let is_named = joins(given) || given.contains_key("node.id") || given.contains_key("broker.id");
-    if !is_named {
-        given.insert("node.id".into(), "0".into());
-    }
-    for (one, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
-        if let Some(id) = given.get(one).cloned() {
-            given.entry(other.to_owned()).or_insert(id);
-        }
-    }
-}
-
 /// Whether the node joins a ZooKeeper cluster.
-fn joins(given: &BTreeMap<String, String>) -> bool {
+pub(super) fn joins(given: &BTreeMap<String, String>) -> bool {
     let servers = given.get("zookeeper.connect");
     servers.is_some_and(|servers| !servers.trim().is_empty())
-}
-
-fn local_defaults() -> ServerProperties {
-    let pairs = LOCAL.iter().chain(&zk_mode_hints::DEFAULTS);
-    ServerProperties {
-        given: BTreeMap::from_iter(pairs.map(|&(name, value)| (name.into(), value.into()))),
-        warnings: Vec::new(),
-        origins: ConfigKeySourceLocations::default(),
-    }
 }
 
 /// An error with this text.
@@ -408,10 +350,12 @@ fn build(
         warnings,
         origins: ConfigKeySourceLocations::default(),
         listener_security: listener_security::read(v, &listeners, inter_broker)?,
+        http: HttpPortSettings::of(v, &listeners)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
         password_codec: DynamicConfigPasswordCodec::of(v),
         delegation_tokens: DelegationTokenSettings::of(v),
+        cluster_id: cluster_id::configured(v)?,
         rack: v.text("broker.rack"),
         authorizer: AuthorizerSettings::of(v)?,
         listeners,

@@ -50,8 +50,13 @@ impl StandaloneLogDirOpener {
         let decision = survey.decide()?;
         survey.reject_zk_broker(&decision, &SettingsSuggestingZkMode::of(&config.values))?;
         let metadata = survey.directories[decision.metadata].name();
-        let known = decision.cluster_id.clone();
-        let cluster_id = known.unwrap_or_else(|| random_uuid().to_string());
+        let known = decision.cluster_id.as_ref().or(config.cluster_id.as_ref());
+        let cluster_id = known.map_or_else(|| random_uuid().to_string(), String::clone);
+        if let Some(configured) = config.cluster_id.as_ref().filter(|it| **it != cluster_id) {
+            tracing::warn!(
+                "chiplog.cluster.id is {configured}, but the log directories keep their id {cluster_id}"
+            );
+        }
         let message = match decision.is_new {
             true => "creating the metadata log",
             false => "opening the metadata log",
