@@ -1,1 +1,23 @@
 //! The series that a node exposes, their names in each naming scheme, and Prometheus's text format.
+//!
+//! A scrape fills [`MetricSamples`] with values of the rows of [`MetricSeries`], and
+//! [`write_prometheus_text`] writes them with the names of one [`MetricNamingScheme`]. Shards count
+//! durations in a [`DurationHistogram`]. Nothing here uses a clock, a thread, a socket or a file.
+
+mod definition;
+mod histogram;
+mod label_value;
+mod naming;
+mod prometheus_text;
+mod samples;
+mod series;
+#[cfg(test)]
+mod tests;
+
+pub use definition::{MetricDefinition, MetricKind};
+pub use histogram::{DurationHistogram, DurationHistogramSnapshot};
+pub use label_value::{LABEL_VALUE_BYTES_MAX, MetricLabelValue};
+pub use naming::MetricNamingScheme;
+pub use prometheus_text::{PROMETHEUS_TEXT_CONTENT_TYPE, write_prometheus_text};
+pub use samples::{MetricSample, MetricSamples, MetricValue};
+pub use series::MetricSeries;
