@@ -3,7 +3,8 @@
 //!
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
-//! their classes, with which the JVMs of tests start sooner.
+//! their classes, with which the JVMs of tests start sooner. jmx_exporter has a pom and a folder of
+//! its own below both.
 
 use std::fs;
 use std::path::Path;
@@ -11,20 +12,28 @@ use std::process::Command;
 
 use crate::step::{XtaskError, require, succeed, target_directory, workspace_root};
 
-/// Downloads the jars, unless those of the current pom exist.
+/// Downloads the jars, unless those of the current poms exist.
 pub fn run() -> Result<(), XtaskError> {
-    let pom = workspace_root().join("tests/peers/pom.xml");
+    let poms = workspace_root().join("tests/peers");
     let peers = target_directory().join("peers");
-    let stamp = peers.join("resolved-pom.xml");
-    let wanted = fs::read_to_string(&pom).map_err(XtaskError::at(&pom))?;
     require_java()?;
-    if !fs::read_to_string(&stamp).is_ok_and(|resolved| resolved == wanted) {
-        // Jars of an earlier pom must not stay on the class path.
-        fs::remove_dir_all(&peers).or_else(ignore_missing)?;
-        resolve(&pom, &peers.join("libs"))?;
-        fs::write(&stamp, wanted).map_err(XtaskError::at(&stamp))?;
-    }
+    resolve_if_changed(&poms.join("pom.xml"), &peers)?;
+    let exporter = "jmx-exporter";
+    resolve_if_changed(&poms.join(exporter).join("pom.xml"), &peers.join(exporter))?;
     archive_classes(&peers)
+}
+
+/// Downloads the dependencies of `pom` to `libs` in `directory`, unless that has a copy of the pom.
+fn resolve_if_changed(pom: &Path, directory: &Path) -> Result<(), XtaskError> {
+    let stamp = directory.join("resolved-pom.xml");
+    let wanted = fs::read_to_string(pom).map_err(XtaskError::at(pom))?;
+    if fs::read_to_string(&stamp).is_ok_and(|resolved| resolved == wanted) {
+        return Ok(());
+    }
+    // Jars of an earlier pom must not stay on the class path.
+    fs::remove_dir_all(directory).or_else(ignore_missing)?;
+    resolve(pom, &directory.join("libs"))?;
+    fs::write(&stamp, wanted).map_err(XtaskError::at(&stamp))
 }
 
 /// Writes the archive for the JVM's class data sharing, unless it exists. A JVM ignores an archive
