@@ -19,6 +19,13 @@ pub enum MetricLabelValue<'a> {
 }
 
 impl MetricLabelValue<'_> {
+    /// Returns the value within the limit on its length, for callers that keep it.
+    pub fn shortened(self) -> String {
+        let mut text = String::new();
+        self.append_to(&mut text);
+        text
+    }
+
     pub(crate) fn append_to(self, out: &mut String) {
         match self {
             Self::Number(number) => append_integer(out, number),

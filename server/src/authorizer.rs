@@ -23,6 +23,7 @@ use crate::authorizer::audit_log::{AclResultLoggingPolicy, AuditedAclCheck};
 use crate::authorizer::shard_acls::{
     AclDecisionCacheKey, AclSnapshotWithDecisionCache, ShardAclCache,
 };
+use crate::metrics::scalars::ShardCounterKind;
 use crate::request::ApiRequest;
 use crate::shard::Shard;
 
@@ -174,6 +175,7 @@ impl RequestAuthorizer {
         match context.kind {
             KraftOrZkAuthorizerKind::ZooKeeper => {
                 audit_log::log_any_topic(context, is_allowed);
+                count_result(is_allowed, AclResultLoggingPolicy::Both);
                 is_allowed
             }
             // Repeated for its log line. Kafka has none for this denial.
@@ -202,6 +204,7 @@ impl RequestAuthorizer {
             name,
         };
         if !audit_log::logs_allowed() && acls.is_some_and(|acls| acls.has_allowed(check)) {
+            count_result(true, audited);
             return true;
         }
         let decision = acls.map(|acls| acls.index.decide(subject, operation, resource_type, name));
@@ -219,7 +222,19 @@ impl RequestAuthorizer {
             decision,
         };
         audit_log::log(context, &action, audited);
+        count_result(is_allowed, audited);
         is_allowed
+    }
+}
+
+/// Counts the results that are logged: a denial that only filters a list is no event for an operator.
+fn count_result(is_allowed: bool, audited: AclResultLoggingPolicy) {
+    match (audited, is_allowed) {
+        (AclResultLoggingPolicy::Both | AclResultLoggingPolicy::Allowed, true) => {
+            ShardCounterKind::AuthorizationsAllowed.add(1)
+        }
+        (AclResultLoggingPolicy::Both, false) => ShardCounterKind::AuthorizationsDenied.add(1),
+        (AclResultLoggingPolicy::Allowed, false) | (AclResultLoggingPolicy::Neither, _) => {}
     }
 }
 

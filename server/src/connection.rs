@@ -10,6 +10,7 @@
 //! Invariants: requests are started in the order in which they arrive, and none before the login.
 
 mod authentication;
+mod client_software;
 pub(crate) mod dispatch;
 mod pending_logins;
 pub(crate) mod registry;
@@ -36,6 +37,9 @@ use crate::connection::shard_affinity::ConnectionShardPreference;
 use crate::handle::RequestOrdering;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::repeated;
+use crate::metrics::connections::{ClientSoftware, OpenConnectionGuard};
+use crate::metrics::requests::QueuedRequestTimes;
+use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::quota::connection_throttle::ConnectionThrottle;
 use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
@@ -67,6 +71,8 @@ pub struct ClientConnection {
     /// The shard that continues to serve the connection.
     moves_to: Cell<Option<ShardId>>,
     throttle: ConnectionThrottle,
+    /// `None` once the connection has ended here. Its requests may hold it for longer.
+    counted: RefCell<Option<OpenConnectionGuard>>,
     /// Notified when the node closes the connection, which ends a wait for a quota and a handshake.
     closed: LocalNotify,
     /// Notified when the connection has ended, so that its waiting fetches end.
@@ -80,6 +86,7 @@ pub struct MovedConnection {
     listener: usize,
     peer: SocketAddr,
     principal: KafkaPrincipal,
+    software: ClientSoftware,
     transport: PlaintextOrTlsSocket,
     reader_state: MovedConnectionReaderState,
 }
@@ -93,7 +100,8 @@ struct MovedConnectionReaderState {
 impl MovedConnection {
     /// The connection on its new shard, which first serves the request that has arrived.
     pub fn arrive(self) -> Rc<ClientConnection> {
-        let connection = ClientConnection::over(self.transport, self.listener, self.peer);
+        let counted = OpenConnectionGuard::arrived(self.listener, &self.software);
+        let connection = ClientConnection::over(self.transport, self.listener, self.peer, counted);
         connection.principal.replace(self.principal);
         connection.reader_state.set(Some(self.reader_state));
         connection
@@ -102,13 +110,15 @@ impl MovedConnection {
 
 impl ClientConnection {
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
-        ClientConnection::over(PlaintextOrTlsSocket::new(stream), listener, peer)
+        let counted = OpenConnectionGuard::accepted(listener);
+        ClientConnection::over(PlaintextOrTlsSocket::new(stream), listener, peer, counted)
     }
 
     fn over(
         transport: PlaintextOrTlsSocket,
         listener: usize,
         peer: SocketAddr,
+        counted: OpenConnectionGuard,
     ) -> Rc<ClientConnection> {
         Rc::new(ClientConnection {
             listener,
@@ -125,6 +135,7 @@ impl ClientConnection {
             reader_state: Cell::new(None),
             moves_to: Cell::new(None),
             throttle: ConnectionThrottle::default(),
+            counted: RefCell::new(Some(counted)),
             closed: LocalNotify::new(),
             ended: LocalNotify::new(),
         })
@@ -139,12 +150,14 @@ impl ClientConnection {
             let reader = self.read_requests(&shard);
             ring::event::first_of(reader, writer).await;
         }
+        let counted = self.counted.take();
         if let Some(to) = self.moves_to.get() {
             return Some(MovedConnection {
                 to,
                 listener: self.listener,
                 peer: self.peer,
                 principal: self.principal(),
+                software: counted?.leave(),
                 transport: self.transport.hand_over(),
                 reader_state: self.reader_state.take()?,
             });
@@ -205,14 +218,19 @@ impl ClientConnection {
             None => self.secure(shard).await?,
         };
         let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
+        let mut later_frames = ShardGaugeGuard::empty(ShardGaugeKind::QueuedRequests);
         loop {
-            for frame in frames.drain(..) {
+            let received_at = ring::timer::now();
+            for (later, frame) in (0..frames.len()).rev().zip(frames.drain(..)) {
+                let times = QueuedRequestTimes::new(received_at);
+                later_frames.set(later);
+                self.note_client_software(&frame);
                 self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
                 if !self.wait_for_quotas(shard, &mut priority).await {
                     return None;
                 }
                 if self.authenticate(shard, &mut sasl, &frame).await {
-                    self.begin(shard, frame).await;
+                    self.begin(shard, frame, times).await;
                 }
             }
             self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
@@ -292,7 +310,7 @@ impl ClientConnection {
         let Some(authentication) = &mut sasl.authentication else {
             return true;
         };
-        let verdict = authentication.on_frame(shard, &self.responses, self.peer, frame);
+        let verdict = authentication.on_frame(shard, self, frame);
         match verdict.await {
             SaslFrameOutcome::Serve => return true,
             SaslFrameOutcome::Handled => {}
@@ -306,7 +324,7 @@ impl ClientConnection {
 
     /// Starts a request. A large one waits for its permit and is served alone, since it is served
     /// in several steps. Others wait for earlier requests as their [`RequestOrdering`] requires.
-    async fn begin(self: &Rc<Self>, shard: &Rc<Shard>, frame: Bytes) {
+    async fn begin(self: &Rc<Self>, shard: &Rc<Shard>, frame: Bytes, times: QueuedRequestTimes) {
         let weight = dispatch::weight_bytes(&frame);
         if weight < LARGE_REQUEST_BYTES {
             let mut admitted = RequestAdmissionGuards::default();
@@ -336,7 +354,13 @@ impl ClientConnection {
                 }
                 RequestOrdering::Changes | RequestOrdering::ChangesLogs => self.changes.set(number),
             }
-            dispatch::begin(shard, self, frame, admitted, self.responses.reserve());
+            dispatch::begin(
+                shard,
+                self,
+                (frame, times),
+                admitted,
+                self.responses.reserve(),
+            );
             if let Some(next_may_begin) = next_may_begin {
                 next_may_begin.await;
             }
@@ -350,7 +374,13 @@ impl ClientConnection {
             permit: Some(permit),
             next: None,
         };
-        dispatch::begin(shard, self, frame, admitted, self.responses.reserve());
+        dispatch::begin(
+            shard,
+            self,
+            (frame, times),
+            admitted,
+            self.responses.reserve(),
+        );
         self.responses.wait_below(1).await;
     }
 
@@ -358,22 +388,29 @@ impl ClientConnection {
         loop {
             let mut pieces: Vec<BytesOrFileSliceToSend> = Vec::new();
             let mut close = None;
-            for outcome in self.responses.ready().await {
-                match outcome {
-                    Ok(response) => pieces.extend(response),
+            let mut responses = self.responses.ready().await;
+            for queued in &mut responses {
+                if let Some(times) = &mut queued.times {
+                    times.begin_sending();
+                }
+                match &mut queued.outcome {
+                    Ok(response) => pieces.append(&mut response.pieces),
                     Err(ConnectionCloseReason(reason)) => {
-                        close = Some(reason);
+                        close = Some(std::mem::take(reason));
                         break;
                     }
                 }
             }
             self.sending.set(true);
-            if !pieces.is_empty()
-                && let Err(error) = self.transport.send_pieces(pieces).await
-            {
-                self.on_transport_error(&error);
-                return;
+            if !pieces.is_empty() {
+                if let Err(error) = self.transport.send_pieces(pieces).await {
+                    self.on_transport_error(&error);
+                    return;
+                }
+                // The send time of these requests ends at the latest reading.
+                ring::timer::read_clock();
             }
+            drop(responses);
             self.sending.set(false);
             self.last_active.set(ring::timer::now());
             if let Some(reason) = close {

@@ -27,5 +27,6 @@ pub use apis::{
     is_enabled,
 };
 pub use cluster::api_versions::{
-    response as api_versions_response, unsupported as api_versions_unsupported,
+    names_valid_software, response as api_versions_response,
+    unsupported as api_versions_unsupported,
 };

@@ -24,6 +24,7 @@ mod log_dir_moves;
 pub mod logging;
 mod maintenance;
 mod metadata;
+mod metrics;
 pub mod monitor;
 mod node;
 mod partition;

@@ -44,7 +44,7 @@ use std::cell::{Ref, RefCell};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use controller::image::PartitionImage;
 use controller::replica_directories::AssignedDirectory;
@@ -58,6 +58,7 @@ use replication::ReplicaRole;
 use ring::event::LocalNotify;
 
 use crate::config::topic_log::{DownConversionSettings, TopicSettings};
+use crate::metrics::topics::TopicCounters;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::unflushed_writes::LogWritesAwaitingFlush;
 use admit_acks_all::LastAppendRejection;
@@ -137,6 +138,8 @@ pub struct AppendOutcome {
     pub log_append_time: TimestampMs,
     /// The log start offset; -1 if unknown.
     pub log_start_offset: Offset,
+    /// How long the append has waited for replicas, and for the verification of its transaction.
+    pub remote_time_us: u32,
 }
 
 /// Details of a rejection in addition to the error code.
@@ -156,7 +159,16 @@ impl AppendOutcome {
             base_offset: Offset(-1),
             log_append_time: TimestampMs(-1),
             log_start_offset: Offset(-1),
+            remote_time_us: 0,
         }
+    }
+
+    /// Adds a wait for other brokers.
+    #[must_use]
+    pub fn after_remote_wait(mut self, time: Duration) -> AppendOutcome {
+        let time_us = u32::try_from(time.as_micros()).unwrap_or(u32::MAX);
+        self.remote_time_us = self.remote_time_us.saturating_add(time_us);
+        self
     }
 }
 
@@ -186,6 +198,8 @@ pub struct OpenPartitionArgs<'a> {
 pub struct Partition {
     pub topic: Arc<str>,
     pub key: TopicIdAndPartitionIndex,
+    /// Those of its topic on this shard.
+    pub counters: Rc<TopicCounters>,
     state: RefCell<PartitionMutableState>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
     task_ended: LocalNotify,
@@ -241,6 +255,7 @@ impl Partition {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
+        let counters = TopicCounters::of(key.topic_id);
         let state = PartitionMutableState {
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
@@ -259,13 +274,14 @@ impl Partition {
             flush_timer: false,
             moving: false,
             unflushed: LogWritesAwaitingFlush::default(),
-            appends: UnacknowledgedAppends::default(),
+            appends: UnacknowledgedAppends::new(counters.clone()),
             deletions: DeleteRecordsPurgatory::default(),
             fetches: FetchesWaitingOnPartition::default(),
         };
         Rc::new(Partition {
             topic: opening.topic,
             key,
+            counters,
             state: RefCell::new(state),
             task_ended: LocalNotify::new(),
             linger_ended: LocalNotify::new(),

@@ -15,6 +15,7 @@ use ring::event::OneshotSender;
 use ring::net::BytesOrFileSliceToSend;
 use security::principal::KafkaPrincipal;
 
+use crate::metrics::requests::{RequestMetricsNotes, count_error_codes};
 use crate::quota::request_quotas::QuotasOfRequest;
 use crate::shard::Shard;
 use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, LargeRequestMemoryPermit};
@@ -44,9 +45,24 @@ pub fn budget_bytes(frame_bytes: usize) -> usize {
     BUDGET_PER_FRAME_BYTE * frame_bytes + BUDGET_BASE_BYTES
 }
 
-/// The data and file slices of the response, including the size prefix. There are none if the request has no
-/// response (a produce request with acks=0).
-pub type RequestOutcome = Result<Vec<BytesOrFileSliceToSend>, ConnectionCloseReason>;
+/// What a handler returns.
+pub type RequestOutcome = Result<EncodedResponse, ConnectionCloseReason>;
+
+/// A response that can be sent.
+pub struct EncodedResponse {
+    /// Its data and file slices, including the size prefix. There are none if the request has no response (a produce
+    /// request with acks=0).
+    pub pieces: Vec<BytesOrFileSliceToSend>,
+    pub metrics: RequestMetricsNotes,
+}
+
+impl EncodedResponse {
+    /// A response about which no handler has noted anything.
+    pub fn new(pieces: Vec<BytesOrFileSliceToSend>) -> EncodedResponse {
+        let metrics = RequestMetricsNotes::default();
+        EncodedResponse { pieces, metrics }
+    }
+}
 
 /// Why a request closes its connection, after earlier responses are sent. It is logged.
 pub struct ConnectionCloseReason(pub String);
@@ -67,6 +83,8 @@ pub struct ApiRequest {
     pub listener: usize,
     /// Counts the request, and sets the throttle time of its response.
     pub quotas: QuotasOfRequest,
+    /// Returned with the response.
+    pub metrics: RequestMetricsNotes,
     /// The permit of a large request, held until its response is sent.
     pub permit: Cell<Option<LargeRequestMemoryPermit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.
@@ -184,7 +202,13 @@ impl ApiRequest {
         self.quotas.complete(&mut encoder);
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
         match encoder.status().and(fits.map(drop)) {
-            Ok(()) => Ok(pieces(encoder.finish(), slice, self.permit.take())),
+            Ok(()) => {
+                count_error_codes(self.api, encoder.error_codes());
+                Ok(EncodedResponse {
+                    pieces: pieces(encoder.finish(), slice, self.permit.take()),
+                    metrics: self.metrics.clone(),
+                })
+            }
             Err(error) => {
                 let (api, version) = (self.api, self.api_version);
                 tracing::error!(?api, version, %error, "could not encode a reply");

@@ -27,6 +27,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::LocalNotify;
 
 use crate::config::ServerConfig;
+use crate::metrics::topics::forget_deleted_topics;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
@@ -151,6 +152,7 @@ impl Shard {
     pub fn set_image(&self, image: Arc<MetadataImage>, live: Arc<ServerConfig>) {
         let live_brokers = live_brokers(&image);
         self.quotas.set_image(&image);
+        forget_deleted_topics(|id| image.topic_by_id(id).is_some());
         *self.image.borrow_mut() = image;
         if live_brokers != *self.live_brokers.borrow() {
             for partition in self.partitions() {

@@ -307,6 +307,7 @@ fn run_shard(
         buffer_bytes_max: budget.requests_bytes / setup.node.shards,
         buffer_bytes_cached_max: budget.cached_bytes / setup.node.shards,
         heartbeat: monitor.heartbeat_of(setup.id),
+        on_turn: Some(crate::metrics::record_turn),
         ..ring::RuntimeOptions::default()
     })?;
     runtime.block_on(async move {

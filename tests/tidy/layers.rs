@@ -93,6 +93,7 @@ const SERVER_PARTS: &[&str] = &[
     "entropy",
     "logging",
     "config",
+    "metrics",
     "delegation_tokens",
     "directories",
     "partition",

@@ -6,7 +6,6 @@
 mod credentials;
 
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -19,16 +18,19 @@ use security::sasl::{
 };
 
 use crate::clock;
-use crate::connection::response_queue::ResponseQueue;
+use crate::connection::ClientConnection;
 use crate::handle;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
-use crate::request::ConnectionCloseReason;
+use crate::metrics::connections::ListenerCounters;
+use crate::request::{ConnectionCloseReason, EncodedResponse};
 use crate::shard::Shard;
 
 /// The SASL state of a connection. It moves with the connection to another shard.
 pub struct SaslAuthenticator {
     session: SaslServerSession,
+    /// A rejected token is followed by the failure of the login, and both are one failed login.
+    has_failed: bool,
 }
 
 /// What the connection does with a frame.
@@ -47,6 +49,7 @@ impl SaslAuthenticator {
     pub fn new(server: SharedSaslListenerMechanisms) -> SaslAuthenticator {
         SaslAuthenticator {
             session: SaslServerSession::new(server),
+            has_failed: false,
         }
     }
 
@@ -55,13 +58,13 @@ impl SaslAuthenticator {
     pub async fn on_frame(
         &mut self,
         shard: &Shard,
-        responses: &Rc<ResponseQueue>,
-        peer: SocketAddr,
+        connection: &ClientConnection,
         frame: &[u8],
     ) -> SaslFrameOutcome {
+        let (responses, peer) = (&connection.responses, connection.peer);
         let respond = |response: Vec<u8>| {
             let response = vec![BytesOrFileSliceToSend::Bytes(Bytes::from(response))];
-            responses.reserve().fill(Ok(response));
+            responses.reserve().fill(Ok(EncodedResponse::new(response)));
         };
         let reason = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
             SaslServerFrameAction::Serve => return SaslFrameOutcome::Serve,
@@ -70,6 +73,7 @@ impl SaslAuthenticator {
                 return SaslFrameOutcome::Handled;
             }
             SaslServerFrameAction::Reject(response, failure) => {
+                self.count_failure(connection.listener);
                 self.log_failure(peer, &failure);
                 respond(response);
                 return SaslFrameOutcome::Handled;
@@ -82,10 +86,12 @@ impl SaslAuthenticator {
             SaslServerFrameAction::Authenticated(response, principal) => {
                 let name = QuotedTextForLogging(principal.as_str());
                 tracing::debug!(%peer, principal = %name, "a client has authenticated");
+                ListenerCounters::of(connection.listener).on_login_succeeded();
                 respond(response);
                 return SaslFrameOutcome::Authenticated(principal);
             }
             SaslServerFrameAction::Fail(response, failure) => {
+                self.count_failure(connection.listener);
                 self.log_failure(peer, &failure);
                 // The delay slows down guessing, and clients that reconnect at once.
                 ring::timer::sleep(self.session.server().settings().failure_delay).await;
@@ -110,6 +116,12 @@ impl SaslAuthenticator {
     pub fn frame_bytes_max(&self) -> Option<usize> {
         let settings = self.session.server().settings();
         (!self.is_complete()).then_some(settings.frame_bytes_max)
+    }
+
+    fn count_failure(&mut self, listener: usize) {
+        if !std::mem::replace(&mut self.has_failed, true) {
+            ListenerCounters::of(listener).on_login_failed();
+        }
     }
 
     fn log_failure(&self, peer: SocketAddr, failure: &SaslServerRejectionReason) {

@@ -5,20 +5,23 @@
 //! invalid header close the connection.
 
 use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
 use protocol::api::ApiKey;
 use protocol::messages::header::RequestHeader;
 use protocol::wire::WireDecoder;
-use ring::event::{FirstFinishedFutureOutput, OneshotSender, first_of};
+use ring::event::{OneshotSender, first_of};
 
 use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
 use crate::handle::{self, ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering};
 use crate::logging::text::QuotedTextForLogging;
+use crate::metrics::requests::{QueuedRequestTimes, RequestMetricsNotes, RunningRequestTimes};
 use crate::quota::connection_throttle::RequestAttributesForQuotas;
-use crate::request::{self, ApiRequest, ConnectionCloseReason};
+use crate::request::{self, ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard::memory_admission::LargeRequestMemoryPermit;
 
@@ -96,7 +99,7 @@ pub struct RequestAdmissionGuards {
 pub fn begin(
     shard: &Rc<Shard>,
     connection: &Rc<ClientConnection>,
-    frame: Bytes,
+    (frame, times): (Bytes, QueuedRequestTimes),
     admitted: RequestAdmissionGuards,
     slot: ResponseSlot,
 ) {
@@ -109,19 +112,34 @@ pub fn begin(
         ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup
     );
     let quotas = request.quotas.clone();
-    let outcome = quotas.measure(&shard.quotas, handler(shard.clone(), request));
+    let times = times.start(request.api, request.api_version);
+    let has_no_response = |it: &RequestOutcome| it.as_ref().is_ok_and(|it| it.pieces.is_empty());
+    let handler = handler(shard.clone(), request);
+    let handler = quotas.measure(&shard.quotas, handler, has_no_response);
     if may_wait_long {
         let connection = connection.clone();
         ring::spawn(async move {
-            if let FirstFinishedFutureOutput::A(outcome) =
-                first_of(outcome, connection.ended.wait()).await
-            {
-                slot.fill(outcome);
-            }
+            first_of(run(handler, times, slot), connection.ended.wait()).await;
         });
     } else {
-        ring::spawn(async move { slot.fill(outcome.await) });
+        ring::spawn(run(handler, times, slot));
     }
+}
+
+async fn run(
+    mut handler: Pin<Box<dyn Future<Output = RequestOutcome>>>,
+    mut times: RunningRequestTimes,
+    slot: ResponseSlot,
+) {
+    let outcome = poll_fn(|context| {
+        let step = handler.as_mut().poll(context);
+        if step.is_pending() {
+            times.on_wait();
+        }
+        step
+    });
+    let outcome = outcome.await;
+    slot.complete(outcome, times);
 }
 
 /// Returns the API and version of a frame, and the table row of the API.
@@ -169,6 +187,9 @@ fn parse(
         bytes = frame.len(),
         "received a request"
     );
+    if let Some(counted) = connection.counted.borrow().as_ref() {
+        counted.on_request(key, version);
+    }
     let principal = connection.principal();
     let begun = RequestAttributesForQuotas {
         user: principal.name(),
@@ -179,6 +200,7 @@ fn parse(
     };
     let request = ApiRequest {
         quotas: connection.throttle.begin(&shard.quotas, &begun),
+        metrics: RequestMetricsNotes::default(),
         body_at,
         api: key,
         api_version: version,

@@ -8,12 +8,20 @@ use std::rc::Rc;
 
 use ring::event::LocalNotify;
 
+use crate::metrics::requests::{CompletedRequestTimes, RequestMetricsNotes, RunningRequestTimes};
 use crate::request::{ConnectionCloseReason, RequestOutcome};
+
+/// The outcome of a request, until it is sent.
+pub struct QueuedResponse {
+    pub outcome: RequestOutcome,
+    /// `None` if no handler has completed, as for the frames of a login.
+    pub times: Option<CompletedRequestTimes>,
+}
 
 /// The responses of one connection, with a slot for each request in flight.
 #[derive(Default)]
 pub struct ResponseQueue {
-    slots: RefCell<VecDeque<Option<RequestOutcome>>>,
+    slots: RefCell<VecDeque<Option<QueuedResponse>>>,
     /// The number of the request at the front.
     front: Cell<u64>,
     changed: LocalNotify,
@@ -65,7 +73,7 @@ impl ResponseQueue {
     }
 
     /// Waits for outcomes that can be sent, and returns them in order.
-    pub async fn ready(&self) -> Vec<RequestOutcome> {
+    pub async fn ready(&self) -> Vec<QueuedResponse> {
         loop {
             let ready = self.take_ready();
             if !ready.is_empty() {
@@ -76,7 +84,7 @@ impl ResponseQueue {
         }
     }
 
-    fn take_ready(&self) -> Vec<RequestOutcome> {
+    fn take_ready(&self) -> Vec<QueuedResponse> {
         let mut ready = Vec::new();
         let mut slots = self.slots.borrow_mut();
         while let Some(Some(_)) = slots.front() {
@@ -86,10 +94,10 @@ impl ResponseQueue {
         ready
     }
 
-    fn fill(&self, number: u64, outcome: RequestOutcome) {
+    fn fill(&self, number: u64, response: QueuedResponse) {
         let index = (number - self.front.get()) as usize;
         let mut slots = self.slots.borrow_mut();
-        slots[index] = Some(outcome);
+        slots[index] = Some(response);
         drop(slots);
         if index == 0 {
             self.changed.notify();
@@ -98,9 +106,24 @@ impl ResponseQueue {
 }
 
 impl ResponseSlot {
+    /// Queues the outcome of a handler, whose request is counted once it is sent.
+    pub fn complete(mut self, outcome: RequestOutcome, times: RunningRequestTimes) {
+        let times = match &outcome {
+            Ok(response) => times.complete(&response.metrics),
+            Err(_) => times.complete(&RequestMetricsNotes::default()),
+        };
+        self.put(outcome, Some(times));
+    }
+
+    /// Queues the outcome of a frame that no handler got.
     pub fn fill(mut self, outcome: RequestOutcome) {
+        self.put(outcome, None);
+    }
+
+    fn put(&mut self, outcome: RequestOutcome, times: Option<CompletedRequestTimes>) {
         self.filled = true;
-        self.queue.fill(self.number, outcome);
+        let response = QueuedResponse { outcome, times };
+        self.queue.fill(self.number, response);
     }
 }
 
@@ -108,7 +131,7 @@ impl Drop for ResponseSlot {
     fn drop(&mut self) {
         if !self.filled {
             let reason = ConnectionCloseReason("its request was dropped unanswered".to_owned());
-            self.queue.fill(self.number, Err(reason));
+            self.put(Err(reason), None);
         }
     }
 }
@@ -118,16 +141,17 @@ mod tests {
     use ring::net::BytesOrFileSliceToSend;
 
     use super::*;
+    use crate::request::EncodedResponse;
 
     fn respond(text: &'static str) -> RequestOutcome {
-        Ok(vec![BytesOrFileSliceToSend::Bytes(
+        Ok(EncodedResponse::new(vec![BytesOrFileSliceToSend::Bytes(
             bytes::Bytes::from_static(text.as_bytes()),
-        )])
+        )]))
     }
 
-    fn texts(outcomes: &[RequestOutcome]) -> Vec<String> {
-        let text = |outcome: &RequestOutcome| match outcome {
-            Ok(pieces) => match pieces.first() {
+    fn texts(outcomes: &[QueuedResponse]) -> Vec<String> {
+        let text = |queued: &QueuedResponse| match &queued.outcome {
+            Ok(response) => match response.pieces.first() {
                 Some(BytesOrFileSliceToSend::Bytes(bytes)) => {
                     String::from_utf8_lossy(bytes).into_owned()
                 }
@@ -148,12 +172,12 @@ mod tests {
             third.fill(respond("3"));
             first.fill(respond("1"));
             assert_eq!(texts(&queue.ready().await), ["1"]);
-            second.fill(Ok(Vec::new()));
+            second.fill(Ok(EncodedResponse::new(Vec::new())));
             assert_eq!(texts(&queue.ready().await), ["none", "3"]);
             assert!(queue.is_empty());
             drop(queue.reserve());
             let closed = queue.ready().await;
-            assert!(matches!(&closed[..], [Err(_)]), "{:?}", texts(&closed));
+            assert_eq!(texts(&closed), ["its request was dropped unanswered"]);
         });
     }
 }

@@ -12,6 +12,7 @@ use crate::connection::authentication::SaslAuthenticator;
 use crate::connection::pending_logins::PendingLoginGuard;
 use crate::connection::registry::ConnectionRegistry;
 use crate::logging::text::QuotedTextForLogging;
+use crate::metrics::connections::ListenerCounters;
 use crate::shard::Shard;
 use crate::transport::TransportError;
 
@@ -65,6 +66,9 @@ impl ClientConnection {
                 return None;
             };
             self.principal.replace(principal);
+            if !has_sasl {
+                ListenerCounters::of(self.listener).on_login_succeeded();
+            }
         }
         Some(match &security.sasl {
             Some(server) => ConnectionReaderSaslState {
@@ -92,6 +96,7 @@ impl ClientConnection {
         let certificates = match self.transport.accept_tls(tls, &queue, on_received).await {
             Ok(certificates) => certificates.filter(|_| !has_sasl),
             Err(TransportError::Tls(cause)) => {
+                ListenerCounters::of(self.listener).on_login_failed();
                 self.close(&format!("the TLS handshake failed: {cause}"));
                 return None;
             }
@@ -107,6 +112,7 @@ impl ClientConnection {
         let tls = tls.clone();
         let mapped = queue.compute(move || tls.principal(Some(&certificates)));
         let rejected = |error: &_| {
+            ListenerCounters::of(self.listener).on_login_failed();
             let cause = ToString::to_string(error);
             self.close(&format!(
                 "it has no principal: {}",

@@ -93,7 +93,9 @@ pub async fn append(
         }
     });
     let attempts = attempts.await;
+    let before_verification = ring::timer::latest();
     let rejections = rejections(shard, transaction, &attempts).await;
+    let verification_time = ring::timer::latest().saturating_duration_since(before_verification);
     let mut placed_by = Vec::with_capacity(attempts.len());
     let mut again = PartitionsByShard::new(shard.count());
     for (attempt, rejection) in attempts.into_iter().zip(rejections) {
@@ -123,7 +125,9 @@ pub async fn append(
     }
     let outcome_of = |number: Option<usize>| match number {
         Some(number) => outcomes[number].next(),
-        None => again.next(),
+        None => again
+            .next()
+            .map(|it| it.after_remote_wait(verification_time)),
     };
     let outcomes = placed_by.into_iter().map(outcome_of);
     outcomes

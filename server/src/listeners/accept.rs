@@ -13,6 +13,7 @@ use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::ClientConnection;
 use crate::connection::registry::ConnectionRegistry;
 use crate::listeners::address_throttle::IpThrottledConnectionCloser;
+use crate::metrics::connections::ListenerCounters;
 use crate::node::connection_limits::{ConnectionPermit, ConnectionRejection};
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 use crate::shard::{Shard, ShardId};
@@ -206,14 +207,14 @@ async fn admit(
     let listener = shard.node.listener_names.name(from.listener);
     let delay = limits.delay(&listener, ring::timer::now());
     if !delay.is_zero() {
-        ring::timer::sleep(delay).await;
+        wait_for_limit(from, delay).await;
     }
     while !shard.is_stopping() && !from.is_closed.get() {
         match limits.admit(&listener, peer.ip()) {
             Ok(permit) => return Some(permit),
             Err(ConnectionRejection::Full) => {
                 tracing::warn!(%listener, "max.connections is reached; new connections wait");
-                ring::timer::sleep(LOOK_INTERVAL).await;
+                wait_for_limit(from, LOOK_INTERVAL).await;
             }
             Err(ConnectionRejection::TooManyFromAddress(max)) => {
                 tracing::info!(
@@ -226,6 +227,13 @@ async fn admit(
         }
     }
     None
+}
+
+async fn wait_for_limit(acceptor: &SocketAcceptor, time: Duration) {
+    let began = ring::timer::now();
+    ring::timer::sleep(time).await;
+    let waited = ring::timer::now().saturating_duration_since(began);
+    ListenerCounters::of(acceptor.listener).on_acceptor_blocked(waited);
 }
 
 fn hand_over(

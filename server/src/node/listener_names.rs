@@ -19,6 +19,11 @@ impl ListenerNames {
         self.0.read().expect("lock poisoned")[number].clone()
     }
 
+    /// All names, in the order of their numbers.
+    pub fn all(&self) -> Vec<Arc<str>> {
+        self.0.read().expect("lock poisoned").clone()
+    }
+
     /// The number of the listener with this name, which is a new one for a new name.
     pub fn number(&self, name: &str) -> usize {
         let mut names = self.0.write().expect("lock poisoned");

@@ -14,6 +14,7 @@ use replication::ReplicaRole;
 use super::advance_high_watermark::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
 use super::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
+use crate::metrics::scalars::ShardCounterKind;
 use crate::partition::result_collector::PerPartitionResultCollector;
 
 /// The limit of a wrapper's decompressed records.
@@ -67,11 +68,14 @@ impl Partition {
         epoch: LeaderEpoch,
         done: impl FnOnce(Result<(), ErrorCode>) + 'static,
     ) {
-        let this = self.clone();
+        let (this, bytes) = (self.clone(), batches.len() as u64);
         let gather = PerPartitionResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
             this.on_fetched(&fetched, epoch);
             done(match outcomes[0].error {
-                ErrorCode::None => Ok(()),
+                ErrorCode::None => {
+                    ShardCounterKind::ReplicationBytesIn.add(bytes);
+                    Ok(())
+                }
                 error => Err(error),
             });
         });
@@ -83,7 +87,7 @@ impl Partition {
         };
         let queued = self.state.borrow().check_fetched(batches, epoch);
         match queued {
-            Ok(queued) => self.enqueue(queued, epoch, wait),
+            Ok(queued) => self.enqueue(queued, epoch, wait, None),
             Err(error) => gather.put(0, AppendOutcome::rejected(error)),
         }
     }

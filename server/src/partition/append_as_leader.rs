@@ -15,6 +15,7 @@ use protocol::ids::LeaderEpoch;
 
 use super::{AppendOutcome, DelayedProduce, Partition};
 use crate::clock;
+use crate::metrics::topics::{ProducedRecordSetSize, TopicCounterKind};
 use crate::partition::kafka_error;
 
 /// Appends that arrived while an earlier one is being prepared.
@@ -38,6 +39,7 @@ struct OffloadedAppendValidation {
     /// The leader epoch in which it was accepted.
     epoch: LeaderEpoch,
     wait: DelayedProduce,
+    size: ProducedRecordSetSize,
 }
 
 impl AppendsAwaitingValidation {
@@ -50,6 +52,7 @@ impl Partition {
     /// Appends one producer's batches. The outcome is put into `wait`. All batches that are ready for
     /// this partition at the end of the shard's turn are written together.
     pub fn append(self: &Rc<Self>, batches: Bytes, origin: AppendOrigin, wait: DelayedProduce) {
+        self.counters.add(TopicCounterKind::TotalProduceRequests, 1);
         let arrival = AppendAwaitingValidation {
             batches,
             origin,
@@ -84,8 +87,8 @@ impl Partition {
             match ring::compute(move || preparation.run(Some(now))).await {
                 // It has stepped down meanwhile, which does not end the epoch.
                 Ok(_) if self.leader().is_err() => reject(large.wait),
-                Ok(queued) => self.enqueue(queued, large.epoch, large.wait),
-                Err(error) => fail(large.wait, &error),
+                Ok(queued) => self.enqueue(queued, large.epoch, large.wait, Some(large.size)),
+                Err(error) => self.fail(large.wait, Some(large.size), &error),
             }
             next = self.admit_waiting();
         }
@@ -109,7 +112,7 @@ impl Partition {
         arrival: AppendAwaitingValidation,
     ) -> Option<OffloadedAppendValidation> {
         let state = self.state.borrow();
-        let wait = arrival.wait;
+        let (wait, size) = (arrival.wait, ProducedRecordSetSize::of(&arrival.batches));
         let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {
             drop(state);
             reject(wait);
@@ -132,6 +135,7 @@ impl Partition {
                             preparation,
                             epoch,
                             wait,
+                            size,
                         });
                     }
                 }
@@ -140,18 +144,19 @@ impl Partition {
         };
         drop(state);
         match prepared {
-            Ok(queued) => self.enqueue(queued, epoch, wait),
-            Err(error) => fail(wait, &error),
+            Ok(queued) => self.enqueue(queued, epoch, wait, Some(size)),
+            Err(error) => self.fail(wait, Some(size), &error),
         }
         None
     }
 
-    /// Queues an append that was checked in the leader epoch `epoch`.
+    /// Queues an append that was checked in the leader epoch `epoch`. Only a leader's has a `size` to count.
     pub(super) fn enqueue(
         self: &Rc<Self>,
         queued: QueuedAppend,
         epoch: LeaderEpoch,
         wait: DelayedProduce,
+        size: Option<ProducedRecordSetSize>,
     ) {
         let mut state = self.state.borrow_mut();
         if state.log.get().is_none() || state.role.epoch() != epoch {
@@ -162,19 +167,22 @@ impl Partition {
         let log = state.log.in_use();
         if let Err(error) = log.enqueue_checked(queued) {
             drop(state);
-            return fail(wait, &error);
+            return self.fail(wait, size, &error);
         }
-        state.appends.on_queued(wait);
+        state.appends.on_queued(wait, size);
         let start = state.writer.try_begin();
         drop(state);
         if start {
             ring::spawn(self.clone().write_queued());
         }
     }
-}
 
-fn fail(wait: DelayedProduce, error: &AppendError) {
-    wait.gather.put(wait.slot, kafka_error::of_append(error));
+    fn fail(&self, wait: DelayedProduce, size: Option<ProducedRecordSetSize>, error: &AppendError) {
+        if let Some(size) = size {
+            self.counters.on_append_failed(size, error.code());
+        }
+        wait.gather.put(wait.slot, kafka_error::of_append(error));
+    }
 }
 
 fn reject(wait: DelayedProduce) {

@@ -2,6 +2,7 @@
 //! for the high watermark. `LocalLeaderReplicaState::outcome` alone decides whether one with acks=all is acknowledged.
 
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::time::Instant;
 
 use engine::append::LogAppendInfo;
@@ -12,12 +13,14 @@ use replication::LocalLeaderReplicaState;
 use super::advance_high_watermark::CompletedDelayedOperations;
 use super::result_collector::PerPartitionResultCollector;
 use super::{Acks, AppendOutcome, DelayedProduce};
+use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
+use crate::metrics::topics::{ProducedRecordSetSize, TopicCounters};
 
-#[derive(Default)]
 pub(super) struct UnacknowledgedAppends {
+    counters: Rc<TopicCounters>,
     next_token: u64,
-    /// In the order of the log's queue, each with its token there.
-    unwritten: VecDeque<(u64, DelayedProduce)>,
+    /// In the order of the log's queue, each with its token there. A follower's have no size.
+    unwritten: VecDeque<(u64, DelayedProduce, Option<ProducedRecordSetSize>)>,
     /// In the order in which they were written.
     uncommitted: VecDeque<UncommittedAppend>,
 }
@@ -27,6 +30,8 @@ struct UncommittedAppend {
     end: Offset,
     outcome: AppendOutcome,
     wait: DelayedProduce,
+    written_at: Instant,
+    _delayed: ShardGaugeGuard,
 }
 
 impl UncommittedAppend {
@@ -36,19 +41,31 @@ impl UncommittedAppend {
             error: result.err().unwrap_or(ErrorCode::None),
             ..self.outcome
         };
-        completed.appends.push((self.wait, outcome));
+        let waited = ring::timer::now().saturating_duration_since(self.written_at);
+        completed
+            .appends
+            .push((self.wait, outcome.after_remote_wait(waited)));
     }
 }
 
 impl UnacknowledgedAppends {
+    pub(super) fn new(counters: Rc<TopicCounters>) -> UnacknowledgedAppends {
+        UnacknowledgedAppends {
+            counters,
+            next_token: 0,
+            unwritten: VecDeque::new(),
+            uncommitted: VecDeque::new(),
+        }
+    }
+
     /// The token by which the log knows the next append.
     pub(super) fn next_token(&self) -> u64 {
         self.next_token
     }
 
     /// The log has queued the append with [`UnacknowledgedAppends::next_token`].
-    pub(super) fn on_queued(&mut self, wait: DelayedProduce) {
-        self.unwritten.push_back((self.next_token, wait));
+    pub(super) fn on_queued(&mut self, wait: DelayedProduce, size: Option<ProducedRecordSetSize>) {
+        self.unwritten.push_back((self.next_token, wait, size));
         self.next_token += 1;
     }
 
@@ -60,8 +77,16 @@ impl UnacknowledgedAppends {
         leader: Option<&LocalLeaderReplicaState>,
         completed: &mut CompletedDelayedOperations,
     ) {
-        let (front, wait) = self.unwritten.pop_front().expect("a result has its waiter");
+        let (front, wait, size) = self.unwritten.pop_front().expect("a result has its waiter");
         assert_eq!(front, token, "results come in the order of the appends");
+        match (size, &result) {
+            (None, _) => {}
+            (Some(size), Ok(appended)) => {
+                let records = appended.last_offset - appended.first_offset + 1;
+                self.counters.on_appended(size, records.max(0) as u64);
+            }
+            (Some(size), Err(failed)) => self.counters.on_append_failed(size, failed.error),
+        }
         let appended = match result {
             Ok(appended) => appended,
             Err(failed) => return completed.appends.push((wait, failed)),
@@ -72,13 +97,20 @@ impl UnacknowledgedAppends {
             base_offset: appended.first_offset,
             log_append_time: appended.log_append_time,
             log_start_offset: appended.log_start_offset,
+            remote_time_us: 0,
         };
         match (wait.acks, leader) {
             (Acks::None | Acks::Leader, _) => completed.appends.push((wait, outcome)),
             (Acks::All, None) => reject(wait, completed),
             (Acks::All, Some(leader)) => {
                 let end = Offset(appended.last_offset.0 + 1);
-                let append = UncommittedAppend { end, outcome, wait };
+                let append = UncommittedAppend {
+                    end,
+                    outcome,
+                    wait,
+                    written_at: ring::timer::now(),
+                    _delayed: ShardGaugeGuard::new(ShardGaugeKind::DelayedProduces),
+                };
                 match leader.outcome(end) {
                     // This write has just moved the high watermark, or it repeats a committed one.
                     Some(result) => append.complete(result, completed),
@@ -115,14 +147,15 @@ impl UnacknowledgedAppends {
 
     /// This node does not lead any more.
     pub(super) fn reject_uncommitted(&mut self, completed: &mut CompletedDelayedOperations) {
-        for append in self.uncommitted.drain(..) {
-            reject(append.wait, completed);
+        for mut append in self.uncommitted.drain(..) {
+            append.outcome = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
+            append.complete(Err(ErrorCode::NotLeaderOrFollower), completed);
         }
     }
 
     /// The appends stay in the log's queue, and their results are dropped.
     pub(super) fn reject_unwritten(&mut self, completed: &mut CompletedDelayedOperations) {
-        for (_, wait) in &mut self.unwritten {
+        for (_, wait, _) in &mut self.unwritten {
             let ignored = DelayedProduce {
                 acks: Acks::None,
                 deadline: wait.deadline,

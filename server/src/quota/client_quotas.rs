@@ -9,6 +9,7 @@ use super::bucket::{QuotaBucketWithLimit, QuotaRateAndBurst};
 use super::bucket_registry::QuotaBucketRegistry;
 use super::request_time::RequestTimeQuota;
 use crate::config::QuotaWindowDurations;
+use crate::metrics::quota_usage::{QuotaMetricsKind, QuotaUsageRecorder};
 
 /// How long bytes beyond the quota delay other connections of the client. Clients that close a throttled
 /// connection and send the same again would otherwise add to the debt without end.
@@ -24,6 +25,8 @@ pub(super) struct ResolvedQuotasOfClient {
     pub consumer_bytes: Option<QuotaBucketWithLimit>,
     pub request_time: Option<RequestTimeQuota>,
     pub mutations: Option<QuotaBucketWithLimit>,
+    produce_usage: Option<QuotaUsageRecorder>,
+    fetch_usage: Option<QuotaUsageRecorder>,
 }
 
 impl ResolvedQuotasOfClient {
@@ -41,14 +44,44 @@ impl ResolvedQuotasOfClient {
             let limit = limit_of(kind, effective.value, windows);
             Some(buckets.quota(owner, (kind, user), limit, now))
         };
+        let usage = |kind, series| {
+            let effective = matching.effective(kind)?;
+            let (user, client_id) = (effective.user, effective.client_id);
+            Some(QuotaUsageRecorder::of(
+                series,
+                user.unwrap_or_default(),
+                client_id.unwrap_or_default(),
+            ))
+        };
+        let time_usage = usage(
+            ClientQuotaKind::RequestPercentage,
+            QuotaMetricsKind::Request,
+        );
         ResolvedQuotasOfClient {
             user: user.into(),
             client_id: client_id.into(),
             windows,
             producer_bytes: quota(ClientQuotaKind::ProducerBytes),
             consumer_bytes: quota(ClientQuotaKind::ConsumerBytes),
-            request_time: quota(ClientQuotaKind::RequestPercentage).map(RequestTimeQuota::new),
+            request_time: quota(ClientQuotaKind::RequestPercentage)
+                .zip(time_usage)
+                .map(|(quota, usage)| RequestTimeQuota::new(quota, usage)),
             mutations: quota(ClientQuotaKind::ControllerMutations),
+            produce_usage: usage(ClientQuotaKind::ProducerBytes, QuotaMetricsKind::Produce),
+            fetch_usage: usage(ClientQuotaKind::ConsumerBytes, QuotaMetricsKind::Fetch),
+        }
+    }
+
+    /// Counts for the series of one kind, if the client has that quota and the kind has series.
+    pub fn count_usage(&self, kind: ClientQuotaKind, count: impl FnOnce(&QuotaUsageRecorder)) {
+        let usage = match kind {
+            ClientQuotaKind::ProducerBytes => self.produce_usage.as_ref(),
+            ClientQuotaKind::ConsumerBytes => self.fetch_usage.as_ref(),
+            ClientQuotaKind::RequestPercentage => self.request_time.as_ref().map(|it| &it.usage),
+            ClientQuotaKind::ControllerMutations => None,
+        };
+        if let Some(usage) = usage {
+            count(usage);
         }
     }
 

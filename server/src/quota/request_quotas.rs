@@ -73,6 +73,9 @@ impl QuotasOfRequest {
             && let Some(quota) = &request.client.producer_bytes
         {
             let delay = quota.record(begun.bytes as f64, now);
+            (request.client).count_usage(ClientQuotaKind::ProducerBytes, |it| {
+                it.on_used(begun.bytes as u64)
+            });
             request.throttle(ClientQuotaKind::ProducerBytes, delay, now);
         }
         // What is known only with the response has to be counted before the next request begins. Requests may
@@ -175,12 +178,13 @@ impl QuotasOfRequest {
     }
 
     /// Returns the handler's future, whose time is measured if the client has a quota for it. As in Kafka, a produce
-    /// request with acks=0 is exempt: its outcome is the only one that is successful and empty.
-    pub fn measure<T: 'static, E: 'static>(
+    /// request with acks=0 is exempt: the only one whose outcome `has_no_response`.
+    pub fn measure<T: 'static>(
         self,
         shard: &Rc<ShardQuotas>,
-        mut handler: Pin<Box<dyn Future<Output = Result<Vec<T>, E>>>>,
-    ) -> Pin<Box<dyn Future<Output = Result<Vec<T>, E>>>> {
+        mut handler: Pin<Box<dyn Future<Output = T>>>,
+        has_no_response: fn(&T) -> bool,
+    ) -> Pin<Box<dyn Future<Output = T>>> {
         let Some(request) = self.0.filter(|it| it.client.request_time.is_some()) else {
             return handler;
         };
@@ -189,7 +193,7 @@ impl QuotasOfRequest {
             let time = request.client.request_time.as_ref().expect("checked above");
             let step = || time.run(|| handler.as_mut().poll(context));
             let outcome = shard.while_measuring(&time.uncounted, step);
-            if matches!(&outcome, Poll::Ready(Ok(response)) if response.is_empty()) {
+            if matches!(&outcome, Poll::Ready(outcome) if has_no_response(outcome)) {
                 time.discard();
             }
             outcome
@@ -215,6 +219,9 @@ impl RequestQuotaAccountingState {
         let Some(quota) = self.fetch_quota() else {
             return;
         };
+        (self.client).count_usage(ClientQuotaKind::ConsumerBytes, |it| {
+            it.on_used(bytes as u64)
+        });
         let counted = self.counted_fetch_bytes.get();
         let delay = quota.record(bytes.saturating_sub(counted.unwrap_or(0)) as f64, now);
         if counted.is_none() {
@@ -241,6 +248,7 @@ impl RequestQuotaAccountingState {
         }
         let delay = delay.min(THROTTLE_TIME_MAX);
         self.throttle_time.set(self.throttle_time.get().max(delay));
+        self.client.count_usage(kind, |it| it.on_throttled(delay));
         self.connection.hold(&self.client, kind, delay, now);
     }
 }

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::bucket::QuotaBucketWithLimit;
+use crate::metrics::quota_usage::QuotaUsageRecorder;
 
 /// The time that is not counted for a quota yet. Any shard may add to it.
 #[derive(Clone, Default)]
@@ -31,15 +32,17 @@ impl RequestTimeNotYetCharged {
 /// A client's quota of request time, in seconds a second, on the shard of its connection.
 pub(super) struct RequestTimeQuota {
     pub quota: QuotaBucketWithLimit,
+    pub usage: QuotaUsageRecorder,
     pub uncounted: RequestTimeNotYetCharged,
     /// Set while a handler runs.
     running_since: Cell<Option<Instant>>,
 }
 
 impl RequestTimeQuota {
-    pub fn new(quota: QuotaBucketWithLimit) -> RequestTimeQuota {
+    pub fn new(quota: QuotaBucketWithLimit, usage: QuotaUsageRecorder) -> RequestTimeQuota {
         RequestTimeQuota {
             quota,
+            usage,
             uncounted: RequestTimeNotYetCharged::default(),
             running_since: Cell::new(None),
         }
@@ -57,7 +60,9 @@ impl RequestTimeQuota {
 
     /// Counts the time so far, and returns the time to wait.
     pub fn count(&self, now: Instant) -> Duration {
-        self.quota.record(self.take().as_secs_f64(), now)
+        let time = self.take();
+        self.usage.on_used(time.as_nanos() as u64);
+        self.quota.record(time.as_secs_f64(), now)
     }
 
     /// Discards the time so far, after a request that is exempt.

@@ -117,17 +117,17 @@ impl QuotaClient {
         let (shard, quotas) = (self.shard.clone(), request.clone());
         let handler = Box::pin(async move {
             shard.measured_time().expect("it is measured").add(time);
-            Ok::<_, ()>(vec![respond(&quotas, error.code(), now)])
+            respond(&quotas, error.code(), now)
         });
-        let mut handler = request.measure(&self.shard, handler);
+        let mut handler = request.measure(&self.shard, handler, |_| false);
         let outcome = handler
             .as_mut()
             .poll(&mut Context::from_waker(Waker::noop()));
         assert!(self.shard.measured_time().is_none());
-        let std::task::Poll::Ready(Ok(response)) = outcome else {
+        let std::task::Poll::Ready(response) = outcome else {
             panic!("the handler does not wait");
         };
-        response[0]
+        response
     }
 
     fn held_until(&self, now: Instant) -> Option<Instant> {

@@ -18,6 +18,7 @@ use std::task::{Context, Poll, ready};
 use ring::event::{OneshotReceiver, OneshotSender, oneshot};
 use ring::mailbox::MailboxSender;
 
+use crate::metrics::scalars::ShardCounterKind;
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
@@ -134,6 +135,7 @@ impl ShardOutbox {
             waiting.push_back(message);
         }
         drop(waiting);
+        ShardCounterKind::MessagesDelayedByMailbox.add(1);
         if !self.retrying.replace(true) {
             ring::spawn(self.clone().retry());
         }

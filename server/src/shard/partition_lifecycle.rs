@@ -72,7 +72,12 @@ impl Shard {
         partition.set_live_brokers(&self.live_brokers.borrow());
         self.let_lead_alone(&partition);
         let mut partitions = self.partitions.borrow_mut();
-        partitions.insert(partition.key, partition.clone());
+        if partitions
+            .insert(partition.key, partition.clone())
+            .is_none()
+        {
+            partition.counters.on_replica_opened(&partition.topic);
+        }
         drop(partitions);
         self.notify(
             &partition,
@@ -120,6 +125,7 @@ impl Shard {
         key: &TopicIdAndPartitionIndex,
     ) -> Option<(Log, Offset)> {
         let partition = self.partitions.borrow_mut().remove(key)?;
+        partition.counters.on_replica_closed();
         self.notify(
             &partition,
             partition.role_kind().changes_to(ReplicaRoleKind::None),

@@ -8,6 +8,7 @@ use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
 
 use crate::logging::repeated;
+use crate::metrics::topics::{ProducedRecordSetSize, TopicCounterKind, count_without_topic};
 use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdAndPartitionIndex};
@@ -53,7 +54,10 @@ impl AppendShardRequest {
     ) {
         for (slot, requested) in self.partitions.into_iter().enumerate() {
             match requested.partition(shard, self.acks, self.stall_max) {
-                Err(error) => gather.put(slot, AppendOutcome::rejected(error)),
+                Err(error) => {
+                    requested.count_rejection(shard, error);
+                    gather.put(slot, AppendOutcome::rejected(error));
+                }
                 Ok(partition) => {
                     let wait = DelayedProduce {
                         acks: self.acks,
@@ -102,6 +106,17 @@ impl PartitionToAppend {
             log.is_ok_and(|log| log.knows_producer(producer))
         })?;
         Ok(partition)
+    }
+
+    fn count_rejection(&self, shard: &Shard, error: ErrorCode) {
+        let Some(partition) = shard.partition(&self.key) else {
+            return count_without_topic(TopicCounterKind::TotalProduceRequests, 1);
+        };
+        let size = ProducedRecordSetSize::of(&self.batches);
+        partition
+            .counters
+            .add(TopicCounterKind::TotalProduceRequests, 1);
+        partition.counters.on_append_failed(size, error);
     }
 
     fn of_topic<'a>(&'a self, topic: &'a str) -> ProduceRequestPartitionBatch<'a> {

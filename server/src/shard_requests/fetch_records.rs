@@ -19,6 +19,7 @@ use replication::{
 };
 
 use crate::config::topic_log::DownConversionSettings;
+use crate::metrics::topics::{TopicCounterKind, count_without_topic};
 use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
 use crate::partition::follower_next_step::end_of;
 use crate::partition::{Partition, TopicIdAndPartitionIndex, kafka_error};
@@ -121,7 +122,12 @@ impl ShardRequest for FetchShardRequest {
         // The watcher is registered before the read, so that bytes which arrive during a read from disk are
         // counted.
         let watch = self.watch.map(|watch| self.begin_watch(shard, watch));
-        ShardFetchReader::new(self, watch).run(shard, |_, reads| done.put(reads));
+        let counts_reads = self.attempt == FirstOrRepeatedFetchRead::First;
+        let reader = ShardFetchReader {
+            counts_reads,
+            ..ShardFetchReader::new(self, watch)
+        };
+        reader.run(shard, |_, reads| done.put(reads));
     }
 }
 
@@ -190,6 +196,8 @@ pub(super) struct ShardFetchReader {
     request: FetchShardRequest,
     watch: Option<Rc<DelayedFetchWakeCondition>>,
     reads: Vec<LogReadResult>,
+    /// A fetch counts once however often it reads, and a follower's session counts its own.
+    counts_reads: bool,
 }
 
 impl ShardFetchReader {
@@ -202,6 +210,7 @@ impl ShardFetchReader {
             watch,
             reads: Vec::with_capacity(request.partitions.len()),
             request,
+            counts_reads: false,
         }
     }
 
@@ -226,13 +235,29 @@ impl ShardFetchReader {
     /// Reads partitions until one needs file access, and returns that one.
     fn read_warm(&mut self, shard: &Shard) -> Option<PartitionReadPlan> {
         while let Some(requested) = self.request.partitions.get(self.reads.len()) {
-            match self.request.fetch_partition(shard, requested) {
+            match self.plan(shard, requested) {
                 Err(error) => self.push(LogReadResult::failed(error)),
                 Ok(planned) if planned.is_warm() => self.push(planned.result),
                 Ok(cold) => return Some(cold),
             }
         }
         None
+    }
+
+    fn plan(
+        &self,
+        shard: &Shard,
+        requested: &PartitionToFetch,
+    ) -> Result<PartitionReadPlan, ErrorCode> {
+        let (kind, reads) = (
+            TopicCounterKind::TotalFetchRequests,
+            self.counts_reads.into(),
+        );
+        let partition = shard.hosted(&requested.key);
+        let partition = partition.inspect_err(|_| count_without_topic(kind, reads))?;
+        partition.counters.add(kind, reads);
+        let planned = self.request.fetch_partition(shard, &partition, requested);
+        planned.inspect_err(|error| partition.counters.on_read_failed(*error))
     }
 
     /// Reads a partition that needs file access, and all after it.
@@ -267,13 +292,13 @@ impl FetchShardRequest {
     fn fetch_partition(
         &self,
         shard: &Shard,
+        partition: &Partition,
         requested: &PartitionToFetch,
     ) -> Result<PartitionReadPlan, ErrorCode> {
-        let partition = shard.hosted(&requested.key)?;
-        self.check_role(&partition, requested)?;
+        self.check_role(partition, requested)?;
         check_format(partition.conversion(), self.supports)?;
-        let mut result = bounds(&partition, self.isolation)?;
-        result.nearer_replica = self.nearer_replica(&partition, requested);
+        let mut result = bounds(partition, self.isolation)?;
+        result.nearer_replica = self.nearer_replica(partition, requested);
         if result.nearer_replica.is_some() {
             return Ok(PartitionReadPlan::warm(result));
         }
@@ -288,13 +313,13 @@ impl FetchShardRequest {
             (None, _) => partition.on_sent(planned.result.upper_bound),
             (Some(follower), FirstOrRepeatedFetchRead::First) => {
                 let log_start = planned.result.log_start_offset;
-                commit_replicated(shard, &partition, follower, requested, log_start);
+                commit_replicated(shard, partition, follower, requested, log_start);
                 // The high watermark may have moved just now.
-                planned.result = bounds(&partition, self.isolation)?;
+                planned.result = bounds(partition, self.isolation)?;
             }
             (Some(_), FirstOrRepeatedFetchRead::Repeated) => {}
         }
-        if is_held_back(shard, &partition, self.follower) {
+        if is_held_back(shard, partition, self.follower) {
             return Ok(PartitionReadPlan::warm(planned.result));
         }
         planned.result.is_throttled = self.follower.is_some() && partition.is_throttled();
@@ -390,6 +415,7 @@ fn bounds(partition: &Partition, isolation: FetchIsolation) -> Result<LogReadRes
     let log_start_offset = partition.log()?.log_start_offset();
     Ok(LogReadResult {
         error: ErrorCode::None,
+        topic_id: partition.key.topic_id,
         high_watermark,
         last_stable_offset,
         log_start_offset,

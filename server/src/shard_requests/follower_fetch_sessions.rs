@@ -10,6 +10,7 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
+use crate::metrics::topics::{FollowerSessionFetchCounter, FollowerSessionPartitionGuard};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::fetch_session_changes::{
     FetchSessionChangedPartitions, FetchSessionPartitionDirtyFlag,
@@ -86,6 +87,7 @@ struct ShardFollowerFetchSession {
     marks: Rc<FetchSessionChangedPartitions>,
     partitions: TrustedKeyMap<TopicIdAndPartitionIndex, FollowerFetchSessionPartition>,
     next_place: u64,
+    fetches: FollowerSessionFetchCounter,
 }
 
 struct FollowerFetchSessionPartition {
@@ -94,6 +96,8 @@ struct FollowerFetchSessionPartition {
     /// The high watermark and the log start offset in the last response; `None` if the partition must be in
     /// the next one.
     sent: Option<(Offset, Offset)>,
+    /// `None` if the shard did not have the partition when the follower last named it.
+    counted: Option<FollowerSessionPartitionGuard>,
 }
 
 impl ShardRequest for FollowerFetchShardRequest {
@@ -177,6 +181,7 @@ impl ShardFollowerFetchSession {
             marks: FetchSessionChangedPartitions::new(follower.broker),
             partitions: TrustedKeyMap::default(),
             next_place: 0,
+            fetches: FollowerSessionFetchCounter::default(),
         }
     }
 
@@ -193,10 +198,15 @@ impl ShardFollowerFetchSession {
         for requested in &request.named {
             let place = self.next_place;
             self.next_place += 1;
+            let count = || {
+                let partition = shard.partition(&requested.key)?;
+                Some(self.fetches.add_partition(&partition.counters))
+            };
             match self.partitions.get_mut(&requested.key) {
                 Some(known) => {
                     known.requested = requested.clone();
                     known.mark.set_at(place);
+                    known.counted = known.counted.take().or_else(count);
                 }
                 None => {
                     let new = FollowerFetchSessionPartition {
@@ -208,6 +218,7 @@ impl ShardFollowerFetchSession {
                             now,
                         ),
                         sent: None,
+                        counted: count(),
                     };
                     self.partitions.insert(requested.key, new);
                 }
@@ -221,6 +232,7 @@ impl ShardFollowerFetchSession {
                 }
             }
         }
+        self.fetches.on_fetch(self.partitions.len());
     }
 
     /// The partitions to read.

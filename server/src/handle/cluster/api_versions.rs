@@ -32,10 +32,7 @@ pub fn response(
     body: &ApiVersionsRequest<'_>,
     version: i16,
 ) -> ApiVersionsResponse<'static> {
-    if version >= SOFTWARE_SINCE
-        && !(is_software_text(&body.client_software_name)
-            && is_software_text(&body.client_software_version))
-    {
+    if version >= SOFTWARE_SINCE && !names_valid_software(body) {
         let error_code = ErrorCode::InvalidRequest.code();
         return ApiVersionsResponse {
             error_code,
@@ -100,6 +97,11 @@ fn versions(spec: &ApiSpec) -> ApiVersion {
         min_version: spec.version_min,
         max_version: spec.version_max,
     }
+}
+
+/// Whether the request has a valid name and version of the client's software.
+pub fn names_valid_software(body: &ApiVersionsRequest<'_>) -> bool {
+    is_software_text(&body.client_software_name) && is_software_text(&body.client_software_version)
 }
 
 /// Whether the text has only letters, digits, dashes and dots, and begins and ends with a letter or

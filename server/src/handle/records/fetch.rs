@@ -29,6 +29,8 @@ use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, FetchTopicIdentifierKind,
     RequestedFetchPartition,
 };
+use crate::metrics::requests::RequestMetricsKind;
+use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{Shard, ShardId};
@@ -92,6 +94,9 @@ pub async fn handle(
         naming,
         is_follower: has_sessions && follower_of(&request, &body).is_some(),
     };
+    if follower_of(&request, &body).is_some() {
+        request.metrics.count_as(RequestMetricsKind::FetchFollower);
+    }
     let authorizer = match follower_of(&request, &body) {
         None => authorizer,
         Some(_) if authorizer.allows(AclOperation::ClusterAction, AclResource::Cluster) => {
@@ -124,7 +129,7 @@ pub async fn handle(
     };
     session::find_new_topics(&shard.image(), &mut partitions);
     let limits = limits_of(&shard, &request, &body);
-    let mut reads = read_until_enough(&shard, &authorizer, &limits, &partitions).await;
+    let mut reads = read_until_enough(&shard, &request, &authorizer, &limits, &partitions).await;
     if let Some(empty) = consumer_quota::throttled_response(&request, session_use, &reads) {
         return empty;
     }
@@ -227,6 +232,7 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
 /// time, and reads again. Returns a result for each partition.
 async fn read_until_enough(
     shard: &Rc<Shard>,
+    request: &ApiRequest,
     authorizer: &RequestAuthorizer,
     limits: &FetchParams,
     partitions: &[RequestedFetchPartition],
@@ -263,7 +269,8 @@ async fn read_until_enough(
         let left = limits
             .deadline
             .saturating_duration_since(ring::timer::now());
-        let woken = ring::timer::timeout(left, waiting.woken.wait()).await;
+        let woken = ring::timer::timeout(left, waiting.woken.wait());
+        let woken = request.metrics.wait_for_records(woken).await;
         let may_wait_again = woken.is_ok() && waits.may_wait();
         missing = may_wait_again.then_some(limits.min_bytes as u64);
     }
@@ -420,9 +427,16 @@ async fn convert_for_old_client(
             && let Some(slice) = read.slice.take()
         {
             let from = part.fetch_offset;
+            let counters = TopicCounters::of(read.topic_id);
             match convert(slice, DownConversionTarget { magic, from }).await {
-                Ok(set) => read.converted = Some(set),
-                Err(error) => *read = LogReadResult::failed(error),
+                Ok((set, records)) => {
+                    counters.add(TopicCounterKind::FetchMessageConversions, records);
+                    read.converted = Some(set);
+                }
+                Err(error) => {
+                    counters.on_read_failed(error);
+                    *read = LogReadResult::failed(error);
+                }
             }
         }
         if read.error == ErrorCode::KafkaStorageError {

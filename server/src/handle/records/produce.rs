@@ -20,7 +20,7 @@ use controller::topic_name;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::append::{AppendOrigin, RecordError};
 use protocol::batch::{BatchError, BatchHeader, Compression};
-use protocol::error::ErrorCode;
+use protocol::error::{ErrorCode, ErrorCodeCounts};
 use protocol::ids::PartitionIndex;
 use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 use protocol::messages::produce::{
@@ -38,9 +38,10 @@ use crate::handle::partition_walker::{
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
+use crate::metrics::requests::count_error_codes;
 use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
 use crate::partition::{Acks, AppendOutcome, TopicIdAndPartitionIndex};
-use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use crate::request::{ApiRequest, ConnectionCloseReason, EncodedResponse, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -73,22 +74,22 @@ pub async fn handle(
         response.end_responses(&mut encoder, version);
         return request.finish_response(encoder);
     }
-    let mut failed = None;
+    let mut codes = ErrorCodeCounts::default();
     append(&shard, (&request, &authorizer), &body, acks, |step| {
-        if let RequestTopicOrPartitionItem::Partition((_, outcome)) = step
-            && outcome.error != ErrorCode::None
-        {
-            failed.get_or_insert(outcome.error);
+        if let RequestTopicOrPartitionItem::Partition((_, outcome)) = step {
+            codes.add(outcome.error.code());
         }
     })
     .await;
-    match failed {
-        None => Ok(Vec::new()),
-        Some(error) => Err(ConnectionCloseReason(format!(
-            "a produce request with acks=0 failed with {}",
-            error.name()
-        ))),
-    }
+    let Some((error, _)) = codes.iter().find(|(code, _)| !code.is_none()) else {
+        return Ok(EncodedResponse::new(Vec::new()));
+    };
+    // As in Kafka, the codes count although no response has them.
+    count_error_codes(request.api, &codes);
+    Err(ConnectionCloseReason(format!(
+        "a produce request with acks=0 failed with {}",
+        error.name()
+    )))
 }
 
 fn acks_of(acks: i16) -> Option<Acks> {
@@ -173,12 +174,14 @@ async fn append<'a>(
     let log_and_write = |step: ProduceResponseStep<'a>| {
         match &step {
             RequestTopicOrPartitionItem::Topic(topic) => current_topic = topic.name.clone(),
-            RequestTopicOrPartitionItem::Partition((part, outcome))
-                if outcome.error != ErrorCode::None =>
-            {
-                log_rejection(request, (&current_topic, part.index), outcome);
+            RequestTopicOrPartitionItem::Partition((part, outcome)) => {
+                let waited = Duration::from_micros(outcome.remote_time_us.into());
+                request.metrics.on_partition_waited(waited);
+                if outcome.error != ErrorCode::None {
+                    log_rejection(request, (&current_topic, part.index), outcome);
+                }
             }
-            RequestTopicOrPartitionItem::Partition(_) | RequestTopicOrPartitionItem::End => {}
+            RequestTopicOrPartitionItem::End => {}
         }
         write(step);
     };

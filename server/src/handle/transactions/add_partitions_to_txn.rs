@@ -22,6 +22,7 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{partition_key, txn_producer};
+use crate::metrics::requests::RequestMetricsKind;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -60,6 +61,10 @@ pub async fn handle(
             topics: body.v3_and_below_topics,
         }],
     };
+    if transactions.iter().all(|it| it.verify_only) {
+        let kind = RequestMetricsKind::AddPartitionsToTxnVerification;
+        request.metrics.count_as(kind);
+    }
     let mut results = Vec::with_capacity(transactions.len());
     for transaction in transactions {
         let topic_results = serve(&shard, &authorizer, &transaction, request.version()).await;

@@ -2,7 +2,7 @@
 
 use engine::{AbortedTransaction, LogSlice};
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, Offset};
+use protocol::ids::{BrokerId, Offset, Uuid};
 use replication::LeaderEpochAndEndOffset;
 
 /// The result of reading a partition.
@@ -10,6 +10,8 @@ use replication::LeaderEpochAndEndOffset;
 pub struct LogReadResult {
     /// NONE, or the reason why nothing is returned.
     pub error: ErrorCode,
+    /// The partition's topic, for which its records are counted; zero with an error.
+    pub topic_id: Uuid,
     /// Offset bounds; -1 with an error.
     pub high_watermark: Offset,
     /// See [`crate::partition::Partition::last_stable_offset`].
@@ -39,6 +41,7 @@ impl LogReadResult {
     pub fn failed(error: ErrorCode) -> LogReadResult {
         LogReadResult {
             error,
+            topic_id: Uuid::ZERO,
             high_watermark: Offset(-1),
             last_stable_offset: Offset(-1),
             log_start_offset: Offset(-1),

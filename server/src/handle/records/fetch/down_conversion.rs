@@ -36,14 +36,19 @@ struct DownConvertedChunk {
     bytes_read: usize,
     /// The size of the first batch after conversion.
     first_bytes: usize,
+    /// The number of records that were converted.
+    records: u64,
     /// The error that ended the conversion.
     stopped_by: Option<ErrorCode>,
 }
 
 /// Converts a slice of the log to an old format. The result is no longer than the slice or its
-/// first batch.
-pub async fn convert(slice: LogSlice, target: DownConversionTarget) -> Result<Vec<u8>, ErrorCode> {
-    let mut set = Vec::new();
+/// first batch. It is returned with the number of converted records.
+pub async fn convert(
+    slice: LogSlice,
+    target: DownConversionTarget,
+) -> Result<(Vec<u8>, u64), ErrorCode> {
+    let (mut set, mut records) = (Vec::new(), 0);
     let mut at = 0;
     let mut bytes_max = slice.len as usize;
     while at < slice.len && set.len() < bytes_max {
@@ -55,6 +60,7 @@ pub async fn convert(slice: LogSlice, target: DownConversionTarget) -> Result<Ve
             bytes_max = bytes_max.max(converted.first_bytes);
         }
         set.append(&mut converted.set);
+        records += converted.records;
         at += converted.bytes_read as u32;
         match converted.stopped_by {
             Some(error) if set.is_empty() => return Err(error),
@@ -67,7 +73,7 @@ pub async fn convert(slice: LogSlice, target: DownConversionTarget) -> Result<Ve
     if set.is_empty() && at > 0 {
         set = too_large_message();
     }
-    Ok(set)
+    Ok((set, records))
 }
 
 /// Converts the complete batches in the next `bytes_max` bytes.
@@ -90,7 +96,7 @@ async fn next(
 fn convert_chunk(bytes: &Bytes, target: DownConversionTarget) -> DownConvertedChunk {
     let mut converted = DownConvertedChunk::default();
     while converted.bytes_read < bytes.len() {
-        let (set, bytes_read) = match convert_one(&bytes[converted.bytes_read..], target) {
+        let one = match convert_one(&bytes[converted.bytes_read..], target) {
             Ok(Some(one)) => one,
             Ok(None) => break,
             Err(error) => {
@@ -99,19 +105,28 @@ fn convert_chunk(bytes: &Bytes, target: DownConversionTarget) -> DownConvertedCh
             }
         };
         if converted.set.is_empty() {
-            converted.first_bytes = set.len();
+            converted.first_bytes = one.set.len();
         }
-        converted.set.extend_from_slice(&set);
-        converted.bytes_read += bytes_read;
+        converted.set.extend_from_slice(&one.set);
+        converted.bytes_read += one.bytes_read;
+        converted.records += one.records;
     }
     converted
 }
 
-/// Converts the first batch. Returns it with its size in the log, or `None` if it is incomplete.
+struct DownConvertedBatch {
+    set: Vec<u8>,
+    /// Its size in the log.
+    bytes_read: usize,
+    /// 0 if the client supports it as it is.
+    records: u64,
+}
+
+/// Converts the first batch. Returns `None` if it is incomplete.
 fn convert_one(
     bytes: &[u8],
     target: DownConversionTarget,
-) -> Result<Option<(Vec<u8>, usize)>, ErrorCode> {
+) -> Result<Option<DownConvertedBatch>, ErrorCode> {
     match BatchHeader::parse(bytes) {
         Err(BatchError::Truncated { .. }) => return Ok(None),
         Err(BatchError::OtherMagic(0 | 1)) => return convert_old(bytes, target.magic),
@@ -124,28 +139,46 @@ fn convert_one(
         Err(_) => return Err(ErrorCode::CorruptMessage),
     };
     match down_convert(&batch, target.magic, target.from, DECOMPRESSED_BYTES_MAX) {
-        Ok(set) => Ok(Some((set, batch.bytes.len()))),
+        Ok(set) => Ok(Some(DownConvertedBatch {
+            // Transaction markers are left out.
+            records: match set.is_empty() {
+                true => 0,
+                false => batch.header.records_count.max(0) as u64,
+            },
+            set,
+            bytes_read: batch.bytes.len(),
+        })),
         Err(DownConversionError::Zstandard) => Err(ErrorCode::UnsupportedCompressionType),
         Err(DownConversionError::Batch(_)) => Err(ErrorCode::CorruptMessage),
     }
 }
 
 /// Converts a message of an old format, which an adopted log may contain.
-fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<(Vec<u8>, usize)>, ErrorCode> {
+fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<DownConvertedBatch>, ErrorCode> {
     let mut entries = LegacyRecordSetEntryIter::new(bytes);
     let Some(Ok(entry)) = entries.next() else {
         return Ok(None);
     };
     let message = &bytes[..entries.position()];
     if entry.magic == 0 || magic == LegacyMagic::V1 {
-        return Ok(Some((message.to_vec(), message.len())));
+        return Ok(Some(DownConvertedBatch {
+            set: message.to_vec(),
+            bytes_read: message.len(),
+            records: 0,
+        }));
     }
     let compression = entry.compression().map_err(|_| ErrorCode::CorruptMessage)?;
     let mut builder = LegacyRecordSetBuilder::new(magic, compression, None);
+    let mut records = 0;
     read(message, DECOMPRESSED_BYTES_MAX, &mut |record| {
+        records += 1;
         let timestamp = record.timestamp.unwrap_or_default();
         builder.append(record.offset, timestamp, record.key, record.value);
     })
     .map_err(|_| ErrorCode::CorruptMessage)?;
-    Ok(Some((builder.finish(), message.len())))
+    Ok(Some(DownConvertedBatch {
+        set: builder.finish(),
+        bytes_read: message.len(),
+        records,
+    }))
 }

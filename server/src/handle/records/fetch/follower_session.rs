@@ -21,6 +21,7 @@ use super::session::{
     next_epoch,
 };
 use super::{FetchParams, limit, read_part, reject};
+use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::integer_hash_map::TrustedKeyMap;
@@ -52,6 +53,7 @@ struct FollowerFetchSession {
     linger: AdaptiveFollowerFetchLinger,
     /// The number of partitions on each shard.
     partitions: Vec<usize>,
+    _counted: ShardGaugeGuard,
 }
 
 /// The session of a fetch under way.
@@ -88,6 +90,7 @@ impl FollowerFetchSessionCache {
             last_used: now,
             linger: AdaptiveFollowerFetchLinger::default(),
             partitions: vec![0; shards],
+            _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
         };
         let fetch = FollowerFetchContext::of(id, &session);
         self.by_id.insert(id, session);
@@ -200,7 +203,14 @@ pub(super) async fn fetch(
         reads: std::mem::take(&mut changes.rejected),
         places: TrustedKeyMap::default(),
     };
-    read_until_enough(shard, &limits, &mut session, changes, &mut changed).await;
+    read_until_enough(
+        shard,
+        (request, &limits),
+        &mut session,
+        changes,
+        &mut changed,
+    )
+    .await;
     let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
     let is_current = sessions.borrow_mut().end_fetch(&session);
     let has_room = sessions.borrow().partitions() <= CACHED_PARTITIONS_MAX;
@@ -221,7 +231,7 @@ pub(super) async fn fetch(
 /// reads again.
 async fn read_until_enough(
     shard: &Rc<Shard>,
-    limits: &FetchParams,
+    (request, limits): (&ApiRequest, &FetchParams),
     session: &mut FollowerFetchContext,
     mut changes: FollowerFetchSessionChanges,
     changed: &mut FollowerFetchResponsePartitions,
@@ -276,7 +286,8 @@ async fn read_until_enough(
         }
         let until = gather.map_or(limits.deadline, |gather| gather.until.min(limits.deadline));
         let left = until.saturating_duration_since(ring::timer::now());
-        let woken = ring::timer::timeout(left, waiting.woken.wait()).await;
+        let woken = ring::timer::timeout(left, waiting.woken.wait());
+        let woken = request.metrics.wait_for_records(woken).await;
         may_wait = (woken.is_ok() || until < limits.deadline) && waits.may_wait();
         attempt = FirstOrRepeatedFetchRead::Repeated;
     }

@@ -16,7 +16,7 @@ use protocol::wire::WireEncoder;
 
 use super::authorization::denial_of;
 use super::consumer_quota::throttled_response;
-use super::response::{partition_data, piece_of, session_error};
+use super::response::{count_records, partition_data, piece_of, session_error};
 use super::{
     LogReadResult, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough,
     reject,
@@ -131,7 +131,7 @@ pub(super) async fn fetch(
     let version = request.version();
     let known = known_partitions(shard, body, claim.naming).await;
     let limits = limits_of(shard, request, body);
-    let mut reads = read_until_enough(shard, authorizer, &limits, &known.partitions).await;
+    let mut reads = read_until_enough(shard, request, authorizer, &limits, &known.partitions).await;
     if let Some(empty) = throttled_response(request, FetchSessionContext::Sessionless, &reads) {
         return empty;
     }
@@ -157,7 +157,10 @@ pub(super) async fn fetch(
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 let index = part.target.partition;
                 let data = match known.place_of(&part.target) {
-                    Some(place) => partition_data(index, &mut reads[place], &mut slices),
+                    Some(place) => {
+                        count_records(request, &reads[place]);
+                        partition_data(index, &mut reads[place], &mut slices)
+                    }
                     None => {
                         let error = denial.or_else(|| reject(shard, &part));
                         let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);

@@ -13,6 +13,8 @@ use protocol::wire::Records;
 use ring::net::BytesOrFileSliceToSend;
 
 use crate::handle::records::fetch::session::FetchTopicIdentifierKind;
+use crate::metrics::scalars::ShardCounterKind;
+use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard_requests::fetch_records::LogReadResult;
 
@@ -44,6 +46,7 @@ pub(super) fn respond<'a>(
             });
             topics.len() - 1
         });
+        count_records(request, read);
         let data = partition_data(partition, read, &mut slices);
         topics[place].partitions.push(data);
     }
@@ -63,6 +66,16 @@ pub(super) fn session_error(request: &ApiRequest, error: ErrorCode) -> RequestOu
         ..Default::default()
     };
     request.respond(&response, FetchResponse::encode)
+}
+
+/// Counts the records of a partition that are put into the response.
+pub(super) fn count_records(request: &ApiRequest, read: &LogReadResult) {
+    let bytes = read.converted.as_ref().map_or(read.bytes(), Vec::len) as u64;
+    if request.metrics.is_of_follower() {
+        ShardCounterKind::ReplicationBytesOut.add(bytes);
+    } else if bytes > 0 {
+        TopicCounters::of(read.topic_id).add(TopicCounterKind::BytesOut, bytes);
+    }
 }
 
 pub(super) fn partition_data(

@@ -16,6 +16,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use security::principal::KafkaPrincipal;
 
+use crate::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::LogReadResult;
@@ -192,6 +193,7 @@ struct FetchSession {
     partitions: BTreeMap<u64, FetchSessionCachedPartition>,
     places: HashMap<FetchPartitionKey, u64>,
     next_place: u64,
+    _counted: ShardGaugeGuard,
 }
 
 /// The sessions of one shard.
@@ -338,6 +340,7 @@ impl FetchSessionCache {
                     partitions: BTreeMap::new(),
                     places: HashMap::new(),
                     next_place: 0,
+                    _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
                 };
                 let id = has_room.then(|| self.add(session, partitions, reads));
                 Ok((id.unwrap_or(0), vec![true; reads.len()]))
@@ -395,6 +398,7 @@ impl FetchSessionCache {
             smallest.filter(|(_, session)| is_follower || session.partitions.len() < partitions)
         };
         let evicted = stale.or_else(smaller).map(|(id, _)| *id);
+        ShardCounterKind::FetchSessionEvictions.add(evicted.is_some().into());
         evicted.is_some_and(|id| self.forget(id))
     }
 }

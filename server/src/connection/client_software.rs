@@ -1,0 +1,43 @@
+//! Finds the software that a client names in ApiVersions (KIP-511), by which its connection is counted. Clients send
+//! that request before their login too, when no handler runs.
+
+use protocol::api::ApiKey;
+use protocol::messages::api_versions::ApiVersionsRequest;
+use protocol::messages::header::RequestHeader;
+use protocol::wire::WireDecoder;
+
+use crate::connection::ClientConnection;
+use crate::handle;
+
+/// No client needs more to name itself. Larger requests are left to their handler, which limits their cost.
+const FRAME_BYTES_MAX: usize = 4096;
+
+impl ClientConnection {
+    /// Takes each frame of the connection.
+    #[inline]
+    pub(super) fn note_client_software(&self, frame: &[u8]) {
+        if frame.starts_with(&ApiKey::ApiVersions.code().to_be_bytes())
+            && frame.len() <= FRAME_BYTES_MAX
+            && let Some(request) = api_versions_request(frame)
+            && handle::names_valid_software(&request)
+            && let Some(counted) = self.counted.borrow_mut().as_mut()
+        {
+            counted.set_software(
+                &request.client_software_name,
+                &request.client_software_version,
+            );
+        }
+    }
+}
+
+fn api_versions_request(frame: &[u8]) -> Option<ApiVersionsRequest<'_>> {
+    let &[_, _, version_high, version_low] = frame.first_chunk()?;
+    let version = i16::from_be_bytes([version_high, version_low]);
+    let spec = ApiKey::ApiVersions.spec();
+    if !spec.has_version(version) {
+        return None;
+    }
+    let mut decoder = WireDecoder::new(frame);
+    RequestHeader::decode(&mut decoder, spec.request_header_version(version)).ok()?;
+    ApiVersionsRequest::decode(&mut decoder, version).ok()
+}

@@ -1,0 +1,72 @@
+//! Copies the counters of a shard, for a scrape on another thread.
+
+use metrics::DurationHistogramSnapshot;
+use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
+use ring::RuntimeBusyTime;
+
+use super::connections::{ClientSoftwareSnapshot, ListenerCountersSnapshot};
+use super::quota_usage::{QuotaMetricsKey, QuotaUsageSnapshot};
+use super::requests::{RequestKindSnapshot, RequestMetricsKind};
+use super::scalars::{self, COUNTER_KINDS, GAUGE_KINDS};
+use super::topics::{TopicCounterValues, TopicCountersSnapshot};
+use super::windows::WindowedHistogramSnapshot;
+use super::with_counters;
+
+/// The number of topics that are copied before other tasks run.
+const TOPICS_PER_STEP: usize = 256;
+
+/// The counters of one shard at one time.
+#[derive(Clone, Debug)]
+pub struct ShardCountersSnapshot {
+    pub(super) counts: [u64; COUNTER_KINDS],
+    pub(super) gauges: [u64; GAUGE_KINDS],
+    pub(super) requests: Vec<(RequestMetricsKind, RequestKindSnapshot)>,
+    pub(super) errors: Vec<(ApiKey, ErrorCode, u64)>,
+    pub(super) topics: Vec<TopicCountersSnapshot>,
+    /// Includes deleted topics, and partitions that the node does not have.
+    pub(super) all_topics: TopicCounterValues,
+    /// By the listener's number.
+    pub(super) listeners: Vec<ListenerCountersSnapshot>,
+    pub(super) client_software: Vec<ClientSoftwareSnapshot>,
+    pub(super) quota_usage: Vec<(QuotaMetricsKey, QuotaUsageSnapshot)>,
+    pub(super) flushes: WindowedHistogramSnapshot,
+    pub(super) turns: DurationHistogramSnapshot,
+    pub(super) busy_since_start: RuntimeBusyTime,
+    pub(super) busy_recently: RuntimeBusyTime,
+    pub(super) request_memory_bytes: usize,
+    pub(super) request_memory_bytes_max: usize,
+}
+
+impl ShardCountersSnapshot {
+    /// Copies the counters of the shard that calls it.
+    pub(crate) async fn take() -> ShardCountersSnapshot {
+        let mut topics = Vec::new();
+        while with_counters(|it| it.topics.copy_next(&mut topics, TOPICS_PER_STEP))
+            == TOPICS_PER_STEP
+        {
+            ring::yield_now().await;
+        }
+        let (now, busy, pool) = (ring::timer::now(), ring::busy_time(), ring::buffer::pool());
+        with_counters(|counters| ShardCountersSnapshot {
+            counts: scalars::counts(),
+            gauges: scalars::gauges(),
+            requests: counters.requests.snapshot(),
+            errors: counters.requests.error_counts(),
+            topics,
+            all_topics: counters.topics.broker_values(),
+            listeners: counters.connections.listener_snapshots(now),
+            client_software: counters.connections.software_snapshots(now),
+            quota_usage: counters.quota_usage.snapshot(now),
+            flushes: counters.flushes.snapshot(),
+            turns: counters.turns.snapshot(),
+            busy_since_start: busy,
+            busy_recently: counters.busy.with_first(|first| RuntimeBusyTime {
+                busy: busy.busy.saturating_sub(first.busy),
+                elapsed: busy.elapsed.saturating_sub(first.elapsed),
+            }),
+            request_memory_bytes: pool.in_use_bytes(),
+            request_memory_bytes_max: pool.limit_bytes(),
+        })
+    }
+}
