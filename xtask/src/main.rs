@@ -8,15 +8,19 @@ mod chaos;
 mod check;
 mod clients;
 mod cluster;
+mod console;
 mod data;
 mod fuzz;
 mod gen_messages;
+mod package;
 mod peers;
 mod step;
+mod system_packages;
 
 use std::process::ExitCode;
 
 use check::StandardOrFullTestSuite;
+use console::ConsoleLintMode;
 use gen_messages::CodegenMode;
 use step::XtaskError;
 
@@ -34,6 +38,11 @@ usage: cargo xtask <chore>
                  a ZooKeeper and brokers on this machine, from localhost:9092 on (needs Java and Maven)
   chaos [--seed S] [--minutes M]
                  check what clients of three brokers observe during random faults; --help for more
+  package [--output DIRECTORY]
+                 a static binary, a Debian package and the context for a container image; --help for more
+  console [--write]
+                 format, lints and types of the console's scripts (needs Node.js and npm); --write
+                 formats them, and renews the vendored files
   peers          bring Apache Kafka's jars into target/peers (needs Java and Maven)
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
@@ -62,6 +71,9 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),
         ["chaos", arguments @ ..] => chaos::run(arguments),
+        ["package", arguments @ ..] => package::run(arguments),
+        ["console"] => console::run(ConsoleLintMode::Check),
+        ["console", "--write"] => console::run(ConsoleLintMode::Write),
         ["peers"] => peers::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),

@@ -1,0 +1,86 @@
+//! Builds the command with a static glibc, whose allocator and `memcpy` are those of the benchmarks.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::output_of;
+use crate::step::{XtaskError, cargo_command, timed};
+
+/// Older versions resolve names only by modules that they load at run time.
+const GLIBC_MIN: (u32, u32) = (2, 34);
+
+/// Returns the path of the binary, which has its symbols.
+pub fn build(profile: &str) -> Result<PathBuf, XtaskError> {
+    check_glibc()?;
+    let profile = format!("--profile={profile}");
+    let selection = [
+        "rustc",
+        "--locked",
+        "--package=chiplog",
+        "--bin=chiplog",
+        &profile,
+    ];
+    // Only the last crate gets the option: build scripts and macros cannot be static.
+    let linking = ["--", "-Ctarget-feature=+crt-static"];
+    let line = format!("cargo {} {}", selection.join(" "), linking.join(" "));
+    timed("static binary", &line, || {
+        let mut command = cargo_command();
+        command
+            .args(selection)
+            .arg("--message-format=json-render-diagnostics");
+        let messages = output_of(command.args(linking))?;
+        let executable = |line: &str| {
+            let message: Value = serde_json::from_str(line).ok()?;
+            Some(PathBuf::from(message["executable"].as_str()?))
+        };
+        let found = messages.lines().rev().find_map(executable);
+        found.ok_or_else(|| XtaskError::new("cargo has named no executable"))
+    })
+}
+
+/// Writes a copy of `from` without symbols.
+pub fn strip(from: &Path, to: &Path) -> Result<(), XtaskError> {
+    output_of(Command::new("strip").arg("-o").args([to, from])).map(drop)
+}
+
+/// Whether the binary starts without a dynamic loader.
+pub fn is_static(binary: &Path) -> Result<bool, XtaskError> {
+    let headers = output_of(Command::new("readelf").arg("--program-headers").arg(binary))?;
+    Ok(!headers.contains("INTERP"))
+}
+
+fn check_glibc() -> Result<(), XtaskError> {
+    if !cfg!(target_env = "gnu") {
+        return Ok(());
+    }
+    let found = output_of(Command::new("getconf").arg("GNU_LIBC_VERSION"))?;
+    match glibc_version(&found) {
+        Some(version) if version >= GLIBC_MIN => Ok(()),
+        _ => Err(XtaskError::new(format!(
+            "a static binary needs glibc {}.{} or later to resolve names, and this machine has {}. The \
+             result runs on older systems too; or build it dynamically, and pass it with --binary",
+            GLIBC_MIN.0,
+            GLIBC_MIN.1,
+            found.trim()
+        ))),
+    }
+}
+
+fn glibc_version(text: &str) -> Option<(u32, u32)> {
+    let mut numbers = text.trim().strip_prefix("glibc ")?.split('.');
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_of_glibc_are_compared_as_numbers() {
+        assert!(glibc_version("glibc 2.4\n").unwrap() < GLIBC_MIN);
+        assert!(glibc_version("glibc 2.39.9000\n").unwrap() > GLIBC_MIN);
+        assert_eq!(glibc_version("musl"), None);
+    }
+}
