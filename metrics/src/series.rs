@@ -126,6 +126,8 @@ series! {
         "Topics of the cluster; 0 except on the controller.";
     GlobalPartitionCount = mbean_gauge(CONTROLLER, "GlobalPartitionCount"), [],
         "Partitions of the cluster; 0 except on the controller.";
+    TopicsToDeleteCount = mbean_gauge(CONTROLLER, "TopicsToDeleteCount"), [],
+        "Topics that are being deleted; 0 except on the controller.";
     ActiveBrokerCount = mbean_gauge(CONTROLLER, "ActiveBrokerCount"), [],
         "Live brokers of the cluster; 0 except on the controller.";
     UncleanLeaderElections = mbean_meter(CONTROLLER_STATS, "UncleanLeaderElectionsPerSec"), [],
@@ -340,12 +342,16 @@ series! {
         "The size of a log directory's file system.";
     LogDirectoryOffline = gauge("chiplog_log_directory_offline"), [directory],
         "1 if a log directory is offline.";
+    LogDirectoryStalledSeconds = gauge("chiplog_log_directory_stalled_seconds"), [directory],
+        "How long writes have waited for a log directory's disk without any completing.";
     CleanerLastSuccess = gauge("chiplog_cleaner_last_success_timestamp_seconds"), [],
-        "When the cleaner last compacted a log, in seconds since 1970.";
+        "When the cleaner last compacted a log or found none due, in seconds since 1970.";
     CleanerUncleanablePartitions = gauge("chiplog_cleaner_uncleanable_partitions"), [],
         "Logs that the cleaner has given up after an error.";
     LeadershipChanges = counter("chiplog_leadership_changes_total"), [],
-        "Times that this broker became the leader of a partition, or ceased to be it.";
+        "Times that this broker became the leader of a partition.";
+    ZooKeeperDisconnectedSeconds = gauge("chiplog_zookeeper_disconnected_seconds"), [],
+        "How long this broker has had no connection to ZooKeeper; 0 while it has one.";
     ClusterBrokers = gauge("chiplog_cluster_brokers"), [],
         "Live brokers, as this node knows them.";
     ClusterBrokersDown = gauge("chiplog_cluster_brokers_down"), [],
@@ -358,6 +364,13 @@ series! {
         "Offsets between a group's commits and the high watermarks, summed over a topic.";
     ConsumerGroupLagMax = gauge("chiplog_consumer_group_lag_max"), [group, topic],
         "The largest lag of a group in one partition of a topic.";
+    ConsumerGroupPartitionLag =
+        gauge("chiplog_consumer_group_partition_lag"), [group, topic, partition],
+        "The lag of a group in a partition. Only with chiplog.metrics.consumer.lag=partition.";
+    ConsumerGroupLagUnknownPartitions = gauge("chiplog_consumer_group_lag_unknown_partitions"), [],
+        "Commits that the lag leaves out because the partition's high watermark is not known.";
+    OpenTransactions = gauge("chiplog_open_transactions"), [],
+        "Open transactions that this broker coordinates.";
     OldestOpenTransactionAge = gauge("chiplog_oldest_open_transaction_age_seconds"), [],
         "The age of the oldest open transaction that this broker coordinates; 0 without one.";
     ScrapeDuration = gauge("chiplog_scrape_duration_seconds"), [],

@@ -91,7 +91,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriversByPartition<C> {
         (driver.partition.key == *key).then(|| driver.clone())
     }
 
-    fn all(&self) -> Vec<Rc<CoordinatorDriver<C>>> {
+    pub fn all(&self) -> Vec<Rc<CoordinatorDriver<C>>> {
         self.by_partition.borrow().values().cloned().collect()
     }
 

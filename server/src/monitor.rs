@@ -1,15 +1,28 @@
 //! Shows the node to other threads of the process: its state for probes, its metadata, and its metrics.
 //!
 //! The steps of a scrape, which `scrape` takes on the caller's thread:
-//! 1. `replica_states` lists each shard's replicas from the image.
+//! 1. `hosted_replicas` lists each shard's replicas from the image.
 //! 2. `shard_calls` has every shard copy its numbers (`shard_snapshot`), a few in each turn.
-//! 3. The `*_samples` modules turn the copies into samples.
+//! 3. The `*_samples` modules and `consumer_lag` turn the copies into samples.
 //!
 //! Invariant: a scrape waits for no disk and for no other process. What needs those is fetched by timers
 //! (`disk_space`, `leader_offsets`), which run only if the node has an HTTP port.
 
 mod broker_state;
+mod cluster_samples;
+mod consumer_lag;
+mod coordinator_samples;
+mod disk_space;
+mod hosted_replicas;
+mod kafka_exporter_samples;
+mod leader_offsets;
+mod process_samples;
+mod replica_samples;
+mod restart_probes;
+mod scrape;
 mod shard_calls;
+mod shard_snapshot;
+mod turn_budget;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
@@ -17,8 +30,8 @@ use std::time::{Duration, SystemTime};
 
 use controller::MetadataImage;
 use protocol::ids::BrokerId;
-use ring::RuntimeHeartbeat;
 use ring::mailbox::MailboxSender;
+use ring::{KernelIoInterfaceKind, RuntimeHeartbeat};
 use security::tls::TlsServerContext;
 
 use crate::config::ServerConfig;
@@ -30,6 +43,9 @@ use crate::node::SharedNodeState;
 use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
 pub use broker_state::{BrokerState, NodeNotReadyReason};
+use disk_space::MeasuredDiskSpace;
+use leader_offsets::RemoteHighWatermarks;
+pub use restart_probes::NodeMetadataNotCurrentError;
 pub use shard_calls::ShardUnresponsiveError;
 
 /// What other threads know of the node, from before its start until after its end. No method blocks unless it
@@ -42,7 +58,10 @@ pub struct NodeMonitor {
     status: Mutex<BrokerStartupStatus>,
     status_changed: Condvar,
     log_loading: LogLoadCounters,
+    kernel_interface: OnceLock<KernelIoInterfaceKind>,
     shards: OnceLock<MonitoredShards>,
+    disk_space: MeasuredDiskSpace,
+    remote_offsets: RemoteHighWatermarks,
     /// In seconds since the epoch.
     http_certificate_expires_at_s: Mutex<Option<i64>>,
 }
@@ -83,7 +102,10 @@ impl NodeMonitor {
             }),
             status_changed: Condvar::new(),
             log_loading: LogLoadCounters::default(),
+            kernel_interface: OnceLock::new(),
             shards: OnceLock::new(),
+            disk_space: MeasuredDiskSpace::default(),
+            remote_offsets: RemoteHighWatermarks::default(),
             http_certificate_expires_at_s: Mutex::default(),
         })
     }
@@ -197,6 +219,10 @@ impl NodeMonitor {
     pub(crate) fn set_state(&self, state: BrokerState) {
         self.status().state = state;
         self.status_changed.notify_all();
+    }
+
+    pub(crate) fn set_kernel_interface(&self, interface: KernelIoInterfaceKind) {
+        self.kernel_interface.get_or_init(|| interface);
     }
 
     pub(crate) fn on_controller_metadata(&self) {

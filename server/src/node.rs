@@ -2,12 +2,14 @@
 //! limits.
 
 pub(crate) mod connection_limits;
+pub(crate) mod event_counters;
 pub(crate) mod listener_names;
 pub(crate) mod listener_security;
 pub(crate) mod memory_budget;
 pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
 pub(crate) mod published_metadata;
+pub(crate) mod recent_durations;
 pub(crate) mod rejected_first_batches;
 
 use std::path::Path;
@@ -25,6 +27,7 @@ use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimiter;
+use crate::node::event_counters::NodeEventCounters;
 use crate::node::listener_names::ListenerNames;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
@@ -66,6 +69,7 @@ pub struct SharedNodeState {
     pub quota_buckets: Arc<QuotaBucketRegistry>,
     /// The memory that requests may use.
     pub memory_budget: NodeMemoryLimits,
+    pub events: NodeEventCounters,
 }
 
 /// The address of a broker for the clients of one listener.
@@ -106,6 +110,7 @@ impl SharedNodeState {
             published: PublishedMetadataAndConfig::new(Arc::new(image.clone()), live),
             address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
             quota_buckets: Arc::default(),
+            events: NodeEventCounters::default(),
             config: Arc::new(config),
         }
     }

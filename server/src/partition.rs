@@ -26,6 +26,7 @@ mod log_ownership;
 pub(crate) mod offline;
 mod pending_appends;
 mod replace_log;
+pub(crate) mod replica_metrics;
 pub(crate) mod result_collector;
 mod retention;
 mod role;
@@ -67,6 +68,7 @@ use delete_records::DeleteRecordsPurgatory;
 use log_ownership::PartitionLogHolder;
 use pending_appends::UnacknowledgedAppends;
 pub use replace_log::PartitionFilesLockGuard;
+use replica_metrics::ReplicaReassignmentProgress;
 use stalled_disk::InFlightLogWriteAndFlush;
 use task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
@@ -210,6 +212,7 @@ pub struct Partition {
 struct PartitionMutableState {
     log: PartitionLogHolder,
     role: ReplicaRole,
+    reassignment: ReplicaReassignmentProgress,
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
@@ -260,6 +263,7 @@ impl Partition {
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             min_insync_replicas,
+            reassignment: ReplicaReassignmentProgress::of(metadata),
             live_brokers: Rc::default(),
             write_failures: None,
             disk_waits: InFlightLogWriteAndFlush::default(),

@@ -143,6 +143,22 @@ struct ShardThreadStartArgs {
     listeners: Option<Vec<BoundListener>>,
 }
 
+/// Sets the signals and limits of the process. To be called before [`serve`], and before any thread is started:
+/// threads inherit blocked signals, and make it slow to reserve descriptors.
+pub fn prepare_process() -> Result<(), BrokerStartOrRunError> {
+    ring::signal::block().map_err(|source| BrokerStartOrRunError::System {
+        what: "could not block signals",
+        source,
+    })?;
+    ring::signal::ignore_file_size_limit();
+    if std::process::id() == 1 {
+        ring::signal::reap_children();
+    }
+    abort_on_panic();
+    raise_file_limit();
+    Ok(())
+}
+
 /// Runs a node until SIGTERM, SIGINT or SIGHUP. Other threads follow it through `monitor`.
 pub fn serve(
     config: ServerConfig,
@@ -163,17 +179,8 @@ fn start_and_run(
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    ring::signal::block().map_err(|source| BrokerStartOrRunError::System {
-        what: "could not block signals",
-        source,
-    })?;
-    ring::signal::ignore_file_size_limit();
-    if std::process::id() == 1 {
-        ring::signal::reap_children();
-    }
-    abort_on_panic();
-    raise_file_limit();
     let interface = kernel_interface::choose(config.kernel_interface)?;
+    monitor.set_kernel_interface(interface);
     if config.inline_segment_writes {
         ring::file::prefer_inline_writes();
     }
@@ -320,6 +327,7 @@ fn run_shard(
         ring::spawn(retention::enforce_forever(shard.clone()));
         ring::spawn(reopen_logs::reopen_forever(shard.clone()));
         inter_broker::start(&shard);
+        monitor.start_timers(&shard);
         if let Some(listeners) = listeners {
             if let Some(joined) = joined {
                 ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));

@@ -41,6 +41,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::shard::Shard;
+use zookeeper::ZooKeeperClient;
+pub use zookeeper::statistics::ZkClientStatistics;
 
 /// The pause of a background task after an error.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
@@ -62,6 +64,19 @@ impl ZkModeBrokerComponents {
             .service::<Option<Rc<ZkModeBrokerComponents>>>()
             .as_ref()
     }
+}
+
+/// Whether this is the metadata shard of a broker that has no connection to ZooKeeper.
+pub fn is_disconnected(shard: &Shard) -> bool {
+    use zookeeper::ZooKeeperClient;
+    ZkModeBrokerComponents::of(shard).is_some_and(|broker| !broker.session.away_for().is_zero())
+}
+
+/// The counts of the session, and how long it has had no connection. `None` on other shards than the metadata
+/// shard, and on a standalone node.
+pub fn client_statistics(shard: &Shard) -> Option<(Arc<ZkClientStatistics>, Duration)> {
+    let session = &ZkModeBrokerComponents::of(shard)?.session;
+    Some((session.statistics().clone(), session.away_for()))
 }
 
 /// Completes once the broker reaches a ZooKeeper of another cluster, or an outdated one.

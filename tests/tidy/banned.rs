@@ -90,11 +90,12 @@ fn bans() -> Vec<Ban> {
         },
         Ban {
             allowed_in_tests: true,
-            // Calls may block before the shards run and on the control thread.
+            // Calls may block before the shards run, on the control thread and in a scrape.
             except: &[
                 "server/src/zk/zookeeper/security.rs",
                 "server/src/config/file.rs",
                 "server/src/node/memory_budget.rs",
+                "server/src/monitor/process_samples.rs",
             ],
             ..ban(
                 ["std::f", "s"],

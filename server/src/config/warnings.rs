@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::coordinators::offsets_codec;
 use super::{
-    ListenerEndpoint, ValidatedConfigValues, authorizer, keys, misspelled_keys, replication,
+    ListenerEndpoint, ValidatedConfigValues, authorizer, http, keys, misspelled_keys, replication,
     stored_passwords, zk_mode_hints,
 };
 
@@ -21,6 +21,7 @@ pub(super) fn all(
     let mut warnings: Vec<String> = unknown.map(unknown_key).collect();
     warnings.extend(authorizer::warnings(values));
     warnings.extend(stored_passwords::warning(values));
+    warnings.extend(http::warning(values));
     if values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
     }
@@ -34,6 +35,12 @@ pub(super) fn all(
         ));
     }
     warnings.extend(replication::warn_of_selector(values));
+    warnings.extend(
+        values
+            .words("metric.reporters")
+            .iter()
+            .filter_map(|it| missing_reporter(it)),
+    );
     let names = log_dirs.iter().map(|dir| dir.display().to_string());
     let literal =
         names.filter(|name| name.starts_with(['~', '$', '"', '\'']) || name.contains(';'));
@@ -57,6 +64,21 @@ pub(super) fn all(
     let rejected = rejected_by_kafka(values, inter_broker).into_iter();
     warnings.extend(rejected.map(|what| format!("{what}. Kafka does not start with this.")));
     warnings
+}
+
+/// The consequence of a class in `metric.reporters` on which other programs rely.
+fn missing_reporter(class: &str) -> Option<String> {
+    let consequence = if class.ends_with(".CruiseControlMetricsReporter") {
+        "Cruise Control gets no samples from this broker, and the partitions that it leads are missing \
+         in its load model"
+    } else if class.starts_with("io.strimzi.kafka.metrics.") {
+        "chiplog.http.listener with chiplog.metrics.names=reporter serves its series"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "metric.reporters: {class} is Java code, and is not run. {consequence}."
+    ))
 }
 
 /// The warning about a key that is in no table.
@@ -150,7 +172,21 @@ mod tests {
 
     #[test]
     fn what_is_ignored_or_replaced_is_named() {
-        let cases: [(&[(&str, &str)], &str); 12] = [
+        let cases: [(&[(&str, &str)], &str); 14] = [
+            (
+                &[(
+                    "metric.reporters",
+                    "a.B, com.linkedin.kafka.cruisecontrol.metricsreporter.CruiseControlMetricsReporter",
+                )],
+                "Cruise Control gets no samples",
+            ),
+            (
+                &[(
+                    "metric.reporters",
+                    "io.strimzi.kafka.metrics.KafkaPrometheusMetricsReporter",
+                )],
+                "chiplog.metrics.names=reporter",
+            ),
             (&[("log.retention.hour", "1")], "'log.retention.hours'?"),
             (&[("retention.ms", "1")], "default is 'log.retention.ms'"),
             (

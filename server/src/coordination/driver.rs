@@ -48,6 +48,8 @@ pub struct CoordinatorDriver<C: HostedCoordinatorStateMachine> {
     deadline_moved: LocalNotify,
     /// The start of the machine's clock.
     began: Instant,
+    /// When the partition was replayed.
+    loaded_at: Cell<Option<Instant>>,
 }
 
 struct CoordinatorDriverState<C: HostedCoordinatorStateMachine> {
@@ -109,6 +111,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
             leads: Cell::new(true),
             deadline_moved: LocalNotify::new(),
             began: ring::timer::now(),
+            loaded_at: Cell::new(None),
         });
         ring::spawn(driver.clone().run());
         driver
@@ -172,6 +175,19 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
         self.end();
     }
 
+    /// Calls `look` with the machine, if that serves requests.
+    pub fn inspect<T>(&self, look: impl FnOnce(&C, CoordinatorTime) -> T) -> Option<T> {
+        let state = self.state.borrow();
+        (state.stage == CoordinatorLifecycle::Serving).then(|| look(&state.machine, self.now()))
+    }
+
+    /// How long the replay took, if it ended at most `age_max` ago.
+    pub fn load_time_if_within(&self, age_max: Duration) -> Option<Duration> {
+        let loaded_at = self.loaded_at.get()?;
+        let is_recent = ring::timer::now().saturating_duration_since(loaded_at) <= age_max;
+        is_recent.then(|| loaded_at.saturating_duration_since(self.began))
+    }
+
     /// Replays the partition, then calls the machine at each of its deadlines.
     async fn run(self: Rc<Self>) {
         let began = ring::timer::now();
@@ -198,6 +214,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
                 return;
             }
         }
+        self.loaded_at.set(Some(Instant::now()));
         self.handle(CoordinatorEvent::Loaded);
         loop {
             let deadline = {

@@ -1,5 +1,6 @@
 //! Reports the state of log directories by path.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use engine::DiskSpace;
@@ -40,22 +41,33 @@ impl LogDirectories {
         }
     }
 
+    /// The index of the directory with this configured path, unless it is offline. No disk access.
+    pub fn usable_at(&self, path: &Path) -> Option<usize> {
+        let at = self.all.iter().position(|it| it.path() == path);
+        at.filter(|n| self.is_usable(*n))
+    }
+
+    /// The space on the file system of the directory with this index.
+    pub fn disk_space_at(&self, n: usize) -> io::Result<DiskSpace> {
+        self.all[n].disk_space()
+    }
+
     /// Returns the state of the configured directories.
     pub fn states(&self, paths: &[PathBuf]) -> Vec<LogDirDescription> {
         let state = |path: &PathBuf| {
-            let at = self.all.iter().position(|it| it.path() == path);
-            let at = at.filter(|n| self.is_usable(*n));
-            let usable = at.and_then(|n| match self.all[n].disk_space() {
-                Ok(space) => Some((self.ids[n], space)),
-                Err(error) => {
-                    tracing::warn!(
-                        directory = %path.display(),
-                        %error,
-                        "could not read the disk space of a log directory"
-                    );
-                    None
-                }
-            });
+            let usable = self
+                .usable_at(path)
+                .and_then(|n| match self.disk_space_at(n) {
+                    Ok(space) => Some((self.ids[n], space)),
+                    Err(error) => {
+                        tracing::warn!(
+                            directory = %path.display(),
+                            %error,
+                            "could not read the disk space of a log directory"
+                        );
+                        None
+                    }
+                });
             let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
             LogDirDescription { path, usable }
         };

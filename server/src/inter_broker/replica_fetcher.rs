@@ -15,6 +15,7 @@
 //! Owned by one shard. Invariant: a partition is fetched from one leader at most.
 
 mod fetch_loop;
+mod fetch_rate;
 mod fetch_request;
 mod fetch_response;
 mod fetch_state;
@@ -64,6 +65,25 @@ impl ReplicaRoleChangeListener for ReplicaFetcherLeadershipListener {
 }
 
 impl ReplicaFetcherManager {
+    /// The records by which a followed partition was behind its leader's high watermark after the last response.
+    pub fn lag_of(&self, key: &TopicIdAndPartitionIndex) -> i64 {
+        let (leaders, by_leader) = (self.leaders.borrow(), self.by_leader.borrow());
+        let fetcher = leaders.get(key).and_then(|leader| by_leader.get(leader));
+        let lag = fetcher.and_then(|fetcher| Some(fetcher.replicas.borrow().get(key)?.lag.get()));
+        lag.unwrap_or(0)
+    }
+
+    /// The fetches a second of the slowest fetcher that has partitions.
+    pub fn fetch_rate_min(&self) -> Option<f64> {
+        let (by_leader, now) = (self.by_leader.borrow(), ring::timer::now());
+        let active = by_leader
+            .values()
+            .filter(|it| !it.replicas.borrow().is_empty());
+        active
+            .map(|it| it.rate.borrow().per_second(now))
+            .reduce(f64::min)
+    }
+
     fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {
         let mut by_leader = self.by_leader.borrow_mut();
         let fetcher = by_leader.entry(leader).or_insert_with(|| {

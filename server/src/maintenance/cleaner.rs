@@ -170,6 +170,7 @@ impl LogCleaner {
         let of_shards = shard.broadcast(|| ListDirtyPartitionsShardRequest).await;
         let candidates: Vec<_> = of_shards.into_iter().flatten().collect();
         if candidates.is_empty() {
+            shard.node.events.on_cleaner_success(clock::now_ms());
             return None;
         }
         let looked = self.helpers.run(move || {
@@ -178,7 +179,12 @@ impl LogCleaner {
             Vec::from_iter(checks.map(|(key, check)| (key, check.run_blocking(now))))
         });
         let mut dirtiest: Option<(TopicIdAndPartitionIndex, CleanableRange)> = None;
-        for (key, looked) in looked.await {
+        let looked = looked.await;
+        let is_clean = |found: &Option<CleanableRange>| found.is_none_or(|it| !it.is_due);
+        if looked.iter().all(|(_, it)| it.as_ref().is_ok_and(is_clean)) {
+            shard.node.events.on_cleaner_success(clock::now_ms());
+        }
+        for (key, looked) in looked {
             let cleanable = match looked {
                 Ok(Some(cleanable)) if cleanable.is_due => cleanable,
                 Ok(_) => continue,
@@ -211,6 +217,9 @@ impl LogCleaner {
             helpers: self.helpers.clone(),
         };
         let compacted = shard.send_request(shard.owner(&key), shard_request).await;
+        if compacted.is_ok() {
+            shard.node.events.on_cleaner_success(clock::now_ms());
+        }
         if compacted == Err(CompactionFailureRetryability::Shortage) {
             // Other logs may need less. This one is compacted again after a pause.
             let (busy, pause) = (self.busy.clone(), self.settings.backoff);

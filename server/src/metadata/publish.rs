@@ -28,6 +28,7 @@ pub async fn publish(shard: &Rc<Shard>) {
     let differences = image.differences(&before);
     if shard.node.zk_broker().is_none() {
         change_logging::log_topics(&differences);
+        shard.node.events.count_standalone_elections(&differences);
     }
     change_logging::log_settings(&differences, &image);
     change_logging::log_acls(before.acls(), image.acls());

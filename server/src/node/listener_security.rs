@@ -161,6 +161,16 @@ impl ListenerSecurityRegistry {
         self.0.write().expect("lock poisoned").remove(name);
     }
 
+    /// The open listeners, sorted by name.
+    pub fn all(&self) -> Vec<Arc<ListenerSecurity>> {
+        self.0
+            .read()
+            .expect("lock poisoned")
+            .values()
+            .cloned()
+            .collect()
+    }
+
     pub fn of(&self, name: &str) -> Option<Arc<ListenerSecurity>> {
         self.0.read().expect("lock poisoned").get(name).cloned()
     }

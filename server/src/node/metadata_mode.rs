@@ -8,6 +8,8 @@ use controller::image::{LeaderRecoveryState, PartitionEpoch, PartitionImage};
 use controller::zookeeper::BrokerLogDataLossStatuses;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
+use super::event_counters::ZkControllerStatistics;
+
 /// Where the metadata is kept, and so who assigns the roles of this node's partitions.
 #[derive(Debug)]
 pub enum MetadataMode {
@@ -38,6 +40,7 @@ pub struct ZkBrokerStatus {
     is_leaving: AtomicBool,
     /// The conditions of the logs, until a controller knows them.
     unreported: Mutex<BrokerLogDataLossStatuses>,
+    pub controller_statistics: Box<ZkControllerStatistics>,
 }
 
 const NO_CONTROLLER: i32 = -1;
@@ -51,6 +54,7 @@ impl ZkBrokerStatus {
             is_elected: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),
             unreported: Mutex::default(),
+            controller_statistics: Box::default(),
         }
     }
 

@@ -79,6 +79,7 @@ impl Shard {
             partition.counters.on_replica_opened(&partition.topic);
         }
         drop(partitions);
+        self.count_leadership(&partition, ReplicaRoleKind::None);
         self.notify(
             &partition,
             ReplicaRoleKind::None.changes_to(partition.role_kind()),
@@ -100,6 +101,7 @@ impl Shard {
             return;
         }
         self.let_lead_alone(partition);
+        self.count_leadership(partition, before);
         self.notify(partition, before.changes_to(partition.role_kind()));
     }
 
@@ -167,6 +169,13 @@ impl Shard {
             partition.on_replica_progress(|leader| {
                 leader.lead_alone();
             });
+        }
+    }
+
+    /// A new epoch under the same leader is no change of the leadership.
+    fn count_leadership(&self, partition: &Partition, before: ReplicaRoleKind) {
+        if before != ReplicaRoleKind::Leading && partition.role_kind() == ReplicaRoleKind::Leading {
+            self.node.events.leaderships_taken.add(1);
         }
     }
 

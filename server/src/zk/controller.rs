@@ -3,7 +3,8 @@
 //! `controller_election` waits until this broker is elected. `event_loop` runs one term: `znode_events` turns changed
 //! znodes into events, `state_znodes` and `topic_removal` write the decisions behind an `epoch_fence`,
 //! and `broker_channels` sends them to the brokers, this one included. Handlers reach the controller through
-//! `handler_requests` and `admin_operations`. The `report_*` modules write its log lines.
+//! `handler_requests` and `admin_operations`. The `report_*` modules write its log lines, and
+//! `publish_counts` its gauges.
 //!
 //! The steps of a fail-over:
 //! 1. The leader's session expires. `znode_events` reads the registrations; `event_loop` passes them on.
@@ -26,6 +27,7 @@ mod epoch_fence;
 mod event_loop;
 pub(crate) mod handler_requests;
 mod input;
+mod publish_counts;
 mod report_decisions;
 mod report_leaderless;
 pub(crate) mod report_no_controller;
@@ -110,7 +112,13 @@ async fn serve(
         let epoch = fence.epoch.0;
         tracing::info!(epoch, "this broker was elected as the controller");
         member.begin_term();
-        let serving = event_loop::run(config, listeners, fence, &mut requests);
+        let serving = event_loop::run(
+            config,
+            listeners,
+            fence,
+            &mut requests,
+            &member.controller_statistics,
+        );
         let ended = first_of(candidate.deposed(), serving).await;
         member.end_term();
         match ended {

@@ -18,6 +18,7 @@ pub mod in_memory;
 mod requests;
 mod security;
 pub mod session;
+pub mod statistics;
 mod watches;
 
 use std::collections::VecDeque;

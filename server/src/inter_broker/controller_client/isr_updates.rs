@@ -73,7 +73,19 @@ pub fn on_response(
         ),
     }
     partition.on_replica_progress(|leader| {
+        // A change may be sent again, and is counted with the response that ends it.
+        let is_accepted = result.is_ok() && leader.isr_change() == Some(&change);
+        let in_sync_before = leader.isr().len();
         leader.on_isr_response(&change, result);
+        if is_accepted {
+            let (events, in_sync) = (&shard.node.events, leader.isr().len());
+            events
+                .isr_shrinks
+                .add(usize::from(in_sync < in_sync_before));
+            events
+                .isr_expands
+                .add(usize::from(in_sync > in_sync_before));
+        }
     });
     let is_undecided = partition
         .leader()

@@ -13,6 +13,7 @@ use protocol::ids::BrokerId;
 use replication::fetch_session::FetchSessionHandler;
 use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of};
 
+use super::fetch_rate::ReplicaFetchRateMeter;
 use super::fetch_state::{PartitionFetchState, ReplicaFetcherPartition};
 use super::topic_id_mapping::ReplicaFetcherTopicNameMap;
 use crate::inter_broker::backoff::RetryBackoff;
@@ -56,6 +57,8 @@ pub(super) struct ReplicaFetcher {
     added: LocalNotify,
     /// There was a partition whose topic has no id, because the controller was older than topic ids.
     pub(super) has_topics_without_id: Cell<bool>,
+    /// The responses since the fetcher last had no partitions.
+    pub(super) rate: RefCell<ReplicaFetchRateMeter>,
 }
 
 /// Why nothing can be fetched from a leader.
@@ -91,6 +94,7 @@ impl ReplicaFetcher {
             has_new_partitions: Cell::new(false),
             has_topics_without_id: Cell::new(false),
             added: LocalNotify::new(),
+            rate: RefCell::new(ReplicaFetchRateMeter::new(ring::timer::now())),
         })
     }
 
@@ -128,6 +132,8 @@ impl ReplicaFetcher {
             while self.replicas.borrow().is_empty() {
                 self.has_topics_without_id.set(false);
                 self.ready.wait().await;
+                self.rate
+                    .replace(ReplicaFetchRateMeter::new(ring::timer::now()));
             }
             let Err(error) = self.replicate(&shard, &mut retry).await else {
                 continue;
@@ -185,6 +191,7 @@ impl ReplicaFetcher {
                 }
             }
             has_responded = true;
+            self.rate.borrow_mut().record(ring::timer::now());
             if retry.on_success() {
                 tracing::info!(
                     leader = self.leader.0,
@@ -258,6 +265,7 @@ impl ReplicaFetcher {
         pause: Duration,
     ) {
         self.busy.set(self.busy.get() - 1);
+        replica.update_lag();
         let next = match result {
             Ok(()) => PartitionFetchState::Fetching,
             // It follows another leader, or none.

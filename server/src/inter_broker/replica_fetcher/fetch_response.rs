@@ -108,7 +108,9 @@ impl ReplicaFetcher {
         match step {
             FollowerActionAfterFetch::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch is followed by an append");
+                replica.leader_high_watermark.set(fetched.high_watermark);
                 if fetched.records.is_empty() {
+                    replica.update_lag();
                     replica.partition.append_fetched(fetched, epoch_max, |_| {});
                     // If its log start has changed, the leader must know: it waits for that.
                     if replica.partition.fetch_position().ok() != replica.requested.get() {

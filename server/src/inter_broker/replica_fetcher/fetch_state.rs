@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use protocol::ids::Offset;
 use replication::FollowerFetchPosition;
 
 use crate::inter_broker::backoff::RetryBackoff;
@@ -18,6 +19,10 @@ pub struct ReplicaFetcherPartition {
     /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
     /// producers wait for this follower.
     pub retry: RefCell<RetryBackoff>,
+    /// As of the last response.
+    pub leader_high_watermark: Cell<Offset>,
+    /// The records below that which the log lacked after the response was written.
+    pub lag: Cell<i64>,
 }
 
 /// The state of a followed partition. Only those in `Fetching` are in the fetch session.
@@ -48,7 +53,21 @@ impl ReplicaFetcherPartition {
             requested: Cell::new(None),
             activity: Cell::new(PartitionFetchState::Fetching),
             retry: RefCell::default(),
+            leader_high_watermark: Cell::new(Offset::ZERO),
+            lag: Cell::new(0),
         })
+    }
+
+    /// All records of the last response are written.
+    pub fn update_lag(&self) {
+        if let Ok(log) = self.partition.log() {
+            let lag = self
+                .leader_high_watermark
+                .get()
+                .0
+                .saturating_sub(log.log_end_offset().0);
+            self.lag.set(lag.max(0));
+        }
     }
 
     pub fn pause_end(&self) -> Option<Instant> {

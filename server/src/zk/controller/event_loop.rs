@@ -7,12 +7,12 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use controller::zk_control::{
     ActiveZkControllerStateMachine, ControllerAction, ControllerEvent, PartitionZnodeWriteId,
-    PendingControllerRequestId, ZkClusterMetadataSnapshot, ZkControllerDecisionSettings,
-    ZkTopicPartition,
+    PendingControllerRequestId, StateChangeLogEntry, ZkClusterMetadataSnapshot,
+    ZkControllerDecisionSettings, ZkTopicPartition,
 };
 use controller::zookeeper::{
     FeatureZnodeStatus, FinalizedFeatures, ReassignPartitionsZnode, ZnodeContent, ZnodePath,
@@ -28,6 +28,7 @@ use super::input::{
     ControllerEventLoopInput, ControllerInputQueue, REQUESTS_MAX, ShardToControllerRequest,
     TopicZnodeOperation, push_later,
 };
+use super::publish_counts::ControllerCountPublisher;
 use super::report_leaderless;
 use super::scoped_task::CancelOnDropTaskHandle;
 use super::single_reader_queue::SingleReaderQueue;
@@ -35,6 +36,7 @@ use super::state_znodes::{PartitionStateZnodeWrite, read_states, write_states};
 use super::znode_events::{ControllerZnodeWatches, TASKS};
 use super::{report_decisions, topic_removal};
 use crate::config::ServerConfig;
+use crate::node::event_counters::ZkControllerStatistics;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::zk::zookeeper::ZkWriteOp;
 
@@ -52,6 +54,7 @@ struct ControllerEventLoop<'a> {
     pending_responses: HashMap<PendingControllerRequestId, MailboxSender<ControllerAction>>,
     last_request: u64,
     topic_work: VecDeque<TopicZnodeOperation>,
+    statistics: &'a ZkControllerStatistics,
 }
 
 /// Controls the cluster until that is no longer possible.
@@ -60,11 +63,17 @@ pub async fn run(
     listeners: &Arc<ListenerSecurityRegistry>,
     fence: ControllerEpochCheckedZkWriter<'_>,
     mailbox: &mut MailboxReceiver<ShardToControllerRequest>,
+    statistics: &ZkControllerStatistics,
 ) -> ControllerLoopResult<Infallible> {
-    let mut event_loop = ControllerEventLoop::take(config, listeners, fence).await?;
+    let mut event_loop = ControllerEventLoop::take(config, listeners, fence, statistics).await?;
+    let has_metrics = config.http.listener.is_some();
+    let mut counts = has_metrics.then(|| ControllerCountPublisher::new(statistics));
     let _balancing =
         CancelOnDropTaskHandle::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
     loop {
+        if let Some(counts) = &mut counts {
+            counts.on_decided(&event_loop.term, &event_loop.inbox);
+        }
         let mut requests = Vec::new();
         let received = mailbox.recv_batch(&mut requests);
         let inputs = match first_of(event_loop.inbox.pop_all(), received).await {
@@ -94,6 +103,7 @@ impl<'a> ControllerEventLoop<'a> {
         config: &'a Arc<ServerConfig>,
         listeners: &Arc<ListenerSecurityRegistry>,
         fence: ControllerEpochCheckedZkWriter<'a>,
+        statistics: &'a ZkControllerStatistics,
     ) -> ControllerLoopResult<Self> {
         let began = ring::timer::now();
         enable_features(config, &fence).await?;
@@ -129,6 +139,7 @@ impl<'a> ControllerEventLoop<'a> {
             pending_responses: HashMap::new(),
             last_request: 0,
             topic_work: VecDeque::new(),
+            statistics,
         };
         let events = event_loop.carry_out(actions).await?;
         event_loop.decide(events).await?;
@@ -175,9 +186,16 @@ impl<'a> ControllerEventLoop<'a> {
                 }
             }
         }
+        let began = Instant::now();
         events.extend(self.watches.read(&changed).await?);
         events.extend(requested);
+        let is_broker_change = events
+            .iter()
+            .any(|it| matches!(it, ControllerEvent::Brokers(_)));
         self.decide(events).await?;
+        if is_broker_change {
+            self.statistics.broker_changes.record(began, Instant::now());
+        }
         self.work_on_topics().await?;
         for look in looks {
             look(&self.term);
@@ -197,7 +215,12 @@ impl<'a> ControllerEventLoop<'a> {
             }
             tracing::debug!(events = events.len(), "the controller decides");
             let actions = self.term.on(events);
-            report_decisions::log(self.term.take_reports());
+            let reports = self.term.take_reports();
+            let is_unclean = |it: &&_| matches!(it, StateChangeLogEntry::State(_, _, change) if change.loss.is_some());
+            self.statistics
+                .unclean_elections
+                .add(reports.iter().filter(is_unclean).count());
+            report_decisions::log(reports);
             events = self.carry_out(actions).await?;
         }
         report_leaderless::report(&mut self.term);

@@ -15,6 +15,7 @@ use super::address_resolver::ZkAddressResolver;
 use super::connect_string::{ZkConnectString, ZkServerAddress};
 use super::connection::ZkConnection;
 use super::security::ZkClientSecurity;
+use super::statistics::ZkClientStatistics;
 use crate::entropy::random_u64;
 
 /// The shortest time from the beginning of a round to that of the next one.
@@ -49,6 +50,7 @@ pub struct ZkRoundRobinConnector {
     rejected: Vec<String>,
     /// Why the last attempt failed, by target.
     failures: BTreeMap<String, (ZkServerAddress, ZkConnectAttemptError)>,
+    statistics: Arc<ZkClientStatistics>,
 }
 
 /// A server that has accepted the session.
@@ -101,6 +103,7 @@ impl ZkRoundRobinConnector {
         ensemble: ZkConnectString,
         security: Arc<ZkClientSecurity>,
         session_timeout: Duration,
+        statistics: Arc<ZkClientStatistics>,
     ) -> Self {
         ZkRoundRobinConnector {
             addresses: ZkAddressResolver::new(&ensemble.servers),
@@ -113,6 +116,7 @@ impl ZkRoundRobinConnector {
             suspects: BTreeMap::new(),
             rejected: Vec::new(),
             failures: BTreeMap::new(),
+            statistics,
         }
     }
 
@@ -129,6 +133,7 @@ impl ZkRoundRobinConnector {
             let failure = match first_of(attempt, unreachable(target.address)).await {
                 FirstFinishedFutureOutput::A(Ok(Ok(connected))) => return Some(connected),
                 FirstFinishedFutureOutput::A(Ok(Err(Error::AuthFailed))) => {
+                    self.statistics.login_failures.add(1);
                     ZkConnectAttemptError::Login(self.security.rejected_login())
                 }
                 FirstFinishedFutureOutput::A(Ok(Err(Error::Timeout)) | Err(_)) => {

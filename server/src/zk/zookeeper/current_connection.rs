@@ -9,6 +9,7 @@ use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use super::requests::ZkRequestSender;
+use super::statistics::ZkClientStatistics;
 use super::{ZkResponseFuture, ZkResult, ZkSessionId, ZooKeeperClient, ZooKeeperError};
 
 /// Whether a request is sent again if the connection is lost before its response.
@@ -22,7 +23,10 @@ pub enum ZkResendPolicy {
 
 /// The connection of a session, if it has one. Clones share it.
 #[derive(Clone, Default)]
-pub struct CurrentZkConnection(Arc<Mutex<CurrentZkConnectionState>>);
+pub struct CurrentZkConnection {
+    state: Arc<Mutex<CurrentZkConnectionState>>,
+    pub statistics: Arc<ZkClientStatistics>,
+}
 
 #[derive(Default)]
 struct CurrentZkConnectionState {
@@ -100,19 +104,25 @@ impl CurrentZkConnection {
     ) -> ZkResponseFuture<T> {
         let (current, session) = (self.clone(), self.session());
         let usable = self.lock().usable(session).and_then(Result::ok);
-        let mut sent = usable.map(|requests| (request(&requests), requests));
+        let mut sent = usable.map(|requests| (Instant::now(), request(&requests), requests));
         Box::pin(async move {
             loop {
-                let (response, requests) = match sent.take() {
+                let (sent_at, response, requests) = match sent.take() {
                     Some(sent) => sent,
                     None => {
                         let requests = current.wait(|state| state.usable(session)).await?;
-                        (request(&requests), requests)
+                        (Instant::now(), request(&requests), requests)
                     }
                 };
                 match response.await {
                     Err(ZooKeeperError::Unknown(_)) if requests.is_lost() => {}
-                    result => return result,
+                    result => {
+                        current
+                            .statistics
+                            .request_latency
+                            .record(sent_at, Instant::now());
+                        return result;
+                    }
                 }
                 if repeat == ZkResendPolicy::Never {
                     return Err(unknown("the connection was lost"));
@@ -177,7 +187,7 @@ impl CurrentZkConnection {
     }
 
     fn lock(&self) -> MutexGuard<'_, CurrentZkConnectionState> {
-        self.0.lock().expect("lock poisoned")
+        self.state.lock().expect("lock poisoned")
     }
 }
 

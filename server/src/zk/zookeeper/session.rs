@@ -24,6 +24,7 @@ use super::connection::ZkConnection;
 use super::current_connection::{CurrentZkConnection, ZkResendPolicy};
 use super::requests::ZkRequestSender;
 use super::security::ZkClientSecurity;
+use super::statistics::ZkClientStatistics;
 use super::watches::{SharedZkWatchTable, ZkConnectionNumber};
 use super::{
     VersionedZnode, ZkReconnectValidator, ZkResponseFuture, ZkSessionId, ZkWriteOp,
@@ -121,7 +122,12 @@ impl ZkSession {
         });
         let mut keeper = ZkSessionKeepAliveTask {
             session: session.clone(),
-            connecting: ZkRoundRobinConnector::new(ensemble, security, settings.session_timeout),
+            connecting: ZkRoundRobinConnector::new(
+                ensemble,
+                security,
+                settings.session_timeout,
+                session.statistics().clone(),
+            ),
             last_number: ZkConnectionNumber(0),
             report_after: FIRST_REPORT_AFTER,
             has_trials: Rc::default(),
@@ -137,6 +143,10 @@ impl ZkSession {
         let used = keeper.make_available(connected);
         ring::spawn(keeper.keep(used));
         Ok(session)
+    }
+
+    pub fn statistics(&self) -> &Arc<ZkClientStatistics> {
+        &self.current.statistics
     }
 
     /// Has `guard` check each later connection before requests use it.
@@ -252,6 +262,7 @@ impl ZkSessionKeepAliveTask {
                 return session.current.end();
             }
             session.current.lose();
+            session.statistics().disconnects.add(1);
             drop(used.connection);
             tracing::warn!(
                 servers = session.settings.connect,
@@ -329,7 +340,9 @@ impl ZkSessionKeepAliveTask {
         let requests = self.requests(client);
         self.session.watches.connect(requests.number);
         self.session.current.connect(requests);
+        self.session.statistics().connects.add(1);
         if connected.has_replaced_session {
+            self.session.statistics().expirations.add(1);
             tracing::warn!(
                 "the session with ZooKeeper has expired, and this broker was removed from the cluster; \
                  registering it again"

@@ -1,0 +1,151 @@
+//! The samples of the cluster: of its controller, of its health as this node's metadata has it, and of the
+//! session with ZooKeeper.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use controller::MetadataImage;
+use controller::zk_control::ControllerPartitionCounts;
+use metrics::{MetricSamples, MetricSeries};
+use protocol::ids::BrokerId;
+
+use super::hosted_replicas::HostedReplicas;
+use crate::node::SharedNodeState;
+use crate::node::recent_durations::RecentAndTotalDurations;
+use crate::zk::ZkClientStatistics;
+
+/// What an image says about the whole cluster.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct ClusterHealthCounts {
+    counts: ControllerPartitionCounts,
+    /// Brokers that have replicas, and are not live.
+    brokers_down: usize,
+    /// Partitions with a replica outside the ISR.
+    under_replicated: usize,
+}
+
+impl ClusterHealthCounts {
+    pub fn of(image: &MetadataImage, replicas: &HostedReplicas<'_>) -> ClusterHealthCounts {
+        let live = image.brokers().filter(|it| !it.fenced);
+        let live: Vec<BrokerId> = live.map(|it| it.id).collect();
+        let is_live = |id: &BrokerId| live.binary_search(id).is_ok();
+        let (mut health, mut down) = (ClusterHealthCounts::default(), BTreeSet::<BrokerId>::new());
+        let counts = &mut health.counts;
+        (counts.topics, counts.live_brokers) = (image.topics().len(), live.len());
+        for partition in image.topics().flat_map(|topic| topic.partitions.values()) {
+            counts.partitions += 1;
+            counts.offline += usize::from(!partition.leader.as_ref().is_some_and(is_live));
+            let is_balanced = partition.leader == partition.replicas.first().copied();
+            counts.without_preferred_leader += usize::from(!is_balanced);
+            health.under_replicated += usize::from(partition.isr.len() < partition.replicas.len());
+            down.extend(partition.replicas.iter().filter(|id| !is_live(id)));
+        }
+        // The metadata of a standalone node keeps the leader of a partition whose log is offline.
+        let offline = replicas.0.iter().filter(|it| it.is_offline);
+        let led_here = offline
+            .filter(|it| it.is_assigned_leader && it.metadata.leader.as_ref().is_some_and(is_live));
+        counts.offline += led_here.count();
+        health.brokers_down = down.len();
+        health
+    }
+
+    pub fn add_to(&self, samples: &mut MetricSamples) {
+        samples.add(MetricSeries::ClusterBrokers, &[], self.counts.live_brokers);
+        samples.add(MetricSeries::ClusterBrokersDown, &[], self.brokers_down);
+        samples.add(
+            MetricSeries::ClusterLeaderlessPartitions,
+            &[],
+            self.counts.offline,
+        );
+        samples.add(
+            MetricSeries::ClusterUnderReplicatedPartitions,
+            &[],
+            self.under_replicated,
+        );
+    }
+}
+
+/// A broker that is not the controller reports zeros, as in Kafka. A standalone node is its own controller.
+pub(super) fn add_controller(
+    samples: &mut MetricSamples,
+    node: &SharedNodeState,
+    health: &ClusterHealthCounts,
+) {
+    let (counts, unclean_elections, broker_changes) = match node.zk_broker() {
+        Some(broker) => {
+            let statistics = &broker.controller_statistics;
+            let broker_changes = statistics.broker_changes.durations(Instant::now());
+            (
+                statistics.counts(),
+                &statistics.unclean_elections,
+                broker_changes,
+            )
+        }
+        None => (
+            health.counts,
+            &node.events.standalone_unclean_elections,
+            RecentAndTotalDurations::default(),
+        ),
+    };
+    for (series, count) in [
+        (
+            MetricSeries::ActiveControllerCount,
+            usize::from(node.is_controller()),
+        ),
+        (MetricSeries::OfflinePartitionsCount, counts.offline),
+        (
+            MetricSeries::PreferredReplicaImbalanceCount,
+            counts.without_preferred_leader,
+        ),
+        (MetricSeries::GlobalTopicCount, counts.topics),
+        (MetricSeries::GlobalPartitionCount, counts.partitions),
+        (MetricSeries::TopicsToDeleteCount, counts.topics_to_delete),
+        (MetricSeries::ActiveBrokerCount, counts.live_brokers),
+    ] {
+        samples.add(series, &[], count);
+    }
+    samples.add(
+        MetricSeries::UncleanLeaderElections,
+        &[],
+        unclean_elections.get(),
+    );
+    add_durations(samples, MetricSeries::LeaderElectionTime, &broker_changes);
+}
+
+/// `away_for` is the time without a connection.
+pub(super) fn add_zookeeper(
+    samples: &mut MetricSamples,
+    statistics: &ZkClientStatistics,
+    away_for: Duration,
+) {
+    for (series, count) in [
+        (
+            MetricSeries::ZooKeeperSyncConnects,
+            statistics.connects.get(),
+        ),
+        (
+            MetricSeries::ZooKeeperDisconnects,
+            statistics.disconnects.get(),
+        ),
+        (MetricSeries::ZooKeeperExpires, statistics.expirations.get()),
+        (
+            MetricSeries::ZooKeeperAuthFailures,
+            statistics.login_failures.get(),
+        ),
+        // Like Kafka's, this client does not accept a server that only reads.
+        (MetricSeries::ZooKeeperReadOnlyConnects, 0),
+    ] {
+        samples.add(series, &[], count);
+    }
+    samples.add(MetricSeries::ZooKeeperDisconnectedSeconds, &[], away_for);
+    let latency = statistics.request_latency.durations(Instant::now());
+    add_durations(samples, MetricSeries::ZooKeeperRequestLatency, &latency);
+}
+
+fn add_durations(
+    samples: &mut MetricSamples,
+    series: MetricSeries,
+    durations: &RecentAndTotalDurations,
+) {
+    samples.add_quantiles(series, &[], &durations.recent, &durations.since_start);
+}

@@ -1,0 +1,109 @@
+//! The samples of the log directories. Their free space is measured by a timer, since that call may wait for a
+//! stalled disk.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use engine::DiskSpace;
+use metrics::{MetricSamples, MetricSeries};
+use ring::DiskCallKind;
+
+use super::NodeMonitor;
+use crate::config::ServerConfig;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::node::SharedNodeState;
+use crate::shard::Shard;
+
+const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The last result for each directory, by its configured path.
+#[derive(Default)]
+pub(super) struct MeasuredDiskSpace(Mutex<HashMap<PathBuf, DiskSpace>>);
+
+impl MeasuredDiskSpace {
+    pub fn add_samples(&self, samples: &mut MetricSamples, node: &SharedNodeState) {
+        let mut offline = 0;
+        for path in directories_of(&node.config) {
+            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+            let name = absolute.to_string_lossy();
+            let labels = [(&*name).into()];
+            let usable = node.directories.usable_at(path);
+            samples.add(MetricSeries::LogDirectoryOffline, &labels, usable.is_none());
+            let Some(n) = usable else {
+                offline += 1;
+                continue;
+            };
+            let stalled_for = node.directories.disk_at(n).stalled_for(Instant::now());
+            samples.add(
+                MetricSeries::LogDirectoryStalledSeconds,
+                &labels,
+                stalled_for,
+            );
+            let measured = self.lock().get(path).copied();
+            if let Some(space) = measured {
+                samples.add(
+                    MetricSeries::LogDirectoryFreeBytes,
+                    &labels,
+                    space.usable_bytes,
+                );
+                samples.add(
+                    MetricSeries::LogDirectorySizeBytes,
+                    &labels,
+                    space.total_bytes,
+                );
+            }
+        }
+        samples.add(MetricSeries::OfflineLogDirectoryCount, &[], offline);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<PathBuf, DiskSpace>> {
+        self.0.lock().expect("lock poisoned")
+    }
+}
+
+/// Starts a timer for each directory, so that a stalled disk holds back only its own.
+pub(super) fn start(shard: &Rc<Shard>, monitor: &Arc<NodeMonitor>) {
+    for path in directories_of(&shard.config) {
+        ring::spawn(measure_forever(
+            shard.clone(),
+            monitor.clone(),
+            path.clone(),
+        ));
+    }
+}
+
+/// `log.dirs`, and `metadata.log.dir` if the node uses it and it is not among them.
+fn directories_of(config: &ServerConfig) -> impl Iterator<Item = &PathBuf> {
+    let is_own = |path: &&PathBuf| config.zookeeper.is_none() && !config.log_dirs.contains(path);
+    let of_metadata = config.metadata_log_dir.as_ref().filter(is_own);
+    config.log_dirs.iter().chain(of_metadata)
+}
+
+/// Ends when the directory goes offline.
+async fn measure_forever(shard: Rc<Shard>, monitor: Arc<NodeMonitor>, path: PathBuf) {
+    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    while let Some(n) = shard.node.directories.usable_at(&path) {
+        let directories = shard.node.directories.clone();
+        let disk = directories.disk_at(n);
+        match disk
+            .offload(DiskCallKind::Read, move || directories.disk_space_at(n))
+            .await
+        {
+            Ok(space) => drop(monitor.disk_space.lock().insert(path.clone(), space)),
+            Err(error) => {
+                monitor.disk_space.lock().remove(&path);
+                if let Some(more) = FAILURES.due(&path) {
+                    tracing::warn!(
+                        directory = %path.display(),
+                        %error,
+                        "could not read the disk space of a log directory; its series are missing{more}"
+                    );
+                }
+            }
+        }
+        ring::timer::sleep(MEASURE_INTERVAL).await;
+    }
+}

@@ -1,0 +1,89 @@
+//! Lists this node's replicas from the image, and joins them with what their shards have copied.
+//!
+//! The list is made on the scraping thread: a shard cannot walk its map of partitions over several turns. It also
+//! sorts the samples, and leaves out the logs of topics that no longer exist.
+
+use controller::MetadataImage;
+use controller::image::{PartitionImage, TopicImage};
+use protocol::ids::PartitionIndex;
+
+use super::shard_snapshot::ShardStateSnapshot;
+use crate::node::SharedNodeState;
+use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
+use crate::shard::owner;
+
+/// A replica that the image assigns to this node.
+pub(super) struct HostedReplica<'a> {
+    pub topic: &'a TopicImage,
+    pub index: PartitionIndex,
+    pub metadata: &'a PartitionImage,
+    /// `None` if the replica is offline, or its log is not created yet.
+    pub snapshot: Option<ReplicaMetricsSnapshot>,
+    pub is_offline: bool,
+    /// Whether the image names this node as the leader.
+    pub is_assigned_leader: bool,
+    shard: usize,
+}
+
+/// Sorted by topic name and partition.
+pub(super) struct HostedReplicas<'a>(pub Vec<HostedReplica<'a>>);
+
+impl HostedReplica<'_> {
+    fn key(&self) -> TopicIdAndPartitionIndex {
+        TopicIdAndPartitionIndex::new(self.topic.id, self.index)
+    }
+}
+
+impl<'a> HostedReplicas<'a> {
+    pub fn list(node: &SharedNodeState, image: &'a MetadataImage) -> HostedReplicas<'a> {
+        let mut replicas = Vec::new();
+        for topic in image.topics() {
+            for (index, metadata) in &topic.partitions {
+                if metadata.replicas.contains(&node.broker_id) {
+                    let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+                    replicas.push(HostedReplica {
+                        topic,
+                        index: *index,
+                        metadata,
+                        snapshot: None,
+                        is_offline: false,
+                        is_assigned_leader: metadata.leader == Some(node.broker_id),
+                        shard: owner(&key, node.shards).0,
+                    });
+                }
+            }
+        }
+        HostedReplicas(replicas)
+    }
+
+    /// The replicas of each shard.
+    pub fn keys_by_shard(&self, shards: usize) -> Vec<Vec<TopicIdAndPartitionIndex>> {
+        let mut keys = vec![Vec::new(); shards];
+        for replica in &self.0 {
+            keys[replica.shard].push(replica.key());
+        }
+        keys
+    }
+
+    /// `shards` were taken with [`HostedReplicas::keys_by_shard`].
+    pub fn join(&mut self, node: &SharedNodeState, shards: &[ShardStateSnapshot]) {
+        let mut copied: Vec<_> = shards.iter().map(|shard| shard.replicas.iter()).collect();
+        for replica in &mut self.0 {
+            replica.snapshot = copied[replica.shard].next().copied().flatten();
+            replica.is_offline =
+                replica.snapshot.is_none() && node.offline.contains(&replica.key());
+        }
+    }
+
+    /// The replicas of each topic.
+    pub fn by_topic(&self) -> impl Iterator<Item = &[HostedReplica<'a>]> {
+        self.0.chunk_by(|a, b| a.topic.id == b.topic.id)
+    }
+
+    pub fn of_topic(&self, name: &str) -> &[HostedReplica<'a>] {
+        let first = self.0.partition_point(|it| &*it.topic.name < name);
+        let rest = &self.0[first..];
+        &rest[..rest.partition_point(|it| &*it.topic.name == name)]
+    }
+}

@@ -1,0 +1,202 @@
+//! Collects all samples of the node on the caller's thread, and starts the timers that this needs.
+
+use std::mem::take;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
+
+use metrics::{MetricSamples, MetricSeries};
+use ring::KernelIoInterfaceKind;
+
+use super::cluster_samples::{self, ClusterHealthCounts};
+use super::consumer_lag::ConsumedTopicHighWatermarks;
+use super::hosted_replicas::HostedReplicas;
+use super::shard_snapshot::ShardStateSnapshot;
+use super::{
+    NodeMonitor, ShardUnresponsiveError, coordinator_samples, disk_space, kafka_exporter_samples,
+    leader_offsets, process_samples, replica_samples,
+};
+use crate::config::http::HTTP_LISTENER_NAME;
+use crate::config::metrics_collection::MetricsDetailLevel;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
+use crate::node::SharedNodeState;
+use crate::shard::{METADATA_SHARD, Shard};
+
+impl NodeMonitor {
+    /// Collects all series. While the shards do not run there are only those of the process and of its state.
+    /// It changes no value, so several Prometheus servers see the same. Blocks.
+    ///
+    /// # Errors
+    /// If a shard does not respond within 5 s.
+    pub fn scrape(&self) -> Result<MetricSamples, ShardUnresponsiveError> {
+        static OMISSIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+        let (began, mut samples) = (Instant::now(), MetricSamples::new());
+        if let Some(node) = self.node() {
+            self.add_running_node(&mut samples, node)?;
+        }
+        self.add_process(&mut samples);
+        self.add_certificates(&mut samples);
+        if samples.omitted() > 0
+            && let Some(more) = OMISSIONS.due(())
+        {
+            tracing::warn!(
+                omitted = samples.omitted(),
+                "a scrape leaves samples out, because there are too many groups or clients; \
+                 chiplog.metrics.consumer.lag and chiplog.metrics.kafka.exporter.names reduce those of groups{more}"
+            );
+        }
+        samples.add(MetricSeries::ScrapeDuration, &[], began.elapsed());
+        Ok(samples)
+    }
+
+    /// Collects only what the shards count: requests, connections, and the traffic of each topic. It visits no
+    /// partition and no group. Blocks.
+    ///
+    /// # Errors
+    /// If a shard does not respond within 5 s.
+    pub fn scrape_counters(&self) -> Result<MetricSamples, ShardUnresponsiveError> {
+        let mut samples = MetricSamples::new();
+        let counters =
+            self.run_on_shards(|_| async |_: Rc<Shard>| ShardCountersSnapshot::take().await)?;
+        if let Some(node) = self.node().filter(|_| !counters.is_empty()) {
+            let listeners = node.listener_names.all();
+            shard_counters::add_samples(
+                &mut samples,
+                &counters,
+                &listeners,
+                MetricsDetailLevel::Topic,
+            );
+        }
+        Ok(samples)
+    }
+
+    /// Starts a shard's timers, if metrics are enabled.
+    pub(crate) fn start_timers(self: &Arc<Self>, shard: &Rc<Shard>) {
+        if !self.has_metrics.load(Ordering::Relaxed) {
+            return;
+        }
+        ring::spawn(shard_counters::advance_windows_forever());
+        if shard.id == METADATA_SHARD {
+            disk_space::start(shard, self);
+            if shard.node.zk_broker().is_some() {
+                ring::spawn(leader_offsets::refresh_forever(shard.clone(), self.clone()));
+            }
+        }
+    }
+
+    fn add_running_node(
+        &self,
+        samples: &mut MetricSamples,
+        node: &SharedNodeState,
+    ) -> Result<(), ShardUnresponsiveError> {
+        let (image, settings) = (node.published.image(), &node.config.http.metrics);
+        let mut replicas = HostedReplicas::list(node, &image);
+        let mut keys = replicas.keys_by_shard(node.shards);
+        let copies = self.run_on_shards(|number| {
+            let keys = take(&mut keys[number]);
+            async move |shard: Rc<Shard>| {
+                let state = ShardStateSnapshot::take(&shard, &keys).await;
+                (state, ShardCountersSnapshot::take().await)
+            }
+        })?;
+        if copies.is_empty() {
+            return Ok(());
+        }
+        let (shards, counters): (Vec<_>, Vec<_>) = copies.into_iter().unzip();
+        shard_counters::add_samples(
+            samples,
+            &counters,
+            &node.listener_names.all(),
+            settings.detail,
+        );
+
+        replicas.join(node, &shards);
+        replica_samples::add(samples, node, &replicas, &shards);
+        self.disk_space.add_samples(samples, node);
+        if let Some(at) = node.events.cleaner_succeeded_at() {
+            samples.add(MetricSeries::CleanerLastSuccess, &[], at.0 as f64 / 1000.0);
+        }
+
+        let health = ClusterHealthCounts::of(&image, &replicas);
+        cluster_samples::add_controller(samples, node, &health);
+        // Until then the image may have no brokers.
+        if self.status().has_controller_metadata {
+            health.add_to(samples);
+        }
+        if let Some((statistics, away_for)) = shards.iter().find_map(|it| it.zookeeper.as_ref()) {
+            cluster_samples::add_zookeeper(samples, statistics, *away_for);
+        }
+        if settings.kafka_exporter_names {
+            kafka_exporter_samples::add(samples, node, &image, &replicas);
+        }
+
+        coordinator_samples::add(samples, &shards);
+        let mut groups: Vec<_> = shards.iter().flat_map(|it| &it.groups.groups).collect();
+        groups.sort_unstable_by_key(|group| &group.id);
+        // After `__consumer_offsets` was changed by hand, two partitions may have the same group.
+        groups.dedup_by_key(|group| &group.id);
+        let ends = ConsumedTopicHighWatermarks::find(
+            node,
+            &image,
+            &groups,
+            &replicas,
+            &self.remote_offsets,
+        );
+        ends.add_samples(samples, settings, &groups);
+        samples.count_omitted(shards.iter().map(|it| it.groups_omitted as u64).sum());
+        Ok(())
+    }
+
+    fn add_process(&self, samples: &mut MetricSamples) {
+        samples.add(MetricSeries::BrokerState, &[], self.state().code());
+        samples.add(
+            MetricSeries::LogsLeftToLoad,
+            &[],
+            self.log_load_progress().remaining(),
+        );
+        let io = match self.kernel_interface.get() {
+            Some(KernelIoInterfaceKind::IoUring) => "io_uring",
+            Some(KernelIoInterfaceKind::Epoll) => "epoll",
+            None => "",
+        };
+        samples.add(
+            MetricSeries::BuildInfo,
+            &[env!("CARGO_PKG_VERSION").into(), io.into()],
+            1,
+        );
+        let started_at = self.started_at.duration_since(SystemTime::UNIX_EPOCH);
+        samples.add(
+            MetricSeries::ProcessStartTimeSeconds,
+            &[],
+            started_at.unwrap_or(Duration::ZERO),
+        );
+        process_samples::add(samples);
+    }
+
+    fn add_certificates(&self, samples: &mut MetricSamples) {
+        let listeners = self
+            .node()
+            .map(|node| node.listener_security.all())
+            .unwrap_or_default();
+        let of_listeners = listeners.iter().filter_map(|listener| {
+            Some((
+                &*listener.name,
+                listener.tls.as_ref()?.certificate_expires_at_s()?,
+            ))
+        });
+        let mut expiries: Vec<_> = of_listeners.collect();
+        let of_http = *self
+            .http_certificate_expires_at_s
+            .lock()
+            .expect("lock poisoned");
+        // A listener of Kafka's protocol with that name has the same stores.
+        if expiries.iter().all(|(name, _)| *name != HTTP_LISTENER_NAME) {
+            expiries.extend(of_http.map(|at_s| (HTTP_LISTENER_NAME, at_s)));
+        }
+        for (listener, at_s) in expiries {
+            samples.add(MetricSeries::CertificateExpiry, &[listener.into()], at_s);
+        }
+    }
+}

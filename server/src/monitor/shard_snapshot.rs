@@ -1,0 +1,115 @@
+//! Copies one shard's numbers for a scrape. It runs on that shard, a little in each turn.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use coordinator::group::summary::GroupSummaries;
+use coordinator::transaction::OpenTransactionSummary;
+
+use super::turn_budget::ShardTurnBudget;
+use crate::config::metrics_collection::ConsumerLagDetailLevel;
+use crate::coordination::HostedCoordinatorStateMachine;
+use crate::coordination::groups::GroupCoordinator;
+use crate::coordination::transactions::Transactions;
+use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
+use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
+use crate::shard::Shard;
+use crate::zk::{self, ZkClientStatistics};
+
+/// The groups of one shard whose offsets are copied. Further ones are only counted.
+const GROUPS_MAX: usize = 10_000;
+/// A load of a coordinator is reported for this long, as in Kafka's two windows of 30 s.
+const LOAD_REPORTED_FOR: Duration = Duration::from_secs(60);
+
+/// The state of a shard's replicas, fetchers and coordinators.
+pub(super) struct ShardStateSnapshot {
+    /// In the order of the requested keys; `None` if the shard has no such replica, or it is offline.
+    pub replicas: Vec<Option<ReplicaMetricsSnapshot>>,
+    /// The records by which the last follower is behind its leader's high watermark.
+    pub follower_lag_max: i64,
+    /// `None` if the shard follows no leader.
+    pub fetch_rate_min: Option<f64>,
+    pub groups: GroupSummaries,
+    /// The groups whose offsets are wanted, but were not copied.
+    pub groups_omitted: usize,
+    pub transactions: OpenTransactionSummary,
+    /// The times of the recent loads of `__transaction_state`.
+    pub transaction_loads: Vec<Duration>,
+    /// On the metadata shard of a broker in a cluster: the session's counts, and the time without a connection.
+    pub zookeeper: Option<(Arc<ZkClientStatistics>, Duration)>,
+}
+
+impl ShardStateSnapshot {
+    pub async fn take(shard: &Rc<Shard>, keys: &[TopicIdAndPartitionIndex]) -> ShardStateSnapshot {
+        let fetchers = shard.service::<ReplicaFetcherManager>();
+        let mut snapshot = ShardStateSnapshot {
+            replicas: Vec::with_capacity(keys.len()),
+            follower_lag_max: 0,
+            fetch_rate_min: fetchers.fetch_rate_min(),
+            groups: GroupSummaries::default(),
+            groups_omitted: 0,
+            transactions: OpenTransactionSummary::default(),
+            transaction_loads: Vec::new(),
+            zookeeper: zk::client_statistics(shard),
+        };
+        let mut budget = ShardTurnBudget::new();
+        // Offsets come first. A consumer commits what is below the high watermark, which only grows afterwards.
+        snapshot.copy_groups(shard, &mut budget).await;
+        snapshot.count_transactions(shard, &mut budget).await;
+        for key in keys {
+            let replica = shard.partition(key).and_then(|it| it.metrics_snapshot());
+            if replica.is_some_and(|it| it.leader.is_none()) {
+                snapshot.follower_lag_max = snapshot.follower_lag_max.max(fetchers.lag_of(key));
+            }
+            snapshot.replicas.push(replica);
+            budget.spend().await;
+        }
+        snapshot
+    }
+
+    async fn copy_groups(&mut self, shard: &Shard, budget: &mut ShardTurnBudget) {
+        let settings = &shard.config.http.metrics;
+        let needs_offsets =
+            settings.consumer_lag != ConsumerLagDetailLevel::None || settings.kafka_exporter_names;
+        let groups_max = if needs_offsets { GROUPS_MAX } else { 0 };
+        let mut drivers = GroupCoordinator::drivers(shard).all();
+        // At the limit, each scrape then has the same groups.
+        drivers.sort_by_key(|driver| driver.partition.key.partition);
+        for driver in drivers {
+            let mut cursor = None;
+            loop {
+                let step =
+                    |it: &GroupCoordinator, _| it.summarize(cursor, groups_max, &mut self.groups);
+                cursor = driver.inspect(step).flatten();
+                budget.yield_if_used_up().await;
+                if cursor.is_none() {
+                    break;
+                }
+            }
+        }
+        if self.groups.groups.len() == GROUPS_MAX {
+            let counted: usize = self.groups.by_state.iter().sum();
+            self.groups_omitted = counted.saturating_sub(GROUPS_MAX);
+        }
+    }
+
+    async fn count_transactions(&mut self, shard: &Shard, budget: &mut ShardTurnBudget) {
+        for driver in Transactions::drivers(shard).all() {
+            let load = driver.load_time_if_within(LOAD_REPORTED_FOR);
+            self.transaction_loads.extend(load);
+            let mut after: Option<Arc<str>> = None;
+            loop {
+                let step = |it: &Transactions, now| {
+                    it.summarize(now, after.as_deref(), &mut self.transactions)
+                };
+                after = driver.inspect(step).flatten();
+                budget.yield_if_used_up().await;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+}
