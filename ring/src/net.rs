@@ -46,6 +46,11 @@ impl TcpListener {
         }
     }
 
+    /// The same socket with another descriptor, for a thread that has no [`crate::Runtime`].
+    pub fn try_clone_to_std(&self) -> io::Result<std::net::TcpListener> {
+        Ok(self.descriptor.owned().try_clone()?.into())
+    }
+
     /// The listening address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         local_name(&self.descriptor)

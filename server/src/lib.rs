@@ -41,7 +41,7 @@ mod zk;
 
 pub use metadata::bootstrap_credentials::BootstrapScramCredentials;
 pub use start::recover_zookeeper_command::{RecoverZooKeeperCommandError, recover_zookeeper};
-pub use start::{BrokerStartOrRunError, serve};
+pub use start::{BrokerStartOrRunError, prepare_process, serve};
 pub use zk::offline_recovery::ZkMetadataRebuildProgress;
 
 const _: () = assert!(

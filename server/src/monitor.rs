@@ -10,6 +10,7 @@
 
 mod broker_state;
 mod cluster_samples;
+mod console_listener;
 mod consumer_lag;
 mod coordinator_samples;
 mod disk_space;
@@ -39,10 +40,12 @@ use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::topic_settings;
 use crate::directories::load_progress::LogLoadCounters;
 pub use crate::directories::load_progress::StartupLogLoadProgress;
+pub use crate::metrics::{NodeTrafficTotals, TopicTrafficTotals};
 use crate::node::SharedNodeState;
 use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
 pub use broker_state::{BrokerState, NodeNotReadyReason};
+pub use console_listener::{ConsoleKafkaListener, ConsoleKafkaListenerError};
 use disk_space::MeasuredDiskSpace;
 use leader_offsets::RemoteHighWatermarks;
 pub use restart_probes::NodeMetadataNotCurrentError;

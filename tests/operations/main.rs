@@ -1,1 +1,11 @@
 //! What operators use: metrics, alerts, probes, the console, the tools that move replicas, and packages.
+
+mod browser;
+mod counters;
+mod health;
+mod http;
+mod metrics_page;
+mod monitoring;
+mod package;
+mod prometheus;
+mod tools;

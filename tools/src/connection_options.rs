@@ -2,7 +2,7 @@
 //! and the output format.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -29,6 +29,14 @@ pub struct ToolConnectionOptions {
 }
 
 impl ToolConnectionOptions {
+    pub fn has_bootstrap_server(&self) -> bool {
+        self.bootstrap_server.is_some()
+    }
+
+    pub fn command_config(&self) -> Option<&Path> {
+        self.command_config.as_deref()
+    }
+
     /// Creates a client. `client_id` is the default of `client.id`.
     pub fn client(&self, client_id: &str) -> ToolResult<ToolClusterClient> {
         self.client_with(client_id, None)
@@ -72,6 +80,13 @@ impl ToolOutputFormatOptions {
     pub fn is_json(&self) -> bool {
         self.output == OutputFormat::Json
     }
+}
+
+/// Returns the timeout for a request to the controller. It is shorter than the client's, so that the response
+/// with the partitions that timed out still arrives.
+pub fn controller_timeout_ms(client: &ToolClusterClient) -> i32 {
+    let timeout = client.settings().request_timeout.as_millis() * 4 / 5;
+    i32::try_from(timeout).unwrap_or(i32::MAX)
 }
 
 /// Returns the value of a required option.

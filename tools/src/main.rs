@@ -10,13 +10,21 @@ mod connection_options;
 mod console_consumer;
 mod console_producer;
 mod consumer_groups;
+mod container;
+mod delegation_tokens;
 mod delete_records;
 mod dump_log;
 mod get_offsets;
+mod health;
 mod input_file;
 mod java_order;
+mod json_input;
+mod leader_election;
 mod log_dirs;
 mod log_lines;
+mod man_pages;
+mod progress_bar;
+mod reassign_partitions;
 mod recover_zookeeper;
 mod serve;
 mod table;
@@ -48,7 +56,7 @@ struct TopLevelCliArgs {
     command: TopLevelSubcommand,
 }
 
-/// The same command with `serve` alone: a node needs no memory for the options of the tools.
+/// The same command with only the subcommands that run a node: a node needs no memory for the options of the tools.
 #[derive(Parser)]
 #[command(name = "chiplog", version, infer_long_args = true)]
 struct ServeOnlyCliArgs {
@@ -60,6 +68,8 @@ struct ServeOnlyCliArgs {
 enum ServeOnlySubcommand {
     /// Run a node.
     Serve(serve::ServeCommandOptions),
+    /// Run a node with the environment variables of Kafka's container images.
+    Container(container::ContainerEntryPointOptions),
 }
 
 #[derive(Subcommand)]
@@ -88,21 +98,35 @@ enum TopLevelSubcommand {
     LogDirs(log_dirs::LogDirsCommandOptions),
     /// List and describe transactions, find and abort hanging ones, as kafka-transactions does.
     Transactions(transactions::TransactionsCommandOptions),
+    /// Move replicas, drain brokers and balance a cluster, as kafka-reassign-partitions does.
+    ReassignPartitions(Box<reassign_partitions::ReassignPartitionsCommandOptions>),
+    /// Elect preferred or unclean leaders, as kafka-leader-election does.
+    LeaderElection(Box<leader_election::LeaderElectionCommandOptions>),
+    /// Create, renew, expire and describe delegation tokens, as kafka-delegation-tokens does.
+    DelegationTokens(Box<delegation_tokens::DelegationTokenCommandOptions>),
     /// Measure a broker under load.
     #[command(subcommand)]
     Bench(bench::BenchSubcommand),
     /// Print brokers, leaders, and how far replicas are behind.
     Cluster(cluster::ClusterStatusCommandOptions),
+    /// Check whether a broker is live, ready, in sync or safe to stop.
+    Health(health::HealthCommandOptions),
     /// Rebuild a lost or restored ZooKeeper from the logs of the stopped brokers.
     RecoverZookeeper(recover_zookeeper::RecoverZooKeeperOptions),
     /// Print a completion script for a shell.
     Completion(completion::ShellCompletionOptions),
+    /// Write manual pages into a directory.
+    ManPages(man_pages::ManPagesCommandOptions),
 }
 
 fn main() -> ExitCode {
+    // `cargo xtask package` compiles only this crate with that feature.
+    if cfg!(target_feature = "crt-static") {
+        ring::net::resolve_without_nss_modules();
+    }
     let is_node = std::env::args_os()
         .nth(1)
-        .is_some_and(|name| name == "serve");
+        .is_some_and(|name| name == "serve" || name == "container");
     let parsed = if is_node {
         ServeOnlyCliArgs::try_parse().map(|parsed| TopLevelSubcommand::Node(parsed.command))
     } else {
@@ -133,6 +157,10 @@ fn main() -> ExitCode {
     }
     match command {
         TopLevelSubcommand::Node(ServeOnlySubcommand::Serve(options)) => serve::run(options),
+        TopLevelSubcommand::Node(ServeOnlySubcommand::Container(options)) => {
+            container::run(&options)
+        }
+        TopLevelSubcommand::ManPages(options) => man_pages::run::<TopLevelCliArgs>(&options),
         TopLevelSubcommand::DumpLog(options) => dump_log::run(&options),
         TopLevelSubcommand::Topics(options) => topics::run(&options),
         TopLevelSubcommand::GetOffsets(options) => get_offsets::run(&options),
@@ -144,7 +172,13 @@ fn main() -> ExitCode {
         TopLevelSubcommand::ConsoleProducer(options) => console_producer::run(&options),
         TopLevelSubcommand::DeleteRecords(options) => run_tool(delete_records::run, &options),
         TopLevelSubcommand::LogDirs(options) => run_tool(log_dirs::run, &options),
+        TopLevelSubcommand::ReassignPartitions(options) => reassign_partitions::run(&options),
+        TopLevelSubcommand::LeaderElection(options) => run_tool(leader_election::run, &*options),
+        TopLevelSubcommand::DelegationTokens(options) => {
+            run_tool(delegation_tokens::run, &*options)
+        }
         TopLevelSubcommand::Cluster(options) => run_tool(cluster::run, &options),
+        TopLevelSubcommand::Health(options) => health::run(&options),
         TopLevelSubcommand::RecoverZookeeper(options) => recover_zookeeper::run(options),
         TopLevelSubcommand::Bench(bench) => bench::run(bench),
         TopLevelSubcommand::Completion(options) => completion::run::<TopLevelCliArgs>(&options),

@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::Args;
 use server::BootstrapScramCredentials;
 use server::config::ServerConfig;
+use server::monitor::NodeMonitor;
 
 use crate::log_lines;
 use client::note;
@@ -65,8 +67,18 @@ pub fn run(options: ServeCommandOptions) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let monitor = server::monitor::NodeMonitor::new(&config);
-    match server::serve(config, &credentials, &monitor) {
+    log_lines::use_format(config.logging_format());
+    let monitor = NodeMonitor::new(&config);
+    run_node(config, &credentials, &monitor)
+}
+
+/// Runs the node of `monitor`, and returns the exit code for its end.
+pub fn run_node(
+    config: ServerConfig,
+    credentials: &BootstrapScramCredentials,
+    monitor: &Arc<NodeMonitor>,
+) -> ExitCode {
+    match web::serve_node(config, credentials, monitor) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("the node ended: {error}");

@@ -11,10 +11,10 @@ use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
 use security::tls::TlsSettings;
 
 use super::listeners::SecurityProtocol;
-use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, keys};
+use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, http, keys};
 
 const LISTENER_PREFIX: &str = "listener.name.";
-const CLIENT_AUTH: &str = "ssl.client.auth";
+pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// The settings of all listeners, by name.
 pub type ListenerSecurityMap = BTreeMap<String, ListenerSecuritySettings>;
@@ -149,9 +149,12 @@ pub(super) fn warnings(
         let applies_to = |it: &ListenerEndpoint| {
             !name.starts_with(LISTENER_PREFIX) || name.starts_with(&prefix_of(&it.name))
         };
-        !listeners
-            .iter()
-            .any(|it| needs(it.protocol) && applies_to(it))
+        let is_general = !name.starts_with(LISTENER_PREFIX) && *name != CLIENT_AUTH;
+        let applies_to_http = key.name.starts_with("ssl.")
+            && (is_general || name.starts_with(&prefix_of(http::HTTP_LISTENER_NAME)))
+            && http::has_tls(values);
+        let mut all = listeners.iter();
+        !applies_to_http && !all.any(|it| needs(it.protocol) && applies_to(it))
     };
     let given = values.given().keys().map(String::as_str);
     let unused: Vec<&str> = given.filter(is_unused).collect();

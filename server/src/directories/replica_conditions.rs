@@ -125,6 +125,12 @@ impl LogDirectories {
         lists.stale.remove(log) && !state.isr.contains(&me)
     }
 
+    /// Whether a reassignment is adding this replica, by the last role that it was given. The metadata that a
+    /// controller publishes does not say so.
+    pub fn is_being_added(&self, log: &TopicPartition) -> bool {
+        self.replicas.lists().kept.adding.contains(log)
+    }
+
     /// The replica has got an empty log for a role in this state.
     pub fn on_new_log(&self, log: &TopicPartition, me: BrokerId, state: &PartitionImage) {
         let mut lists = self.replicas.lists();

@@ -1,0 +1,110 @@
+//! Applies the rules of a rolling restart (`replication::restart_checks`) to this node, by its own metadata.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use controller::MetadataImage;
+use controller::image::PartitionImage;
+use engine::TopicPartition;
+use protocol::ids::BrokerId;
+use replication::restart_checks::{
+    BrokerInSyncReport, BrokerSafeToStopReport, PartitionStateForRestartCheck,
+};
+
+use super::{NodeMonitor, NodeNotReadyReason};
+use crate::node::SharedNodeState;
+use crate::shard::Shard;
+use crate::zk;
+
+/// Why the node's metadata does not show whether it is in sync, or safe to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NodeMetadataNotCurrentError {
+    /// It is starting or stopping.
+    #[error(transparent)]
+    NotReady(#[from] NodeNotReadyReason),
+    /// It may have missed changes. If ZooKeeper is down, no other broker could take over its partitions.
+    #[error("the node has no connection to ZooKeeper")]
+    NoZooKeeper,
+    /// The controller has not yet learnt of its new session.
+    #[error("the controller does not count the node as a live broker")]
+    NotAlive,
+}
+
+impl NodeMonitor {
+    /// Whether the replicas of this node are in sync, except those that a reassignment is adding. Blocks.
+    pub fn in_sync_report(&self) -> Result<BrokerInSyncReport, NodeMetadataNotCurrentError> {
+        let (node, image) = self.current_metadata()?;
+        let mut report = BrokerInSyncReport::default();
+        for topic in image.topics() {
+            for (&partition, state) in topic.partitions.iter() {
+                let state = state_of(state);
+                let is_being_added = || {
+                    let topic = topic.name.clone();
+                    let log = TopicPartition { topic, partition };
+                    node.directories.is_being_added(&log)
+                };
+                if !(state.is_out_of_sync(node.broker_id) && is_being_added()) {
+                    report.add((&topic.name, partition.0), &state, node.broker_id);
+                }
+            }
+        }
+        Ok(report)
+    }
+
+    /// What stopping this node now would do to its partitions. Blocks.
+    pub fn safe_to_stop_report(
+        &self,
+    ) -> Result<BrokerSafeToStopReport, NodeMetadataNotCurrentError> {
+        let (node, image) = self.current_metadata()?;
+        let mut report = BrokerSafeToStopReport::default();
+        // Deriving the settings of a topic takes much longer than checking its partitions.
+        let mut default_min = None;
+        for topic in image.topics() {
+            let of_topic = || self.min_insync_replicas(&image, &topic.name);
+            let overrides = image.topic_overrides(&topic.name);
+            let min = match overrides.contains_key("min.insync.replicas") {
+                true => of_topic(),
+                false => *default_min.get_or_insert_with(of_topic),
+            };
+            for (partition, state) in topic.partitions.iter() {
+                let is_alive = |id| is_alive(&image, id);
+                if let Some(risk) = state_of(state).stop_risk(node.broker_id, min, is_alive) {
+                    report.add((&topic.name, partition.0), risk);
+                }
+            }
+        }
+        Ok(report)
+    }
+
+    fn current_metadata(
+        &self,
+    ) -> Result<(&SharedNodeState, Arc<MetadataImage>), NodeMetadataNotCurrentError> {
+        self.readiness()?;
+        let node = self.node().ok_or(NodeNotReadyReason::Starting)?;
+        if node.zk_broker().is_some() {
+            let task_of = |_| async |shard: Rc<Shard>| zk::is_disconnected(&shard);
+            // A stalled shard is a reason for a restart, and none against it.
+            let results = self.run_on_shards(task_of).unwrap_or_default();
+            if results.contains(&true) {
+                return Err(NodeMetadataNotCurrentError::NoZooKeeper);
+            }
+        }
+        let image = self.image().ok_or(NodeNotReadyReason::Starting)?;
+        match is_alive(&image, node.broker_id) {
+            true => Ok((node, image)),
+            false => Err(NodeMetadataNotCurrentError::NotAlive),
+        }
+    }
+}
+
+fn is_alive(image: &MetadataImage, id: BrokerId) -> bool {
+    image.broker(id).is_some_and(|broker| broker.is_active())
+}
+
+fn state_of(partition: &PartitionImage) -> PartitionStateForRestartCheck<'_, BrokerId> {
+    PartitionStateForRestartCheck {
+        replicas: &partition.replicas,
+        isr: &partition.isr,
+        leader: partition.leader,
+    }
+}

@@ -1,0 +1,124 @@
+//! The four probes. Each responds with 200 for yes and 503 for no, and says why in its body.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Response, StatusCode};
+use server::logging::rate_limit::LoggingRateLimiter;
+use server::monitor::NodeMonitor;
+
+use crate::blocking_queue::{HttpBlockingWorkQueue, HttpRequestsSharingResult};
+use crate::response;
+
+/// For each of the two probes that read all partitions.
+pub const REQUESTS_MAX: usize = 32;
+
+/// The text of a yes, or of a no.
+type HealthProbeResult = Result<String, String>;
+
+#[derive(Clone, Copy, Debug)]
+pub enum HealthProbeKind {
+    Live,
+    Ready,
+    InSync,
+    SafeToStop,
+}
+
+/// Serves the probes.
+pub struct HealthProbeEndpoints {
+    monitor: Arc<NodeMonitor>,
+    liveness_timeout: Duration,
+    in_sync: PartitionWalkingHealthProbe,
+    safe_to_stop: PartitionWalkingHealthProbe,
+}
+
+/// A probe that reads the metadata of all partitions, which takes too long for the thread of the port.
+struct PartitionWalkingHealthProbe {
+    check: fn(&NodeMonitor) -> HealthProbeResult,
+    queue: HttpBlockingWorkQueue,
+    waiting: HttpRequestsSharingResult<HealthProbeResult>,
+}
+
+impl HealthProbeEndpoints {
+    pub fn new(monitor: Arc<NodeMonitor>, liveness_timeout: Duration) -> HealthProbeEndpoints {
+        HealthProbeEndpoints {
+            monitor,
+            liveness_timeout,
+            in_sync: PartitionWalkingHealthProbe::new(in_sync),
+            safe_to_stop: PartitionWalkingHealthProbe::new(safe_to_stop),
+        }
+    }
+
+    pub async fn respond(&self, probe: HealthProbeKind) -> Response<Bytes> {
+        let result = match probe {
+            HealthProbeKind::Live => liveness(&self.monitor, self.liveness_timeout),
+            HealthProbeKind::Ready => readiness(&self.monitor),
+            HealthProbeKind::InSync => self.in_sync.run(&self.monitor).await,
+            HealthProbeKind::SafeToStop => self.safe_to_stop.run(&self.monitor).await,
+        };
+        match result {
+            Ok(text) => response::text(StatusCode::OK, text),
+            Err(text) => response::text(StatusCode::SERVICE_UNAVAILABLE, text),
+        }
+    }
+}
+
+impl PartitionWalkingHealthProbe {
+    fn new(check: fn(&NodeMonitor) -> HealthProbeResult) -> PartitionWalkingHealthProbe {
+        PartitionWalkingHealthProbe {
+            check,
+            queue: HttpBlockingWorkQueue::new("probes", 1, REQUESTS_MAX),
+            waiting: HttpRequestsSharingResult::default(),
+        }
+    }
+
+    async fn run(&self, monitor: &Arc<NodeMonitor>) -> HealthProbeResult {
+        let (check, monitor) = (self.check, monitor.clone());
+        let result = self
+            .queue
+            .run_shared(&self.waiting, move || check(&monitor));
+        result.await.unwrap_or_else(|busy| Err(busy.to_string()))
+    }
+}
+
+/// Whether every shard has completed a turn within `timeout`. systemd's watchdog has the same test.
+pub fn liveness(monitor: &NodeMonitor, timeout: Duration) -> HealthProbeResult {
+    static STALLS: LoggingRateLimiter = LoggingRateLimiter::few();
+    let Some(stalled) = monitor.stalled_shard(timeout) else {
+        return Ok("live".to_owned());
+    };
+    let text = format!(
+        "not live: shard {} has completed no turn for {} s (chiplog.liveness.timeout.ms)",
+        stalled.shard,
+        stalled.since_last_turn.as_secs()
+    );
+    if let Some(more) = STALLS.due(stalled.shard) {
+        tracing::error!("the node is {text}{more}");
+    }
+    Err(text)
+}
+
+/// Whether the node serves clients.
+pub fn readiness(monitor: &NodeMonitor) -> HealthProbeResult {
+    match monitor.readiness() {
+        Ok(()) => Ok("ready".to_owned()),
+        Err(reason) => Err(format!("not ready ({}): {reason}", monitor.state().name())),
+    }
+}
+
+fn in_sync(monitor: &NodeMonitor) -> HealthProbeResult {
+    match monitor.in_sync_report() {
+        Ok(report) if report.is_in_sync() => Ok(report.to_string()),
+        Ok(report) => Err(report.to_string()),
+        Err(reason) => Err(format!("not in sync: {reason}")),
+    }
+}
+
+fn safe_to_stop(monitor: &NodeMonitor) -> HealthProbeResult {
+    match monitor.safe_to_stop_report() {
+        Ok(report) if report.is_safe() => Ok(report.to_string()),
+        Ok(report) => Err(report.to_string()),
+        Err(reason) => Err(format!("not safe to stop: {reason}")),
+    }
+}

@@ -1,0 +1,78 @@
+//! Passes a request to the part that serves its path.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use console::ConsolePeer;
+use http::header::ALLOW;
+use http::{HeaderValue, Method, Request, Response, StatusCode};
+use hyper::body::Incoming;
+use server::config::http::HttpPortSettings;
+use server::monitor::NodeMonitor;
+
+use crate::connection_table::HttpConnectionHandle;
+use crate::console_requests::ConsoleRequestForwarder;
+use crate::probes::{HealthProbeEndpoints, HealthProbeKind};
+use crate::response;
+use crate::scrape::MetricsScrapeEndpoint;
+
+const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /in-sync and /safe-to-stop. \
+                         The console is off: chiplog.console.enable=false.";
+
+/// Everything that the port serves.
+pub struct HttpRequestRouter {
+    probes: HealthProbeEndpoints,
+    scrape: MetricsScrapeEndpoint,
+    console: Option<Arc<ConsoleRequestForwarder>>,
+}
+
+impl HttpRequestRouter {
+    pub fn new(settings: &HttpPortSettings, monitor: &Arc<NodeMonitor>) -> HttpRequestRouter {
+        let console = settings.console.as_ref();
+        HttpRequestRouter {
+            probes: HealthProbeEndpoints::new(monitor.clone(), settings.liveness_timeout),
+            scrape: MetricsScrapeEndpoint::new(monitor.clone(), &settings.metric_names),
+            console: console.map(|_| Arc::new(ConsoleRequestForwarder::new(monitor.clone()))),
+        }
+    }
+
+    /// The console, unless it is off.
+    pub fn console(&self) -> Option<Arc<ConsoleRequestForwarder>> {
+        self.console.clone()
+    }
+
+    pub async fn respond(
+        &self,
+        request: Request<Incoming>,
+        connection: &HttpConnectionHandle,
+        peer: &ConsolePeer,
+    ) -> Response<Bytes> {
+        let path = request.uri().path();
+        let path = path.strip_suffix('/').unwrap_or(path);
+        let probe = match path {
+            "/metrics" => None,
+            "/livez" => Some(HealthProbeKind::Live),
+            "/readyz" => Some(HealthProbeKind::Ready),
+            "/in-sync" => Some(HealthProbeKind::InSync),
+            "/safe-to-stop" => Some(HealthProbeKind::SafeToStop),
+            _ => {
+                return match &self.console {
+                    Some(console) => console.respond(request, connection, peer).await,
+                    None => response::text(StatusCode::NOT_FOUND, NOT_FOUND),
+                };
+            }
+        };
+        if !matches!(*request.method(), Method::GET | Method::HEAD) {
+            let text = format_args!("{path} takes only GET and HEAD.");
+            let mut response = response::text(StatusCode::METHOD_NOT_ALLOWED, text);
+            let allowed = HeaderValue::from_static("GET, HEAD");
+            response.headers_mut().insert(ALLOW, allowed);
+            return response;
+        }
+        connection.begin_handling();
+        match probe {
+            Some(probe) => self.probes.respond(probe).await,
+            None => self.scrape.respond(&request.into_parts().0).await,
+        }
+    }
+}
