@@ -1,0 +1,263 @@
+// The JSON of the console's API. `null` is unknown: the user lacks a right, or a broker is down.
+
+/** A 64-bit integer in decimal digits, which a JavaScript number cannot hold. */
+type Int64Text = string;
+
+type QueryParameters = Record<string, string | number | null | undefined>;
+
+interface ListPageJson<Item> {
+  items: Item[];
+  total: number;
+  page: number;
+  size: number;
+  warnings: string[];
+}
+
+interface LoginSessionJson {
+  loginRequired: boolean;
+  mechanisms: string[];
+  user: string | null;
+  canReadRecords: boolean;
+  recordsDisabledReason: string | null;
+  canWrite: boolean;
+  unavailableReason: string | null;
+  passwordInClear: boolean;
+  nodeId: number | null;
+  version: string;
+}
+
+interface ClusterJson {
+  clusterId: string | null;
+  controllerId: number | null;
+  nodeId: number;
+  mode: "standalone" | "zookeeper";
+  brokers: number;
+  brokersDown: number;
+  topics: number;
+  partitions: number;
+  underReplicated: number;
+  underMinIsr: number;
+  offline: number;
+  sizeBytes: Int64Text | null;
+  warnings: string[];
+}
+
+interface LogDirectoryJson {
+  path: string;
+  error: string | null;
+  sizeBytes: Int64Text;
+  totalBytes: Int64Text | null;
+  usableBytes: Int64Text | null;
+}
+
+interface BrokerJson {
+  id: number;
+  host: string | null;
+  port: number | null;
+  rack: string | null;
+  isUp: boolean;
+  isController: boolean;
+  isThisNode: boolean;
+  leaders: number;
+  replicas: number;
+  outOfSync: number;
+  isInSync: boolean;
+  isSafeToStop: boolean;
+  sizeBytes: Int64Text | null;
+  logDirs: LogDirectoryJson[];
+}
+
+interface BrokerDetailJson extends BrokerJson {
+  stopRisks: { topic: string; partition: number; reason: string; blocks: boolean }[];
+  stopRisksTotal: number;
+}
+
+interface ConfigEntryJson {
+  name: string;
+  value: string | null;
+  source: "topic" | "broker" | "cluster" | "file" | "default" | "unknown";
+  isSensitive: boolean;
+  isReadOnly: boolean;
+}
+
+interface MetricHistoryJson {
+  intervalMs: number;
+  times: number[];
+  series: Record<string, (number | null)[]>;
+}
+
+interface TopicJson {
+  name: string;
+  isInternal: boolean;
+  partitions: number;
+  replicationFactor: number;
+  underReplicated: number;
+  offline: number;
+  records: Int64Text | null;
+  sizeBytes: Int64Text | null;
+  bytesIn: number | null;
+  groups: number | null;
+  lag: Int64Text | null;
+}
+
+interface TopicDetailJson extends TopicJson {
+  id: string | null;
+  cleanupPolicy: string | null;
+  retentionMs: Int64Text | null;
+  retentionBytes: Int64Text | null;
+  minInsyncReplicas: number | null;
+  can: { read: boolean; write: boolean; alter: boolean; alterConfigs: boolean; delete: boolean };
+  warnings: string[];
+}
+
+interface PartitionJson {
+  partition: number;
+  leader: number | null;
+  replicas: number[];
+  isr: number[];
+  offlineReplicas: number[];
+  startOffset: Int64Text | null;
+  endOffset: Int64Text | null;
+  records: Int64Text | null;
+  sizeBytes: Int64Text | null;
+}
+
+interface GroupJson {
+  name: string;
+  state: string;
+  protocolType: string;
+  coordinator: number;
+  members: number;
+  topics: string[];
+  topicCount: number;
+  lag: Int64Text | null;
+}
+
+interface GroupDetailJson extends GroupJson {
+  assignor: string;
+  lagByTopic: { topic: string; partitions: number; lag: Int64Text | null }[];
+  warnings: string[];
+}
+
+interface GroupOffsetJson {
+  topic: string;
+  partition: number;
+  committedOffset: Int64Text | null;
+  endOffset: Int64Text | null;
+  lag: Int64Text | null;
+  memberId: string | null;
+  clientId: string | null;
+  host: string | null;
+}
+
+interface GroupMemberJson {
+  memberId: string;
+  instanceId: string | null;
+  clientId: string;
+  host: string;
+  partitions: number;
+  assignment: { topic: string; partitions: number[] }[];
+  lag: Int64Text | null;
+}
+
+/** A key, a value, or the value of a header. */
+interface RecordBytesJson {
+  encoding: "text" | "base64";
+  data: string;
+  size: number;
+  isTruncated: boolean;
+}
+
+interface RecordJson {
+  partition: number;
+  offset: Int64Text;
+  timestamp: number | null;
+  timestampType: "create" | "append";
+  key: RecordBytesJson | null;
+  value: RecordBytesJson | null;
+  headers: { key: string; value: RecordBytesJson | null }[];
+  headerCount: number;
+  compression: string;
+  isTransactional: boolean;
+  producerId: Int64Text | null;
+}
+
+interface RecordPageJson {
+  records: RecordJson[];
+  cursor: string | null;
+  tailCursor: string;
+  isAtEnd: boolean;
+  stoppedBy: "limit" | "end" | "bytes" | "time";
+  scannedRecords: number;
+  scannedBytes: number;
+  skipped: Int64Text;
+  warnings: string[];
+}
+
+interface ReassignmentJson {
+  topic: string;
+  partition: number;
+  replicas: number[];
+  adding: number[];
+  removing: number[];
+  isr: number[];
+  sizeBytes: Int64Text | null;
+  copiedBytes: Int64Text | null;
+  progress: number | null;
+}
+
+interface AclJson {
+  principal: string;
+  host: string;
+  resourceType: string;
+  patternType: string;
+  resourceName: string;
+  operation: string;
+  permission: string;
+}
+
+interface ClientQuotaJson {
+  entity: { type: string; name: string | null }[];
+  values: { name: string; value: number }[];
+}
+
+interface OffsetResetJson {
+  partitions: number;
+  offsets: { partition: number; from: Int64Text | null; to: Int64Text }[];
+}
+
+/** The responses of GET requests, by their path below `api/`. */
+interface ApiGetResponses {
+  session: LoginSessionJson;
+  cluster: ClusterJson;
+  brokers: ListPageJson<BrokerJson>;
+  broker: BrokerDetailJson;
+  "broker/configs": ListPageJson<ConfigEntryJson>;
+  history: MetricHistoryJson;
+  topics: ListPageJson<TopicJson>;
+  topic: TopicDetailJson;
+  "topic/configs": ListPageJson<ConfigEntryJson>;
+  "topic/partitions": ListPageJson<PartitionJson>;
+  groups: ListPageJson<GroupJson>;
+  group: GroupDetailJson;
+  "group/offsets": ListPageJson<GroupOffsetJson>;
+  "group/members": ListPageJson<GroupMemberJson>;
+  record: RecordJson;
+  reassignments: ListPageJson<ReassignmentJson> & { sizeBytes: Int64Text; copiedBytes: Int64Text };
+  acls: ListPageJson<AclJson> & { isEnabled: boolean };
+  quotas: ListPageJson<ClientQuotaJson>;
+}
+
+/** The responses of POST requests. */
+interface ApiPostResponses {
+  login: LoginSessionJson;
+  logout: LoginSessionJson;
+  records: RecordPageJson;
+  "topics/create": object;
+  "topic/delete": object;
+  "topic/add-partitions": object;
+  "topic/alter-configs": object;
+  "topic/produce": { partition: number; offset: Int64Text };
+  "group/reset-offsets": OffsetResetJson;
+  "group/delete": object;
+}

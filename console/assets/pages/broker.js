@@ -1,0 +1,121 @@
+// One broker: its log directories, what its stop would cost, and its settings.
+
+import { link } from "../address.js";
+import { h } from "../dom.js";
+import { bytes, count, sentence } from "../format.js";
+import { useApi } from "../live-data.js";
+import { configList } from "../widgets/config-list.js";
+import { tabs } from "../widgets/controls.js";
+import { badge, card, figureRow, muted, nameLink, pageHeader, status } from "../widgets/figures.js";
+import { emptyState, whenLoaded } from "../widgets/states.js";
+import { listParameters, table } from "../widgets/table.js";
+import { brokerAddress, brokerHealth, brokerRoles, diskUse } from "./brokers.js";
+
+/**
+ * @param {string} id
+ * @param {string} tab
+ * @returns {PageView}
+ */
+export function brokerPage(id, tab) {
+  const content = whenLoaded(useApi("broker", { id }), (broker) => [
+    pageHeader(`Broker ${id}`, {
+      badges: [brokerHealth(broker), brokerRoles(broker)],
+      note: [
+        h("code", {}, brokerAddress(broker)),
+        broker.rack !== null && ` · rack ${broker.rack}`,
+      ],
+    }),
+    figureRow([
+      { label: "Leaders", value: count(broker.leaders) },
+      { label: "Replicas", value: count(broker.replicas) },
+      {
+        label: "Out of sync",
+        value: count(broker.outOfSync),
+        tone: broker.outOfSync > 0 && "warn",
+      },
+      { label: "Size", value: bytes(broker.sizeBytes) },
+    ]),
+    tabs(
+      [
+        {
+          path: "health",
+          label: "Health",
+          content: () => [logDirectories(broker), broker.isUp && stopRisks(broker)],
+        },
+        {
+          path: "settings",
+          label: "Settings",
+          content: () => configList(useApi("broker/configs", { id }, listParameters("changed"))),
+        },
+      ],
+      tab,
+      (path) => link(["brokers", id, path]),
+    ),
+  ]);
+  return {
+    trail: [{ label: "Brokers", href: link(["brokers"]) }, { label: `Broker ${id}` }],
+    content,
+  };
+}
+
+/** @param {BrokerDetailJson} broker */
+function logDirectories({ logDirs, isUp }) {
+  const reason = isUp
+    ? "The broker did not respond, or you lack the right to Describe the cluster."
+    : "The broker is down.";
+  return card(
+    "Log directories",
+    null,
+    logDirs.length === 0
+      ? emptyState("broker", "Not known", reason)
+      : table(logDirs, {
+          label: "log directories",
+          keyOf: ({ path }) => path,
+          columns: [
+            { title: "Path", kind: "wide", cell: ({ path }) => h("code", {}, path) },
+            {
+              title: "State",
+              cell: ({ error }) =>
+                error === null ? status("Online", "good") : status(error, "bad"),
+            },
+            { title: "Logs", kind: "number", cell: ({ sizeBytes }) => bytes(sizeBytes) },
+            { title: "Free", kind: "number", cell: ({ usableBytes }) => bytes(usableBytes) },
+            { title: "Capacity", kind: "number", cell: ({ totalBytes }) => bytes(totalBytes) },
+            { title: "Disk used", kind: "number", cell: (directory) => diskUse([directory]) },
+          ],
+        }),
+  );
+}
+
+/** @param {BrokerDetailJson} broker */
+function stopRisks({ isSafeToStop, stopRisks: risks, stopRisksTotal }) {
+  return card(
+    "If this broker stops",
+    isSafeToStop ? badge("Safe to stop", "good") : badge("Not safe to stop", "warn"),
+    risks.length === 0
+      ? emptyState(
+          "check",
+          "No partition depends on it",
+          "Each one keeps a leader and enough replicas in sync.",
+        )
+      : table(risks, {
+          label: "partitions at risk",
+          keyOf: ({ topic, partition }) => `${topic} ${partition}`,
+          columns: [
+            {
+              title: "Topic",
+              kind: "name",
+              cell: ({ topic }) => nameLink("topics", topic, "partitions"),
+            },
+            { title: "Partition", kind: "number", cell: ({ partition }) => partition },
+            { title: "Reason", cell: ({ reason }) => sentence(reason) },
+            {
+              title: "Prevents a safe stop",
+              cell: ({ blocks }) => (blocks ? status("Yes", "warn") : muted("No")),
+            },
+          ],
+        }),
+    stopRisksTotal > risks.length &&
+      h("footer.pager.muted", {}, `The first ${risks.length} of ${count(stopRisksTotal)}`),
+  );
+}

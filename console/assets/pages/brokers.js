@@ -1,0 +1,94 @@
+// The list of brokers with their health.
+
+import { link } from "../address.js";
+import { h } from "../dom.js";
+import { bytes, count, percent, plural } from "../format.js";
+import { useApi } from "../live-data.js";
+import { badge, meter, muted, pageHeader, status } from "../widgets/figures.js";
+import { emptyState } from "../widgets/states.js";
+import { listParameters, pagedList } from "../widgets/table.js";
+
+const DISK_WARNING_RATIO = 0.8;
+const DISK_ALARM_RATIO = 0.95;
+
+/** @returns {PageView} */
+export function brokersPage() {
+  const list = pagedList(useApi("brokers", {}, listParameters()), {
+    label: "brokers",
+    keyOf: ({ id }) => id,
+    defaultSort: "id",
+    empty: emptyState("broker", "No broker is registered"),
+    columns: [
+      {
+        title: "Broker",
+        sort: "id",
+        cell: (broker) =>
+          h(
+            "span.inline",
+            {},
+            h("a.name", { href: link(["brokers", broker.id]) }, `Broker ${broker.id}`),
+            brokerRoles(broker),
+          ),
+      },
+      {
+        title: "Address",
+        sort: "host",
+        kind: "name",
+        cell: (broker) => h("code.clipped", {}, brokerAddress(broker) ?? muted()),
+      },
+      { title: "Rack", sort: "rack", cell: ({ rack }) => rack ?? muted() },
+      { title: "Health", cell: brokerHealth },
+      {
+        title: "Safe to stop",
+        hint: "Whether all its partitions stay writable without it",
+        cell: ({ isUp, isSafeToStop }) =>
+          isUp ? status(isSafeToStop ? "Yes" : "No", isSafeToStop ? "good" : "warn") : muted(),
+      },
+      { title: "Leaders", sort: "leaders", kind: "number", cell: ({ leaders }) => count(leaders) },
+      {
+        title: "Replicas",
+        sort: "replicas",
+        kind: "number",
+        cell: ({ replicas }) => count(replicas),
+      },
+      { title: "Size", sort: "size", kind: "number", cell: ({ sizeBytes }) => bytes(sizeBytes) },
+      { title: "Fullest disk", kind: "number", cell: ({ logDirs }) => diskUse(logDirs) },
+    ],
+  });
+  return { trail: [{ label: "Brokers" }], content: [pageHeader("Brokers"), list] };
+}
+
+/** @param {BrokerJson} broker */
+export function brokerAddress({ host, port }) {
+  return host === null ? null : `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+/** @param {BrokerJson} broker */
+export function brokerRoles({ isController, isThisNode }) {
+  return [isController && badge("Controller", "accent"), isThisNode && badge("This node")];
+}
+
+/** @param {BrokerJson} broker */
+export function brokerHealth({ isUp, isInSync, outOfSync, logDirs }) {
+  if (!isUp) return status("Down", "bad");
+  if (logDirs.some(({ error }) => error !== null)) return status("Log directory offline", "bad");
+  return isInSync
+    ? status("In sync", "good")
+    : status(`${plural(outOfSync, "replica")} out of sync`, "warn");
+}
+
+/**
+ * The use of the fullest file system.
+ * @param {LogDirectoryJson[]} directories
+ */
+export function diskUse(directories) {
+  const measured = directories.filter(
+    ({ totalBytes, usableBytes }) => Number(totalBytes) > 0 && usableBytes !== null,
+  );
+  if (measured.length === 0) return muted();
+  const ratio = Math.max(
+    ...measured.map(({ totalBytes, usableBytes }) => 1 - Number(usableBytes) / Number(totalBytes)),
+  );
+  const tone = ratio >= DISK_ALARM_RATIO ? "bad" : ratio >= DISK_WARNING_RATIO ? "warn" : "accent";
+  return h("span.with-meter", {}, percent(ratio), meter(ratio, tone));
+}

@@ -1,0 +1,149 @@
+// The forms that reset a group's offsets and delete a group.
+
+import { link } from "../address.js";
+import { post } from "../api.js";
+import { h } from "../dom.js";
+import { dateTimeInput, plural } from "../format.js";
+import { select } from "../widgets/controls.js";
+import { field, openForm } from "../widgets/dialog.js";
+import { muted } from "../widgets/figures.js";
+import { banner } from "../widgets/states.js";
+import { table } from "../widgets/table.js";
+import { optionalNumber } from "./topic-forms.js";
+
+/** @type {[string, string][]} */
+const TARGETS = [
+  ["earliest", "The oldest record"],
+  ["latest", "The end"],
+  ["time", "A time"],
+  ["offset", "An offset"],
+];
+
+/**
+ * The first submission only shows the new offsets; a second one without an edit commits them.
+ * @param {GroupDetailJson} group
+ */
+export function openResetOffsets({ name, members, lagByTopic }) {
+  const now = dateTimeInput(Date.now());
+  let target = "earliest";
+  let editCount = 0;
+  /** @type {OffsetResetJson | undefined} */
+  let preview;
+  openForm({
+    title: `Reset the offsets of ${name}`,
+    action: () => (preview ? `Reset ${plural(preview.partitions, "partition")}` : "Preview"),
+    onEdit: () => ([preview, editCount] = [undefined, editCount + 1]),
+    fields: () => [
+      runningMembers(members),
+      h(
+        "div.field-row",
+        {},
+        field(
+          "Topic",
+          select(
+            lagByTopic.map(({ topic }) => [topic, topic]),
+            { name: "topic" },
+          ),
+        ),
+        field(
+          "Partition",
+          h("input", { name: "partition", type: "number", min: 0, placeholder: "All" }),
+        ),
+      ),
+      h(
+        "div.field-row",
+        {},
+        field(
+          "Move to",
+          select(TARGETS, { name: "to", onchange: (event) => (target = event.target.value) }),
+        ),
+        target === "time" &&
+          field(
+            "Local time",
+            h("input", {
+              name: "time",
+              type: "datetime-local",
+              step: 1,
+              required: true,
+              value: now,
+            }),
+          ),
+        target === "offset" &&
+          field(
+            "Offset",
+            h("input", {
+              name: "offset",
+              inputmode: "numeric",
+              pattern: "[0-9]{1,19}",
+              required: true,
+            }),
+          ),
+      ),
+      preview && previewTable(preview),
+    ],
+    submit: async (value) => {
+      const [dryRun, editCountBefore] = [!preview, editCount];
+      const reset = await post("group/reset-offsets", {
+        group: name,
+        topic: value("topic"),
+        partition: optionalNumber(value("partition")),
+        to: value("to"),
+        offset: value("offset") || undefined,
+        time: value("time") ? new Date(value("time")).getTime() : undefined,
+        dryRun,
+      });
+      if (!dryRun) return `Reset the offsets of ${plural(reset.partitions, "partition")}.`;
+      if (editCount === editCountBefore) preview = reset;
+      return undefined;
+    },
+  });
+}
+
+/** @param {GroupJson} group */
+export function openDeleteGroup({ name, members }) {
+  openForm({
+    title: `Delete ${name}`,
+    action: () => "Delete the group",
+    isDestructive: true,
+    fields: () => [
+      runningMembers(members),
+      h(
+        "p",
+        {},
+        "This deletes the group’s committed offsets. Its consumers will start where ",
+        h("code", {}, "auto.offset.reset"),
+        " says.",
+      ),
+    ],
+    submit: async () => {
+      await post("group/delete", { group: name });
+      location.hash = link(["groups"]);
+      return `Deleted the group ${name}.`;
+    },
+  });
+}
+
+/** @param {number} members */
+function runningMembers(members) {
+  return (
+    members > 0 &&
+    banner("warn", `The group has ${plural(members, "member")}. Stop its consumers first.`)
+  );
+}
+
+/** @param {OffsetResetJson} reset */
+function previewTable({ offsets }) {
+  return h(
+    "div.card.short",
+    {},
+    table(offsets, {
+      label: "new offsets",
+      keyOf: ({ partition }) => partition,
+      columns: [
+        { title: "Partition", cell: ({ partition }) => partition },
+        { title: "Committed", kind: "number", cell: ({ from }) => from ?? muted() },
+        { title: "New offset", kind: "number", cell: ({ to }) => to },
+      ],
+    }),
+  );
+}

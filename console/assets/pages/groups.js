@@ -1,0 +1,90 @@
+// The list of consumer groups, of the cluster or of one topic.
+
+import { link, parameter } from "../address.js";
+import { h } from "../dom.js";
+import { count } from "../format.js";
+import { useApi } from "../live-data.js";
+import { filterSelect } from "../widgets/controls.js";
+import {
+  badge,
+  brokerChip,
+  lagFigure,
+  muted,
+  nameLink,
+  pageHeader,
+  status,
+} from "../widgets/figures.js";
+import { emptyState } from "../widgets/states.js";
+import { listParameters, pagedList } from "../widgets/table.js";
+
+const TOPICS_SHOWN = 2;
+
+/** @type {Map<string, [label: string, tone: import("../widgets/figures.js").StatusTone]>} */
+const STATES = new Map([
+  ["Stable", ["Stable", "good"]],
+  ["PreparingRebalance", ["Preparing rebalance", "warn"]],
+  ["CompletingRebalance", ["Completing rebalance", "warn"]],
+  ["Empty", ["Empty", "idle"]],
+]);
+
+/** @returns {PageView} */
+export function groupsPage() {
+  return { trail: [{ label: "Groups" }], content: [pageHeader("Groups"), groupList()] };
+}
+
+/** @param {string} [topic] Only its groups, with their lag in it. */
+export function groupList(topic) {
+  const live = useApi("groups", { topic }, listParameters("state"));
+  /** @type {[string, string][]} */
+  const states = [...STATES].map(([state, [label]]) => [state, label]);
+  return pagedList(live, {
+    label: "groups",
+    keyOf: ({ name }) => name,
+    defaultSort: "name",
+    filters: filterSelect("State", "state", [["", "All states"], ...states]),
+    empty: parameter("state") ? emptyState("group", "No group is in this state") : noGroups(),
+    columns: [
+      { title: "Group", sort: "name", kind: "name", cell: ({ name }) => nameLink("groups", name) },
+      { title: "State", sort: "state", cell: groupState },
+      { title: "Topics", sort: "topics", cell: groupTopics },
+      { title: "Coordinator", kind: "number", cell: ({ coordinator }) => brokerChip(coordinator) },
+      { title: "Members", sort: "members", kind: "number", cell: ({ members }) => count(members) },
+      {
+        title: topic ? "Lag in this topic" : "Lag",
+        sort: "lag",
+        kind: "number",
+        cell: ({ lag }) => lagFigure(lag, live.data?.items ?? []),
+      },
+    ],
+  });
+}
+
+/** @param {GroupJson} group */
+export function groupState({ state }) {
+  const [label, tone] = STATES.get(state) ?? [state, "idle"];
+  return status(label, tone);
+}
+
+export function noGroups() {
+  return emptyState(
+    "group",
+    "No groups",
+    "A group appears when a consumer joins it or commits an offset, if you may describe it.",
+  );
+}
+
+/** @param {GroupJson} group */
+function groupTopics({ topics, topicCount }) {
+  if (topicCount === 0) return muted();
+  const links = topics
+    .slice(0, TOPICS_SHOWN)
+    .map((topic) =>
+      h("a.badge.idle.clipped", { href: link(["topics", topic]), title: topic }, topic),
+    );
+  return h(
+    "span.inline",
+    {},
+    links,
+    topicCount > TOPICS_SHOWN && badge(`+${count(topicCount - TOPICS_SHOWN)}`),
+  );
+}

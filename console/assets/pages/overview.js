@@ -1,0 +1,174 @@
+// The first page: whether the cluster is healthy, this node's traffic, and where to look next.
+
+import { link } from "../address.js";
+import { h } from "../dom.js";
+import { bytes, bytesPerSecond, count, plural } from "../format.js";
+import { useApi } from "../live-data.js";
+import {
+  badge,
+  card,
+  figureRow,
+  lagFigure,
+  meter,
+  nameLink,
+  pageHeader,
+} from "../widgets/figures.js";
+import { historyPlots, rangeChoice } from "../widgets/history-plots.js";
+import { banner, whenLoaded } from "../widgets/states.js";
+import { table } from "../widgets/table.js";
+import { groupState, noGroups } from "./groups.js";
+import { noTopics } from "./topics.js";
+
+const TOP_ROWS = 5;
+const TOP_INTERVAL_MS = 5000;
+const PROBLEM_TOPICS = link(["topics"], { problems: "true", internal: "true" });
+
+/** @returns {PageView} */
+export function overviewPage() {
+  const live = useApi("cluster");
+  // These are asked for at once, not after the cluster's response.
+  const plots = historyPlots(["throughput", "records", "produceLatency"]);
+  const lists = h("div.columns", {}, busiestTopics(), laggingGroups());
+  const content = whenLoaded(live, (cluster) => [
+    pageHeader("Overview", {
+      badges: problems(cluster).length === 0 && badge("Healthy", "good"),
+      note: [
+        cluster.mode === "standalone" ? "Standalone node" : "Cluster with ZooKeeper",
+        cluster.clusterId && [" · ", h("code", {}, cluster.clusterId)],
+      ],
+    }),
+    problemBanner(cluster),
+    clusterFigures(cluster),
+    h("div.section-header", {}, h("h2", {}, `Traffic of node ${cluster.nodeId}`), rangeChoice()),
+    plots,
+    lists,
+  ]);
+  return { trail: [{ label: "Overview" }], content };
+}
+
+/** @param {ClusterJson} cluster */
+function problems({ controllerId, brokersDown, offline, underMinIsr, underReplicated }) {
+  /** @type {(number: number, noun: string, state: string, href: string) => View} */
+  const line = (number, noun, state, href) =>
+    number > 0 &&
+    h("a", { href }, `${plural(number, noun)} ${number === 1 ? "is" : "are"} ${state}`);
+  return [
+    controllerId === null && "There is no controller",
+    line(brokersDown, "broker", "down", link(["brokers"])),
+    line(offline, "partition", "offline", PROBLEM_TOPICS),
+    line(underMinIsr, "partition", "below min.insync.replicas", PROBLEM_TOPICS),
+    line(underReplicated, "partition", "under-replicated", PROBLEM_TOPICS),
+  ].filter(Boolean);
+}
+
+/** @param {ClusterJson} cluster */
+function problemBanner(cluster) {
+  const lines = problems(cluster);
+  const rejectsWrites = cluster.offline + cluster.underMinIsr > 0;
+  return (
+    lines.length > 0 &&
+    banner(
+      rejectsWrites ? "bad" : "warn",
+      lines.map((line) => [line, ". "]),
+    )
+  );
+}
+
+/** @param {ClusterJson} cluster */
+function clusterFigures(cluster) {
+  const { brokersDown, controllerId, underReplicated, offline } = cluster;
+  return figureRow([
+    {
+      label: "Brokers",
+      value: count(cluster.brokers),
+      tone: brokersDown > 0 && "warn",
+      href: link(["brokers"]),
+      note:
+        brokersDown > 0
+          ? `${brokersDown} down`
+          : controllerId === null
+            ? "no controller"
+            : `controller is ${controllerId}`,
+    },
+    {
+      label: "Topics",
+      value: count(cluster.topics),
+      note: plural(cluster.partitions, "partition"),
+      href: link(["topics"]),
+    },
+    {
+      label: "Under-replicated",
+      value: count(underReplicated),
+      note: "partitions",
+      tone: underReplicated > 0 && "warn",
+      href: PROBLEM_TOPICS,
+    },
+    {
+      label: "Offline",
+      value: count(offline),
+      note: "partitions",
+      tone: offline > 0 && "bad",
+      href: PROBLEM_TOPICS,
+    },
+    {
+      label: "Size",
+      value: bytes(cluster.sizeBytes),
+      note: "of all replicas",
+      href: link(["topics"], { sort: "size", order: "desc" }),
+    },
+  ]);
+}
+
+function busiestTopics() {
+  const order = { sort: "bytesIn", order: "desc" };
+  const live = useApi("topics", { ...order, size: TOP_ROWS }, {}, TOP_INTERVAL_MS);
+  return card(
+    "Busiest topics",
+    h("a", { href: link(["topics"], order) }, "All topics"),
+    whenLoaded(live, ({ items }) =>
+      items.length === 0
+        ? noTopics()
+        : table(items, {
+            label: "busiest topics",
+            keyOf: ({ name }) => name,
+            columns: [
+              { title: "Topic", kind: "name", cell: ({ name }) => nameLink("topics", name) },
+              { title: "Size", kind: "number", cell: ({ sizeBytes }) => bytes(sizeBytes) },
+              {
+                title: "In, this node",
+                kind: "number",
+                cell: ({ bytesIn }) =>
+                  h(
+                    "span.with-meter",
+                    {},
+                    bytesPerSecond(bytesIn),
+                    meter(Number(bytesIn) / Number(items[0].bytesIn)),
+                  ),
+              },
+            ],
+          }),
+    ),
+  );
+}
+
+function laggingGroups() {
+  const order = { sort: "lag", order: "desc" };
+  const live = useApi("groups", { ...order, size: TOP_ROWS }, {}, TOP_INTERVAL_MS);
+  return card(
+    "Groups with the most lag",
+    h("a", { href: link(["groups"], order) }, "All groups"),
+    whenLoaded(live, ({ items }) =>
+      items.length === 0
+        ? noGroups()
+        : table(items, {
+            label: "groups with the most lag",
+            keyOf: ({ name }) => name,
+            columns: [
+              { title: "Group", kind: "name", cell: ({ name }) => nameLink("groups", name) },
+              { title: "State", cell: groupState },
+              { title: "Lag", kind: "number", cell: ({ lag }) => lagFigure(lag, items) },
+            ],
+          }),
+    ),
+  );
+}

@@ -1,0 +1,207 @@
+// One topic: its records, partitions, groups, traffic and settings.
+
+import { link, parameter } from "../address.js";
+import { h } from "../dom.js";
+import { bytes, count, duration, sentence, UNKNOWN } from "../format.js";
+import { useApi } from "../live-data.js";
+import { recordBrowser } from "../records/browser.js";
+import { configList } from "../widgets/config-list.js";
+import { button, filterCheckbox, tabs } from "../widgets/controls.js";
+import { badge, brokerChip, figureRow, muted, pageHeader, status } from "../widgets/figures.js";
+import { historyPlots } from "../widgets/history-plots.js";
+import { emptyState, whenLoaded } from "../widgets/states.js";
+import { listParameters, pagedList } from "../widgets/table.js";
+import { groupList } from "./groups.js";
+import {
+  openAddPartitions,
+  openChangeSetting,
+  openDeleteTopic,
+  openProduce,
+} from "./topic-forms.js";
+import { topicHealth } from "./topics.js";
+
+/**
+ * @param {LoginSessionJson} session
+ * @param {string} name
+ * @param {string} tab
+ * @returns {PageView}
+ */
+export function topicPage(session, name, tab) {
+  const content = whenLoaded(useApi("topic", { topic: name }), (topic) => [
+    pageHeader(name, {
+      badges: [topicHealth(topic), topic.isInternal && badge("Internal")],
+      actions: session.canWrite && topicActions(topic),
+    }),
+    topicFigures(topic),
+    tabs(
+      [
+        { path: "records", label: "Records", content: () => records(session, topic) },
+        {
+          path: "partitions",
+          label: "Partitions",
+          count: count(topic.partitions),
+          content: () => partitions(topic),
+        },
+        {
+          path: "groups",
+          label: "Groups",
+          count: topic.groups ? count(topic.groups) : undefined,
+          content: () => groupList(name),
+        },
+        { path: "traffic", label: "Traffic", content: () => traffic(name) },
+        { path: "settings", label: "Settings", content: () => settings(session, topic) },
+      ],
+      tab || (session.canReadRecords && topic.can.read ? "records" : "partitions"),
+      (path) => link(["topics", name, path]),
+    ),
+  ]);
+  return { trail: [{ label: "Topics", href: link(["topics"]) }, { label: name }], content };
+}
+
+/** @param {TopicDetailJson} topic */
+function topicActions(topic) {
+  return [
+    topic.can.delete && button("Delete", () => openDeleteTopic(topic), "danger"),
+    topic.can.alter && button("Add partitions", () => openAddPartitions(topic)),
+    topic.can.write && button("Produce a record", () => openProduce(topic), "primary"),
+  ];
+}
+
+/** @param {TopicDetailJson} topic */
+function topicFigures(topic) {
+  const { minInsyncReplicas, cleanupPolicy, retentionMs, retentionBytes } = topic;
+  const deletes = cleanupPolicy?.includes("delete");
+  const limits = [
+    Number(retentionMs) >= 0 && duration(Number(retentionMs)),
+    Number(retentionBytes ?? -1) >= 0 && bytes(retentionBytes),
+  ];
+  const retention = deletes ? limits.filter(Boolean).join(" or ") || "Unlimited" : "Compacted";
+  return figureRow([
+    { label: "Records", value: count(topic.records), note: "end minus start offsets" },
+    { label: "Size", value: bytes(topic.sizeBytes), note: "of all replicas" },
+    {
+      label: "Replication factor",
+      value: topic.replicationFactor,
+      note: minInsyncReplicas !== null && `at least ${minInsyncReplicas} in sync`,
+    },
+    {
+      label: "Retention",
+      value: cleanupPolicy === null ? UNKNOWN : retention,
+      note: cleanupPolicy !== null && `policy: ${cleanupPolicy}`,
+    },
+    {
+      label: "Lag",
+      value: topic.groups ? count(topic.lag) : UNKNOWN,
+      note: topic.groups === 0 ? "no group reads it" : "of all groups",
+    },
+  ]);
+}
+
+/**
+ * @param {LoginSessionJson} session
+ * @param {TopicDetailJson} topic
+ */
+function records({ canReadRecords, recordsDisabledReason }, topic) {
+  if (canReadRecords && topic.can.read) return recordBrowser(topic);
+  const reason = canReadRecords
+    ? "Your ACLs do not allow Read on this topic."
+    : sentence(recordsDisabledReason ?? "This node shows no records");
+  return h("div.card", {}, emptyState("lock", "You may not read these records", reason));
+}
+
+/** @param {TopicDetailJson} topic */
+function partitions({ name, can }) {
+  return pagedList(useApi("topic/partitions", { topic: name }, listParameters("problems")), {
+    label: "partitions",
+    keyOf: ({ partition }) => partition,
+    defaultSort: "partition",
+    filters: filterCheckbox("Only with problems", "problems"),
+    empty: emptyState(
+      "check",
+      parameter("problems") ? "No partition has a problem" : "No partitions",
+    ),
+    columns: [
+      {
+        title: "Partition",
+        sort: "partition",
+        cell: ({ partition }) =>
+          can.read
+            ? h(
+                "a.name",
+                {
+                  href: link(["topics", name, "records"], { partition }),
+                  title: "Show its records",
+                },
+                partition,
+              )
+            : partition,
+      },
+      { title: "Health", cell: partitionHealth },
+      {
+        title: "Leader",
+        sort: "leader",
+        cell: ({ leader }) =>
+          leader === null ? muted("none") : brokerChip(leader, "accent", "leader"),
+      },
+      { title: "Replicas", kind: "wide", cell: replicaChips },
+      { title: "Start offset", kind: "number", cell: ({ startOffset }) => startOffset ?? muted() },
+      {
+        title: "End offset",
+        sort: "end",
+        kind: "number",
+        cell: ({ endOffset }) => endOffset ?? muted(),
+      },
+      { title: "Records", sort: "records", kind: "number", cell: (row) => count(row.records) },
+      {
+        title: "Size",
+        sort: "size",
+        kind: "number",
+        hint: "Of the largest replica",
+        cell: ({ sizeBytes }) => bytes(sizeBytes),
+      },
+    ],
+  });
+}
+
+/** @param {PartitionJson} partition */
+function partitionHealth({ leader, replicas, isr }) {
+  if (leader === null) return status("Offline", "bad");
+  return status(
+    `${isr.length} of ${replicas.length} in sync`,
+    isr.length < replicas.length ? "warn" : "good",
+  );
+}
+
+/** @param {PartitionJson} partition */
+function replicaChips({ replicas, isr, offlineReplicas }) {
+  return h(
+    "span.inline",
+    {},
+    replicas.map((id) => {
+      if (offlineReplicas.includes(id)) return brokerChip(id, "bad", "offline");
+      return isr.includes(id)
+        ? brokerChip(id, "idle", "in sync")
+        : brokerChip(id, "warn", "out of sync");
+    }),
+  );
+}
+
+/** @param {string} topic */
+function traffic(topic) {
+  return [
+    historyPlots(["throughput", "records"], topic),
+    h("p.muted", {}, "This node’s share of the topic, in the last 15 minutes."),
+  ];
+}
+
+/**
+ * @param {LoginSessionJson} session
+ * @param {TopicDetailJson} topic
+ */
+function settings({ canWrite }, { name, can }) {
+  const live = useApi("topic/configs", { topic: name }, listParameters("changed"));
+  return configList(
+    live,
+    canWrite && can.alterConfigs ? (entry) => openChangeSetting(name, entry) : undefined,
+  );
+}

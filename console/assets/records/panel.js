@@ -1,0 +1,182 @@
+// One record in full, beside the list. The address names it as `record=PARTITION-OFFSET`.
+
+import { link, parameter, setParameters } from "../address.js";
+import { h } from "../dom.js";
+import { bytes, count, dateTime } from "../format.js";
+import { useApi } from "../live-data.js";
+import { iconButton, segmented } from "../widgets/controls.js";
+import { muted } from "../widgets/figures.js";
+import { whenLoaded } from "../widgets/states.js";
+import {
+  HEX_BYTES_MAX,
+  hexDump,
+  indentedJson,
+  isJson,
+  preview,
+  toBytes,
+  toText,
+} from "./content.js";
+import { copy, download } from "./export.js";
+
+/** @type {Map<string, string>} The format that the user chose for keys, and for values. */
+const chosenFormats = new Map();
+/** @type {WeakMap<RecordBytesJson, { format: string, view: View }>} Large values are formatted once. */
+const formatted = new WeakMap();
+
+/** @param {string} topic */
+export function recordPanel(topic) {
+  const name = parameter("record");
+  if (!name) return null;
+  const [partition, offset] = name.split("-");
+  const address = new URL(
+    link(["topics", topic, "records"], { partition, from: "offset", offset, record: name }),
+    location.href,
+  );
+  return h(
+    "aside.record-panel",
+    { "aria-label": "Record" },
+    h(
+      "header.dialog-header",
+      {},
+      h("h2", {}, `Partition ${partition}, offset ${offset}`),
+      iconButton("link", "Copy a link to this record", () => copy("link", address.href)),
+      iconButton("close", "Close the record", close, "Escape"),
+    ),
+    whenLoaded(useApi("record", { topic, partition, offset }, {}, Infinity), (record) =>
+      h(
+        "div.record-parts",
+        {},
+        facts(record),
+        part("Key", record.key, `${topic}-${name}.key`),
+        part("Value", record.value, `${topic}-${name}.value`),
+        headers(record),
+      ),
+    ),
+  );
+}
+
+function close() {
+  /** @type {HTMLElement | null} */ (document.querySelector("tr[aria-current]"))?.focus();
+  setParameters({ record: "" });
+}
+
+/** @param {RecordJson} record */
+function facts({ timestamp, timestampType, compression, producerId, isTransactional }) {
+  const rows = [
+    [
+      timestampType === "append" ? "Appended" : "Created",
+      timestamp === null ? "no timestamp" : `${dateTime(timestamp)} (${timestamp})`,
+    ],
+    ["Compression", compression],
+    [
+      "Producer id",
+      producerId === null ? "none" : producerId + (isTransactional ? ", in a transaction" : ""),
+    ],
+  ];
+  return h(
+    "dl.facts",
+    {},
+    rows.map(([label, value]) => [h("dt", {}, label), h("dd", {}, value)]),
+  );
+}
+
+/**
+ * @param {"Key" | "Value"} title
+ * @param {RecordBytesJson | null} content
+ * @param {string} fileName
+ */
+function part(title, content, fileName) {
+  if (!content?.size)
+    return h(
+      "section",
+      { "aria-label": title },
+      h("header", {}, h("h3", {}, title)),
+      h("pre", {}, preview(content)),
+    );
+  /** @type {[string, string][]} */
+  const formats =
+    content.encoding === "text"
+      ? [
+          ["text", "Text"],
+          ["hex", "Hex"],
+        ]
+      : [
+          ["hex", "Hex"],
+          ["text", "Text"],
+        ];
+  if (isJson(content)) formats.unshift(["json", "JSON"]);
+  const [format] = formats.find(([it]) => it === chosenFormats.get(title)) ?? formats[0];
+  const isCutInHex = format === "hex" && content.size > HEX_BYTES_MAX;
+  const noun =
+    content.encoding === "text" ? title.toLowerCase() : `${title.toLowerCase()} as Base64`;
+  return h(
+    "section",
+    { "aria-label": title },
+    h(
+      "header",
+      {},
+      h("h3", {}, title),
+      muted(bytes(content.size)),
+      segmented(`Format of the ${title.toLowerCase()}`, formats, format, (it) =>
+        chosenFormats.set(title, it),
+      ),
+      iconButton("copy", `Copy the ${noun}`, () => copy(noun, content.data)),
+      iconButton("download", `Download the ${title.toLowerCase()}`, () =>
+        download(fileName, toBytes(content)),
+      ),
+    ),
+    h("pre", { class: format }, contentView(content, format)),
+    isCutInHex && h("p.muted", {}, `This view ends after ${bytes(HEX_BYTES_MAX)}.`),
+    content.isTruncated &&
+      h(
+        "p.muted",
+        {},
+        `The console has only the start of these ${bytes(content.size)}, also for copy and download.`,
+      ),
+  );
+}
+
+/**
+ * @param {RecordBytesJson} content
+ * @param {string} format
+ */
+function contentView(content, format) {
+  const known = formatted.get(content);
+  if (known?.format === format) return known.view;
+  const view =
+    format === "json"
+      ? indentedJson(content.data)
+      : format === "hex"
+        ? hexDump(toBytes(content))
+        : toText(content);
+  formatted.set(content, { format, view });
+  return view;
+}
+
+/** @param {RecordJson} record */
+function headers({ headers: listed, headerCount }) {
+  const value = (/** @type {RecordBytesJson | null} */ content) =>
+    content?.encoding === "text" && content.size > 0
+      ? content.data + (content.isTruncated ? "…" : "")
+      : preview(content);
+  return h(
+    "section",
+    { "aria-label": "Headers" },
+    h(
+      "header",
+      {},
+      h("h3", {}, "Headers"),
+      muted(
+        headerCount > listed.length
+          ? `${listed.length} of ${count(headerCount)}`
+          : headerCount || "none",
+      ),
+    ),
+    listed.length > 0 &&
+      h(
+        "dl.facts.headers",
+        {},
+        listed.map((header) => [h("dt", {}, header.key), h("dd", {}, value(header.value))]),
+      ),
+  );
+}
