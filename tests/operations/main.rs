@@ -6,6 +6,7 @@ mod health;
 mod http;
 mod metrics_page;
 mod monitoring;
+mod node_metrics;
 mod package;
 mod prometheus;
 mod tools;

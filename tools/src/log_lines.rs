@@ -1,9 +1,15 @@
 //! Log lines in Kafka's format: `[2026-11-22 14:00:00,123] INFO message (target)`, on standard
-//! output. `RUST_LOG` chooses what is logged; the default is `info`. Repeated
+//! output, or as JSON (`json`).
+//!
+//! `RUST_LOG` chooses what is logged; the default is `info`. Repeated
 //! lines are written once in ten seconds, except at the levels `debug` and `trace`.
 
-use std::fmt::{self, Write as _};
+mod json;
 
+use std::fmt::{self, Write as _};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use server::config::LogLineFormat;
 use server::logging::text::one_line;
 use server::logging::{levels, repeated};
 use tracing::{Event, Level, Subscriber};
@@ -12,9 +18,12 @@ use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormattedFields};
 use tracing_subscriber::registry::LookupSpan;
 
-struct Log4jStyleLineFormatter;
+/// Logging begins before the configuration is read.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
 
-impl<S, N> FormatEvent<S, N> for Log4jStyleLineFormatter
+struct TextOrJsonLogLineFormatter;
+
+impl<S, N> FormatEvent<S, N> for TextOrJsonLogLineFormatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -40,28 +49,44 @@ where
         let Some(more) = more else {
             return Ok(());
         };
-        let now = chrono::Local::now().format("%Y-%m-%d %H:%M:%S,%3f");
         let target = target.replace("::", ".");
+        if IS_JSON.load(Ordering::Relaxed) {
+            return writeln!(line, "{}", json::line(event, &target, &more));
+        }
+        let now = chrono::Local::now().format("%Y-%m-%d %H:%M:%S,%3f");
         let text = one_line(&text);
         writeln!(line, "[{now}] {level} {text}{more} ({target})")
     }
 }
 
-/// The server reports itself what becomes of its session with ZooKeeper.
-const DEFAULT_LEVELS: &str = "info,zookeeper_client=error";
+/// The levels for a root logger with `level`. The server reports itself what becomes of its session with
+/// ZooKeeper.
+pub fn with_libraries(level: &str) -> String {
+    format!("{level},zookeeper_client=error")
+}
+
+/// Sets the form of all later lines.
+pub fn use_format(format: LogLineFormat) {
+    IS_JSON.store(format == LogLineFormat::Json, Ordering::Relaxed);
+}
 
 /// Starts logging. The levels can be changed at run time like other dynamic settings of the node.
 pub fn begin() {
+    begin_with(&with_libraries("info"));
+}
+
+/// Like [`begin`], with the levels that apply without `RUST_LOG`.
+pub fn begin_with(default_levels: &str) {
     let given = std::env::var(EnvFilter::DEFAULT_ENV).unwrap_or_default();
     let given = match EnvFilter::try_new(&given) {
         Ok(_) if !given.is_empty() => given,
-        _ => DEFAULT_LEVELS.to_owned(),
+        _ => default_levels.to_owned(),
     };
     let filter = EnvFilter::new(levels::with_modules(&given));
     let lines = tracing_subscriber::fmt()
         // They would be written to standard error, which panics if that is closed too.
         .log_internal_errors(false)
-        .event_format(Log4jStyleLineFormatter)
+        .event_format(TextOrJsonLogLineFormatter)
         .with_env_filter(filter)
         .with_filter_reloading();
     let handle = lines.reload_handle();

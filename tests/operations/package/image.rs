@@ -1,0 +1,218 @@
+//! Builds the last stage of the Dockerfile on an overlay, and runs containers of it: each with the image's user,
+//! only the given variables, and a PID namespace. They share the test's network and the overlay.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use chiplog_tests::paths::{chiplog_command, tests_directory};
+use chiplog_tests::state::{SOON, reach};
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::{ClientConfig, Message};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tempfile::NamedTempFile;
+
+use super::overlay_root::{OverlayRootFileSystem, PATH, output_of};
+
+pub type ContainerVariables<'v> = [(&'v str, &'v str)];
+
+/// A built image.
+pub struct ContainerTestImage {
+    pub root: OverlayRootFileSystem,
+    /// As `UID:GID`.
+    pub user: String,
+    command: Vec<String>,
+}
+
+/// A running container, which is killed when this is dropped.
+pub struct TestContainerProcess {
+    child: Child,
+    output: NamedTempFile,
+}
+
+impl ContainerTestImage {
+    /// Like [`OverlayRootFileSystem::enter`]. This machine's programs stand for the base image, and the command
+    /// and `deploy/container` for the context.
+    pub fn enter(test: &str) -> Option<ContainerTestImage> {
+        let root = OverlayRootFileSystem::enter(test, || "/".into())?;
+        let workspace = tests_directory().join("..");
+        Some(ContainerTestImage::build(root, |name| match name {
+            "chiplog" => chiplog_command(),
+            "copyright" => workspace.join("LICENSE"),
+            _ => workspace.join("deploy/container").join(name),
+        }))
+    }
+
+    /// `context` returns the path of a file of the build's context. Files of other stages are this machine's.
+    pub fn build(
+        root: OverlayRootFileSystem,
+        context: impl Fn(&str) -> PathBuf,
+    ) -> ContainerTestImage {
+        let text = fs::read_to_string(context("Dockerfile")).expect("readable");
+        let text = text.replace("\\\n", "");
+        let (_, last_stage) = text.rsplit_once("\nFROM ").expect("it has a stage");
+        let mut image = ContainerTestImage {
+            root,
+            user: "0:0".to_owned(),
+            command: Vec::new(),
+        };
+        for line in last_stage.lines().skip(1) {
+            match line.split_once(' ') {
+                None | Some(("#" | "LABEL" | "EXPOSE" | "VOLUME", _)) => {}
+                Some(("COPY", arguments)) => image.copy(arguments, &context),
+                Some(("RUN", script)) => drop(image.execute(&["sh", "-c", script])),
+                Some(("USER", user)) => image.user = user.to_owned(),
+                Some(("CMD", list)) => image.command = serde_json::from_str(list).expect("a list"),
+                Some((instruction, _)) => panic!("{instruction} is not supported by this test"),
+            }
+        }
+        image
+    }
+
+    /// Starts a container with the image's command.
+    pub fn start(&self, variables: &ContainerVariables<'_>) -> TestContainerProcess {
+        self.start_with(
+            variables,
+            &Vec::from_iter(self.command.iter().map(String::as_str)),
+        )
+    }
+
+    /// Starts a container with another command.
+    pub fn start_with(
+        &self,
+        variables: &ContainerVariables<'_>,
+        command: &[&str],
+    ) -> TestContainerProcess {
+        let output = NamedTempFile::new().expect("a temporary file can be made");
+        let file = || output.as_file().try_clone().expect("descriptors are left");
+        let mut container = self.container(command);
+        container.envs(variables.iter().copied()).process_group(0);
+        let child = container.stdout(file()).stderr(file()).spawn();
+        TestContainerProcess {
+            child: child.expect("util-linux is installed"),
+            output,
+        }
+    }
+
+    /// Runs a command to its successful end, and returns its output.
+    pub fn execute(&self, command: &[&str]) -> String {
+        output_of(&mut self.container(command))
+    }
+
+    fn container(&self, arguments: &[&str]) -> Command {
+        let (user, group) = self.user.split_once(':').expect("UID:GID");
+        let mut command = Command::new("setpriv");
+        command.env_clear().env("PATH", PATH).stdin(Stdio::null());
+        command.args([
+            "--pdeathsig=KILL",
+            "unshare",
+            "--pid",
+            "--fork",
+            "--mount-proc",
+            "--root",
+        ]);
+        command.arg(self.root.path("/"));
+        command.args([
+            "setpriv",
+            "--reuid",
+            user,
+            "--regid",
+            group,
+            "--clear-groups",
+        ]);
+        command.arg("--pdeathsig=KILL").args(arguments);
+        command
+    }
+
+    fn copy(&self, arguments: &str, context: impl Fn(&str) -> PathBuf) {
+        let (sources, directory) = arguments
+            .rsplit_once(' ')
+            .expect("a source and a directory");
+        for source in sources.split(' ').filter(|it| !it.starts_with("--from=")) {
+            let from = match source.starts_with('/') {
+                true => PathBuf::from(source),
+                false => context(source),
+            };
+            let name = Path::new(source).file_name().expect("a file").display();
+            let is_program = from
+                .metadata()
+                .is_ok_and(|it| it.permissions().mode() & 0o100 != 0);
+            let mode = if is_program { 0o755 } else { 0o644 };
+            self.root.copy(from, &format!("{directory}{name}"), mode);
+        }
+    }
+}
+
+impl TestContainerProcess {
+    pub fn output(&self) -> String {
+        fs::read_to_string(self.output.path()).expect("readable")
+    }
+
+    /// Panics with the output if the container ends first.
+    pub fn wait_for_line(&mut self, part: &str) {
+        reach(part, SOON, || {
+            let ended = self.child.try_wait().expect("it is a child");
+            let output = self.output();
+            let is_found = output.contains(part);
+            assert!(
+                is_found || ended.is_none(),
+                "ended without '{part}':\n{output}"
+            );
+            is_found.then_some(())
+        });
+    }
+
+    pub fn wait_until_ready(&mut self) {
+        self.wait_for_line("Kafka Server started");
+    }
+
+    /// Returns the exit code.
+    pub fn wait(&mut self) -> Option<i32> {
+        let ended = || self.child.try_wait().expect("it is a child");
+        reach("the container ends", SOON, ended).code()
+    }
+
+    /// Sends SIGTERM, and returns the exit code.
+    pub fn stop(&mut self) -> Option<i32> {
+        kill_process_group(Pid::from_child(&self.child), Signal::TERM).expect("it runs");
+        self.wait()
+    }
+}
+
+impl Drop for TestContainerProcess {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("output of the container:\n{}", self.output());
+        }
+        if let Ok(None) = self.child.try_wait() {
+            let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+            let _ = self.child.wait();
+        }
+    }
+}
+
+/// Produces a record with librdkafka, and consumes it in a new group. Returns the cluster's id.
+pub fn assert_round_trip(bootstrap: &str) -> String {
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", bootstrap);
+    let producer: BaseProducer = config.create().expect("valid settings");
+    let record = BaseRecord::<str, str>::to("greetings").payload("hello");
+    producer.send(record).expect("the queue is empty");
+    producer.flush(SOON).expect("the record is sent");
+    config
+        .set("group.id", "readers")
+        .set("auto.offset.reset", "earliest");
+    let consumer: BaseConsumer = config.create().expect("valid settings");
+    consumer.subscribe(&["greetings"]).expect("a valid name");
+    let value = reach("a record is consumed", SOON, || {
+        Some(consumer.poll(SOON / 600)?.ok()?.payload()?.to_vec())
+    });
+    assert_eq!(value, b"hello");
+    consumer
+        .client()
+        .fetch_cluster_id(SOON)
+        .expect("it has an id")
+}

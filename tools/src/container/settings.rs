@@ -1,0 +1,222 @@
+//! Decides the settings of a node in a container. Variables take precedence over a mounted
+//! `server.properties`, and that over the defaults of the image.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use security::properties_file::PropertiesFile;
+use server::config::http::HTTP_LISTENER_KEY;
+use server::config::{CLUSTER_ID_KEY, SettingWithOrigin, is_known_key};
+use text::jvm_options::JvmOptions;
+
+use super::logins::{self, ContainerJaasSource};
+use super::variables::{CLUSTER_ID, ContainerEnvironmentVariables, JVM_OPTIONS};
+use super::{log_levels, tls};
+
+/// Paths are relative to the container's root directory.
+const APACHE_CONFIG: &str = "mnt/shared/config";
+const APACHE_DATA: &str = "var/lib/kafka/data";
+const BITNAMI_DATA: &str = "bitnami/kafka/data";
+pub const BITNAMI_CONFIGS: [&str; 2] = ["bitnami/kafka/config", "opt/bitnami/kafka/config"];
+
+/// What a node in a container starts with.
+#[derive(Default)]
+pub struct ContainerNodeSettings {
+    /// The mounted `server.properties`.
+    pub file: Option<PathBuf>,
+    /// In the form of `RUST_LOG`.
+    pub log_levels: String,
+    /// In the form of `--add-scram`.
+    pub scram_credentials: Vec<String>,
+    /// A JAAS file that KAFKA_OPTS does not name yet.
+    pub jaas: Option<ContainerJaasSource>,
+    pub warnings: Vec<String>,
+    in_file: BTreeMap<String, String>,
+    overrides: BTreeMap<String, SettingWithOrigin>,
+}
+
+/// A listener that the node opens, with its name and its security protocol in upper case.
+pub struct ListenerNameAndProtocol {
+    pub name: String,
+    pub protocol: String,
+}
+
+impl ContainerNodeSettings {
+    /// Reads the variables, and the files that are mounted below `root`.
+    pub fn read(mut variables: ContainerEnvironmentVariables, root: &Path) -> Result<Self, String> {
+        let mut settings = Self::with_mounted_file(root)?;
+        let is_bitnami = variables.has_bitnami_settings()
+            || (settings.file.iter()).any(|file| !file.starts_with(root.join(APACHE_CONFIG)));
+        let cluster_ids = [CLUSTER_ID, "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
+        for name in cluster_ids {
+            if let Some(id) = variables.take_or_read(name)? {
+                settings.add(SettingWithOrigin::new(CLUSTER_ID_KEY, &id, name))?;
+            }
+        }
+        for setting in variables.take_known_settings()? {
+            settings.add(setting)?;
+        }
+        settings.choose_log_directory(root, is_bitnami)?;
+        settings.choose_listeners();
+        if settings.given(HTTP_LISTENER_KEY).is_none() {
+            settings.set_default(HTTP_LISTENER_KEY, "0.0.0.0:9404");
+        }
+        let jvm_options = variables.take(JVM_OPTIONS).unwrap_or_default();
+        if jvm_options.contains("jmx_prometheus") || variables.has_prefix("KAFKA_JMX_") {
+            settings.warnings.push(format!(
+                "There is no JMX and no jmx_exporter. The node serves their series itself, at /metrics of \
+                 {HTTP_LISTENER_KEY} (KAFKA_CHIPLOG_HTTP_LISTENER, by default port 9404)."
+            ));
+        }
+        settings.log_levels = log_levels::read(&mut variables, &mut settings.warnings)?;
+        tls::apply(&mut variables, root, &mut settings)?;
+        let jvm_options = JvmOptions::parse(&jvm_options);
+        logins::apply(&mut variables, root, &jvm_options, &mut settings)?;
+        for setting in variables.into_unknown_settings()? {
+            settings.add(setting)?;
+        }
+        Ok(settings)
+    }
+
+    /// Sets a key, whatever other variables say.
+    pub fn set(&mut self, key: &str, value: &str, origin: &str) {
+        let setting = SettingWithOrigin::new(key, value, origin);
+        self.overrides.insert(key.to_owned(), setting);
+    }
+
+    /// Sets a key that neither its own variable nor the file sets.
+    pub fn set_if_absent(&mut self, key: &str, value: &str, origin: &str) {
+        if self.given(key).is_none() {
+            self.set(key, value, origin);
+        }
+    }
+
+    /// The settings that take precedence over the file.
+    pub fn overrides(&self) -> Vec<SettingWithOrigin> {
+        self.overrides.values().cloned().collect()
+    }
+
+    /// The value of a key, unless it is empty.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        self.given(key).map(str::trim).filter(|it| !it.is_empty())
+    }
+
+    /// The listeners as far as they can be parsed, without those of KRaft controllers. The node reports
+    /// errors in them.
+    pub fn listeners(&self) -> Vec<ListenerNameAndProtocol> {
+        let list = |key| {
+            let items = self.value(key).unwrap_or_default().split(',');
+            Vec::from_iter(items.map(|item| item.trim().to_uppercase()))
+        };
+        let (map, controllers) = (
+            list("listener.security.protocol.map"),
+            list("controller.listener.names"),
+        );
+        let listener = |address: &String| {
+            let (name, _) = address.split_once("://")?;
+            let mut pairs = map.iter().filter_map(|pair| pair.split_once(':'));
+            let mapped = pairs.find(|(mapped, _)| mapped.trim() == name);
+            Some(ListenerNameAndProtocol {
+                name: name.to_owned(),
+                protocol: mapped.map_or(name, |(_, it)| it.trim()).to_owned(),
+            })
+        };
+        let mut listeners = Vec::from_iter(list("listeners").iter().filter_map(listener));
+        listeners.retain(|listener| !controllers.contains(&listener.name));
+        listeners
+    }
+
+    fn with_mounted_file(root: &Path) -> Result<Self, String> {
+        let directories = [APACHE_CONFIG].into_iter().chain(BITNAMI_CONFIGS);
+        let Some(file) = find_mounted(root, directories, "server.properties") else {
+            return Ok(Self::default());
+        };
+        let bytes = std::fs::read(&file).map_err(|error| error.to_string());
+        let parsed = bytes.and_then(|bytes| PropertiesFile::parse(&bytes, is_known_key));
+        let parsed = parsed.map_err(|cause| format!("cannot read {}: {cause}", file.display()))?;
+        Ok(Self {
+            file: Some(file),
+            in_file: parsed.values,
+            ..Self::default()
+        })
+    }
+
+    fn add(&mut self, setting: SettingWithOrigin) -> Result<(), String> {
+        if let Some(other) = self.overrides.get(&setting.key)
+            && other.value != setting.value
+        {
+            return Err(format!(
+                "{} and {} give {} different values. Remove one of them",
+                other.origin, setting.origin, setting.key
+            ));
+        }
+        self.overrides.insert(setting.key.clone(), setting);
+        Ok(())
+    }
+
+    /// A directory with data is preferred, so that a new variable does not lead to an empty one.
+    fn choose_log_directory(&mut self, root: &Path, is_bitnami: bool) -> Result<(), String> {
+        if self.value("log.dirs").or(self.value("log.dir")).is_some() {
+            return Ok(());
+        }
+        let (apache, bitnami) = (root.join(APACHE_DATA), root.join(BITNAMI_DATA));
+        let has_data = |directory: &Path| directory.join("meta.properties").exists();
+        let chosen = match (has_data(&apache), has_data(&bitnami)) {
+            (true, true) => {
+                return Err(format!(
+                    "both {} and {} have data. Choose one with KAFKA_LOG_DIRS",
+                    apache.display(),
+                    bitnami.display()
+                ));
+            }
+            (false, true) => bitnami,
+            (false, false) if is_bitnami => bitnami,
+            (_, false) => apache,
+        };
+        self.set_default("log.dirs", &chosen.display().to_string());
+        Ok(())
+    }
+
+    fn choose_listeners(&mut self) {
+        if self.value("listeners").is_some() {
+            return;
+        }
+        let Some(advertised) = self.value("advertised.listeners") else {
+            self.set_default("listeners", "PLAINTEXT://:9092");
+            // Other brokers could not reach a member of a cluster there.
+            if self.value("zookeeper.connect").is_none() {
+                self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092");
+            }
+            return;
+        };
+        let on_all_addresses =
+            |listener: &str| match (listener.split_once("://"), listener.rsplit_once(':')) {
+                (Some((name, _)), Some((_, port))) => {
+                    format!("{}://0.0.0.0:{}", name.trim(), port.trim())
+                }
+                _ => listener.to_owned(),
+            };
+        let listeners = Vec::from_iter(advertised.split(',').map(on_all_addresses));
+        self.set("listeners", &listeners.join(","), "advertised.listeners");
+    }
+
+    fn set_default(&mut self, key: &str, value: &str) {
+        self.set(key, value, "the image's default");
+    }
+
+    fn given(&self, key: &str) -> Option<&str> {
+        let overridden = self.overrides.get(key).map(|setting| &setting.value);
+        overridden.or(self.in_file.get(key)).map(String::as_str)
+    }
+}
+
+/// The first of the directories below `root` that has `file`. One that cannot be searched counts, so that its
+/// file is reported as unreadable and not ignored.
+pub fn find_mounted<'d>(
+    root: &Path,
+    directories: impl IntoIterator<Item = &'d str>,
+    file: &str,
+) -> Option<PathBuf> {
+    let mut paths = directories.into_iter().map(|it| root.join(it).join(file));
+    paths.find(|path| path.try_exists().unwrap_or(true))
+}

@@ -1,0 +1,343 @@
+//! Shows which settings the variables and mounted files of Kafka's images give.
+
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::ffi::OsStringExt;
+
+use tempfile::TempDir;
+use test_rng::Rng;
+
+use super::*;
+
+type Variables<'v> = &'v [(&'v str, &'v str)];
+
+fn root_with(files: &[(&str, &str)]) -> TempDir {
+    let root = TempDir::new().unwrap();
+    for (path, content) in files {
+        let path = root.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+    root
+}
+
+fn read_in(root: &TempDir, variables: Variables) -> Result<ContainerNodeSettings, String> {
+    let owned = variables
+        .iter()
+        .map(|(name, value)| (name.into(), value.into()));
+    ContainerNodeSettings::read(ContainerEnvironmentVariables::new(owned)?, root.path())
+}
+
+fn read(variables: Variables) -> ContainerNodeSettings {
+    read_in(&root_with(&[]), variables).unwrap()
+}
+
+fn refusal(variables: Variables) -> String {
+    read_in(&root_with(&[]), variables).err().unwrap()
+}
+
+fn keys(settings: &ContainerNodeSettings) -> Vec<String> {
+    settings.overrides().into_iter().map(|it| it.key).collect()
+}
+
+#[test]
+fn names_become_keys() {
+    for (name, key) in [
+        ("KAFKA_NUM_PARTITIONS", "num.partitions"),
+        ("KAFKA_CFG_NUM_PARTITIONS", "num.partitions"),
+        ("KAFKA_SUPER_USERS", "super.users"),
+        (
+            "KAFKA_ZOOKEEPER_CLIENTCNXNSOCKET",
+            "zookeeper.clientCnxnSocket",
+        ),
+        ("KAFKA_KRAFT_CLUSTER_ID", "chiplog.cluster.id"),
+        (
+            "KAFKA_LISTENER_NAME_SASL__SSL_SCRAM___SHA___256_SASL_JAAS_CONFIG",
+            "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config",
+        ),
+        (
+            "KAFKA_CFG_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG",
+            "listener.name.sasl_plaintext.plain.sasl.jaas.config",
+        ),
+        ("KAFKA_CREATE_TOPICS", "create.topics"),
+    ] {
+        assert_eq!(read(&[(name, " 7 ")]).value(key), Some("7"), "{name}");
+    }
+}
+
+#[test]
+fn variables_of_jvms_and_kubernetes_are_no_settings() {
+    let settings = read(&[
+        ("KAFKA_HEAP_OPTS", "-Xmx1G"),
+        (
+            "KAFKA_OPTS",
+            "-javaagent:/jmx_prometheus_javaagent.jar=7071:/rules.yml",
+        ),
+        ("KAFKA_REST_BOOTSTRAP_SERVERS", "localhost:9092"),
+        ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
+        ("KAFKA_PORT_9092_TCP_ADDR", "10.0.0.1"),
+        ("KAFKA_SERVICE_PORT_SSL", "9093"),
+        ("KAFKA_TLS_SERVICE_HOST", "10.0.0.2"),
+        ("KAFKA_TLS_PORT", "tcp://10.0.0.2:9093"),
+        ("PATH", "/bin"),
+    ]);
+    assert_eq!(keys(&settings), keys(&read(&[])));
+    assert!(settings.warnings[0].contains("KAFKA_CHIPLOG_HTTP_LISTENER"));
+}
+
+#[test]
+fn values_are_those_of_a_properties_file() {
+    for (given, meant) in [
+        (
+            "a required \\\n   b=\"1\" \\ \r\n  c=\"2\";\n",
+            "a required b=\"1\" c=\"2\";",
+        ),
+        (
+            "-----BEGIN\n#AB==\n\n-----END\n",
+            "-----BEGIN\n#AB==\n\n-----END",
+        ),
+        (r"a\\.b\u00e4", r"a\.bä"),
+        ("x\nnum.partitions=5", "x\nnum.partitions=5"),
+    ] {
+        let settings = read(&[("KAFKA_SSL_KEYSTORE_KEY", given)]);
+        assert_eq!(settings.value("ssl.keystore.key"), Some(meant));
+        assert_eq!(settings.value("num.partitions"), None);
+    }
+}
+
+#[test]
+fn listeners_follow_the_advertised_ones() {
+    let advertised = "A://broker:9092, B://[::1]:9093";
+    let settings = read(&[
+        ("KAFKA_ADVERTISED_LISTENERS", advertised),
+        ("KAFKA_LISTENERS", ""),
+    ]);
+    let listeners = settings.value("listeners");
+    assert_eq!(listeners, Some("A://0.0.0.0:9092,B://0.0.0.0:9093"));
+    let alone = read(&[]);
+    assert_eq!(
+        alone.value("advertised.listeners"),
+        Some("PLAINTEXT://localhost:9092")
+    );
+    let member = read(&[("KAFKA_ZOOKEEPER_CONNECT", "zk:2181")]);
+    assert_eq!(member.value("advertised.listeners"), None);
+    let without_port = read(&[("KAFKA_CHIPLOG_HTTP_LISTENER", "")]);
+    assert_eq!(without_port.value("chiplog.http.listener"), None);
+}
+
+#[test]
+fn variables_win_over_the_file_and_the_file_over_defaults() {
+    let file = "\u{feff}num.partitions=2\r\nlog.dir=/data\r\nlisteners=A://:1\r\n";
+    let root = root_with(&[("mnt/shared/config/server.properties", file)]);
+    let settings = read_in(&root, &[("KAFKA_NUM_PARTITIONS", "3")]).unwrap();
+    assert_eq!(settings.value("num.partitions"), Some("3"));
+    assert_eq!(keys(&settings), ["chiplog.http.listener", "num.partitions"]);
+}
+
+#[test]
+fn the_directory_with_data_is_used() {
+    let apache = ("var/lib/kafka/data/meta.properties", "");
+    let bitnami = ("bitnami/kafka/data/meta.properties", "");
+    let directory = |files: &[(&str, &str)], variable| {
+        let root = root_with(files);
+        let settings = read_in(&root, &[(variable, "1")])?;
+        let path = Path::new(settings.value("log.dirs").unwrap());
+        Ok::<_, String>(
+            path.strip_prefix(root.path())
+                .unwrap()
+                .display()
+                .to_string(),
+        )
+    };
+    let (plain, prefixed) = ("KAFKA_NODE_ID", "KAFKA_CFG_NODE_ID");
+    assert_eq!(directory(&[], plain).unwrap(), "var/lib/kafka/data");
+    assert_eq!(directory(&[], prefixed).unwrap(), "bitnami/kafka/data");
+    assert_eq!(
+        directory(&[apache], prefixed).unwrap(),
+        "var/lib/kafka/data"
+    );
+    assert_eq!(directory(&[bitnami], plain).unwrap(), "bitnami/kafka/data");
+    assert!(
+        directory(&[apache, bitnami], plain)
+            .unwrap_err()
+            .contains("KAFKA_LOG_DIRS")
+    );
+}
+
+#[test]
+fn refusals_name_the_variable_and_no_value() {
+    let tls = ("KAFKA_LISTENERS", "SSL://:9093");
+    let cases: [(Variables, &str); 11] = [
+        (
+            &[("KAFKA_SSL_CLIENT_AUTHH", "hunter2")],
+            "KAFKA_SSL_CLIENT_AUTHH seems",
+        ),
+        (
+            &[("KAFKA_AUTHORISER_CLASS_NAME", "hunter2")],
+            "concern security",
+        ),
+        (
+            &[("KAFKA_NODE_ID_COMMAND", "hunter2")],
+            "commands are not run",
+        ),
+        (
+            &[
+                ("KAFKA_BROKER_RACK", "hunter2"),
+                ("KAFKA_CFG_BROKER_RACK", "b"),
+            ],
+            "different values",
+        ),
+        (&[("KAFKA_CLIENT_PASSWORDS", "hunter2")], "has 0 entries"),
+        (
+            &[("KAFKA_INTER_BROKER_PASSWORD", "hunter2")],
+            "set together",
+        ),
+        (
+            &[("KAFKA_ZOOKEEPER_PROTOCOL", "SASL_SSL")],
+            "ZOOKEEPER_SSL_*",
+        ),
+        (
+            &[("KAFKA_LOG4J_ROOT_LOGLEVEL", "hunter2")],
+            "a level must be",
+        ),
+        (
+            &[("KAFKA_SSL_KEY_PASSWORD", r"hunter2\u12")],
+            "KAFKA_SSL_KEY_PASSWORD: line 1",
+        ),
+        (
+            &[tls, ("KAFKA_SSL_KEY_CREDENTIALS", "hunter2")],
+            "etc/kafka/secrets: No such file",
+        ),
+        (
+            &[tls, ("KAFKA_CERTIFICATE_PASSWORD", "hunter2")],
+            "has no kafka.keystore.jks",
+        ),
+    ];
+    for (variables, cause) in cases {
+        let refusal = refusal(variables);
+        assert!(
+            refusal.contains(cause) && !refusal.contains("hunter2"),
+            "{refusal}"
+        );
+    }
+    let too_large = refusal(&[("KAFKA_CLIENT_USERS_FILE", "/dev/zero")]);
+    assert!(too_large.contains("more than 1048576 bytes"), "{too_large}");
+    let not_text = [("KAFKA_BROKER_RACK".into(), OsString::from_vec(vec![0xff]))];
+    let refusal = ContainerEnvironmentVariables::new(not_text).err().unwrap();
+    assert_eq!(refusal, "the value of KAFKA_BROKER_RACK is not UTF-8");
+}
+
+#[test]
+fn security_variables_without_a_listener_are_reported() {
+    let settings = read(&[
+        ("KAFKA_SSL_KEYSTORE_FILENAME", "broker.jks"),
+        ("KAFKA_CLIENT_USERS", "a"),
+        ("KAFKA_CLIENT_PASSWORDS", "b"),
+    ]);
+    assert!(settings.warnings[0].contains("no listener has TLS: KAFKA_SSL_KEYSTORE_FILENAME"));
+    assert!(settings.warnings[1].contains("no listener has SASL"));
+}
+
+#[test]
+fn the_user_of_brokers_is_only_on_their_listener() {
+    let password = "a \"b\" \\c;";
+    let settings = read(&[
+        ("KAFKA_CFG_LISTENERS", "IN://:1,OUT://:2"),
+        (
+            "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP",
+            "IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT",
+        ),
+        ("KAFKA_CFG_INTER_BROKER_LISTENER_NAME", "IN"),
+        ("KAFKA_CLIENT_USERS", "alice@example.com,bob"),
+        ("KAFKA_CLIENT_PASSWORDS", "one;two"),
+        ("KAFKA_INTER_BROKER_USER", "broker"),
+        ("KAFKA_INTER_BROKER_PASSWORD", password),
+    ]);
+    let options = |listener: &str| {
+        let entry = settings.value(&format!("listener.name.{listener}.plain.sasl.jaas.config"));
+        text::jaas::parse_modules(entry.unwrap())
+            .unwrap()
+            .remove(0)
+            .options
+    };
+    assert_eq!(options("in")["password"], password);
+    assert_eq!(options("in")["user_broker"], password);
+    assert_eq!(
+        Vec::from_iter(options("out").keys()),
+        ["user_alice@example.com", "user_bob"]
+    );
+    assert_eq!(settings.scram_credentials.len(), 6);
+}
+
+#[test]
+fn a_jaas_file_wins_over_the_variables_for_zookeeper() {
+    let login = [
+        ("KAFKA_ZOOKEEPER_USER", "a"),
+        ("KAFKA_ZOOKEEPER_PASSWORD", "b"),
+    ];
+    assert!(matches!(
+        read(&login).jaas,
+        Some(ContainerJaasSource::ZooKeeperLogin(_))
+    ));
+    let root = root_with(&[("bitnami/kafka/config/kafka_jaas.conf", "")]);
+    let mounted = read_in(&root, &login).unwrap();
+    assert!(matches!(
+        mounted.jaas,
+        Some(ContainerJaasSource::MountedFile(_))
+    ));
+    let named = ("KAFKA_OPTS", "-Djava.security.auth.login.config=/jaas");
+    let named = read_in(&root, &[login[0], login[1], named]).unwrap();
+    assert!(named.jaas.is_none() && named.warnings[0].contains("has no effect"));
+}
+
+#[test]
+fn levels_of_log4j_apply() {
+    let loggers = "kafka.controller=debug, engine=FATAL,org.apache.zookeeper=WARN";
+    let settings = read(&[
+        ("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN"),
+        ("KAFKA_LOG4J_LOGGERS", loggers),
+    ]);
+    let expected = "warn,zookeeper_client=error,container=info,controller=debug,engine=error";
+    assert_eq!(settings.log_levels, expected);
+    assert!(settings.warnings[0].ends_with("here: org.apache.zookeeper."));
+}
+
+#[test]
+fn mutated_variables_are_read_or_refused() {
+    let valid = [
+        ("KAFKA_ADVERTISED_LISTENERS", "IN://a:1,OUT://[::1]:2"),
+        (
+            "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP",
+            "IN:SASL_SSL,OUT:SSL",
+        ),
+        (
+            "KAFKA_LISTENER_NAME_IN_PLAIN_SASL_JAAS_CONFIG",
+            "a required \\\n b=\"\\u00e4\";",
+        ),
+        ("KAFKA_CLIENT_USERS", "a,b"),
+        ("KAFKA_CLIENT_PASSWORDS", "c,d"),
+        ("KAFKA_LOG4J_LOGGERS", "kafka=WARN,ring=INFO"),
+    ];
+    let letters = [
+        '_', ',', ':', '/', '=', '\\', '\n', '\r', ' ', '"', 'ä', 'İ', '\u{feff}', '1',
+    ];
+    let (root, mut accepted) = (root_with(&[]), 0);
+    for seed in 0..2000 {
+        let mut rng = Rng::scrambled(seed);
+        let mut mutate = |text: &str| {
+            let mut text = Vec::from_iter(text.chars());
+            while rng.one_in(6) {
+                let at = rng.below(text.len());
+                text[at] = rng.one_of(&letters);
+            }
+            String::from_iter(text)
+        };
+        let mutated = valid.map(|(name, value)| (mutate(name), mutate(value)));
+        let mutated = mutated.each_ref().map(|(name, value)| (&**name, &**value));
+        if let Ok(settings) = read_in(&root, &mutated) {
+            assert!(settings.value("listeners").is_some(), "seed {seed}");
+            accepted += 1;
+        }
+    }
+    assert!((200..2000).contains(&accepted), "{accepted}");
+}

@@ -1,0 +1,215 @@
+//! The environment variables of a container. Those with a meaning of their own are taken out one by one, and
+//! each of the rest is a setting.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use security::properties_file::PropertiesFile;
+use server::config::{SettingWithOrigin, is_known_key};
+
+/// The options of Kafka's JVM. The node reads the name of its JAAS file there.
+pub const JVM_OPTIONS: &str = "KAFKA_OPTS";
+/// The only variable that is read although it lacks [`PREFIX`].
+pub const CLUSTER_ID: &str = "CLUSTER_ID";
+
+const PREFIX: &str = "KAFKA_";
+const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
+const MOUNTED_FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Variables for the JVM, for other programs of Kafka's images, and for the listener of a KRaft controller,
+/// which a node does not open. A name that ends with an underscore is a prefix.
+const IGNORED: &[&str] = &[
+    "KAFKA_CLIENT_LISTENER_NAME",
+    "KAFKA_CLIENT_SASL_MECHANISM",
+    "KAFKA_CONTROLLER_PASSWORD",
+    "KAFKA_CONTROLLER_PASSWORD_FILE",
+    "KAFKA_CONTROLLER_USER",
+    "KAFKA_CONTROLLER_USER_FILE",
+    "KAFKA_ENABLE_KRAFT",
+    "KAFKA_GC_LOG_OPTS",
+    "KAFKA_HEAP_OPTS",
+    "KAFKA_HOME",
+    "KAFKA_JMX_",
+    "KAFKA_JVM_PERFORMANCE_OPTS",
+    "KAFKA_LOG4J_",
+    "KAFKA_REST_",
+    "KAFKA_SKIP_KRAFT_STORAGE_INIT",
+    "KAFKA_TOOLS_LOG4J_LOGLEVEL",
+    "KAFKA_VERSION",
+];
+
+/// An unknown key with a word that begins with one of these is refused: the node would be less protected than
+/// its operator believes.
+const SECURITY_WORDS: &[&str] = &[
+    "acl",
+    "auth",
+    "certificate",
+    "credential",
+    "jaas",
+    "kerberos",
+    "keystore",
+    "password",
+    "sasl",
+    "secret",
+    "security",
+    "ssl",
+    "tls",
+    "truststore",
+    "user",
+];
+
+/// The variables that concern the node, and that were not taken yet.
+pub struct ContainerEnvironmentVariables(BTreeMap<String, String>);
+
+impl ContainerEnvironmentVariables {
+    /// Selects them from all variables of a process.
+    pub fn new(all: impl IntoIterator<Item = (OsString, OsString)>) -> Result<Self, String> {
+        let mut variables = BTreeMap::new();
+        for (name, value) in all {
+            let name = name.to_string_lossy().into_owned();
+            if name.starts_with(PREFIX) || name == CLUSTER_ID {
+                let value = value.into_string();
+                let value = value.map_err(|_| format!("the value of {name} is not UTF-8"))?;
+                if !is_kubernetes_service_link(&name, &value) {
+                    variables.insert(name, value);
+                }
+            }
+        }
+        Ok(Self(variables))
+    }
+
+    /// Whether a setting has the prefix of Bitnami's image.
+    pub fn has_bitnami_settings(&self) -> bool {
+        self.0.keys().any(|name| name.starts_with(BITNAMI_PREFIX))
+    }
+
+    /// Whether a variable that was not taken yet begins with `prefix`.
+    pub fn has_prefix(&self, prefix: &str) -> bool {
+        self.0.keys().any(|name| name.starts_with(prefix))
+    }
+
+    /// Takes a variable. An empty one counts as not set, as in the scripts of Kafka's images.
+    pub fn take(&mut self, name: &str) -> Option<String> {
+        let value = self.0.remove(name)?;
+        Some(value.trim().to_owned()).filter(|value| !value.is_empty())
+    }
+
+    /// Takes a variable, or the content of the file that `<name>_FILE` names, which has precedence.
+    pub fn take_or_read(&mut self, name: &str) -> Result<Option<String>, String> {
+        let (value, file_variable) = (self.take(name), format!("{name}_FILE"));
+        match self.take(&file_variable) {
+            Some(path) => read_mounted_file(Path::new(&path), &file_variable).map(Some),
+            None => Ok(value),
+        }
+    }
+
+    /// Takes all variables that name a known setting.
+    pub fn take_known_settings(&mut self) -> Result<Vec<SettingWithOrigin>, String> {
+        let known = self.0.extract_if(.., |name, _| is_known_key(&key_of(name)));
+        known.map(|(name, value)| setting(name, &value)).collect()
+    }
+
+    /// Returns the rest as settings, about which the node warns. Fails if one must not be ignored.
+    pub fn into_unknown_settings(self) -> Result<Vec<SettingWithOrigin>, String> {
+        let mut settings = Vec::new();
+        for (name, value) in self.0 {
+            if is_ignored(&name) || value.trim().is_empty() {
+                continue;
+            }
+            if name.ends_with("_COMMAND") {
+                return Err(format!(
+                    "{name}: commands are not run. Set the variable of the setting itself"
+                ));
+            }
+            let key = key_of(&name);
+            let is_security = |word: &str| SECURITY_WORDS.iter().any(|it| word.starts_with(it));
+            if key.split(['.', '_', '-']).any(is_security) {
+                return Err(format!(
+                    "{name} seems to concern security, but {key} is not a setting of a broker. Correct \
+                     or remove the variable"
+                ));
+            }
+            settings.push(setting(name, &value)?);
+        }
+        Ok(settings)
+    }
+}
+
+/// Reads a password or a PEM text without its last line break. `variable` leads to the file.
+pub fn read_mounted_file(path: &Path, variable: &str) -> Result<String, String> {
+    let read = || {
+        let mut bytes = Vec::new();
+        let file = File::open(path).map(|file| file.take(MOUNTED_FILE_BYTES_MAX + 1));
+        let length = file.and_then(|mut file| file.read_to_end(&mut bytes));
+        if length.map_err(|error| error.to_string())? as u64 > MOUNTED_FILE_BYTES_MAX {
+            return Err(format!("it has more than {MOUNTED_FILE_BYTES_MAX} bytes"));
+        }
+        Ok(text::decode(&bytes)?
+            .trim_end_matches(['\r', '\n'])
+            .to_owned())
+    };
+    // The name is left out: a password may have been given in its place.
+    let directory = path.parent().filter(|it| it.is_absolute());
+    let place = directory.map_or(String::new(), |it| format!(" in {}", it.display()));
+    read().map_err(|cause: String| format!("{variable}: cannot read its file{place}: {cause}"))
+}
+
+/// The key of a setting: `KAFKA_A_B__C___D` is `a.b_c-d`, and `KAFKA_CFG_A_SASL_SSL_B` is `a.sasl_ssl.b`.
+fn key_of(name: &str) -> String {
+    let (rest, is_bitnami) = match name.strip_prefix(BITNAMI_PREFIX) {
+        Some(rest) => (rest, true),
+        None => (name.strip_prefix(PREFIX).unwrap_or(name), false),
+    };
+    let key = rest.to_lowercase().replace('_', ".");
+    let key = key.replace("...", "-").replace("..", "_");
+    if key == "zookeeper.clientcnxnsocket" {
+        return "zookeeper.clientCnxnSocket".to_owned();
+    }
+    match is_bitnami {
+        true => key
+            .replace("sasl.ssl", "sasl_ssl")
+            .replace("sasl.plaintext", "sasl_plaintext"),
+        false => key,
+    }
+}
+
+/// Kafka's images write a value into a properties file, so it may have escapes and continued lines. Other line
+/// breaks are part of the value.
+fn setting(name: String, value: &str) -> Result<SettingWithOrigin, String> {
+    let key = key_of(&name);
+    let mut entry = format!("{}=", text::properties::escape(&key));
+    let mut lines = value.trim().lines().map(str::trim_end).peekable();
+    while let Some(line) = lines.next() {
+        entry.push_str(line);
+        let backslashes = line.bytes().rev().take_while(|byte| *byte == b'\\');
+        if lines.peek().is_some() {
+            let is_continued = backslashes.count() % 2 == 1;
+            entry.push_str(if is_continued { "\n" } else { "\\n\\\n" });
+        }
+    }
+    let parsed = PropertiesFile::parse(entry.as_bytes(), |_| true);
+    let mut parsed = parsed.map_err(|cause| format!("{name}: {cause}"))?;
+    Ok(SettingWithOrigin {
+        value: parsed.values.remove(&key).unwrap_or_default(),
+        key,
+        origin: name,
+    })
+}
+
+fn is_ignored(name: &str) -> bool {
+    let matches = |it: &&str| name == *it || (it.ends_with('_') && name.starts_with(it));
+    IGNORED.iter().any(matches)
+}
+
+/// Kubernetes adds such variables for each service of the namespace whose name begins with `kafka`.
+fn is_kubernetes_service_link(name: &str, value: &str) -> bool {
+    let is_url = ["tcp://", "udp://", "sctp://"].map(|scheme| value.starts_with(scheme));
+    let is_numbered = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
+    name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+        || (name.ends_with("_PORT") && is_url.contains(&true))
+        || name.split("_PORT_").skip(1).any(is_numbered)
+}

@@ -1,0 +1,103 @@
+//! A log line as a JSON object: `time`, `level`, `logger`, `message`, and the event's other values in `fields`.
+
+use std::fmt::{self, Write as _};
+
+use serde_json::{Map, Value};
+use server::logging::text::one_line;
+use tracing::Event;
+use tracing::field::{Field, Visit};
+
+/// Integers beyond this are written as text, since many readers of JSON would round them.
+const EXACT_INTEGER_MAX: u64 = 1 << 53;
+
+#[derive(Default)]
+struct JsonLogFieldCollector(Map<String, Value>);
+
+/// Returns the line without its line break. `repeats` is appended to the message.
+pub fn line(event: &Event<'_>, logger: &str, repeats: &str) -> String {
+    let mut fields = JsonLogFieldCollector::default();
+    event.record(&mut fields);
+    let message = match fields.0.remove("message") {
+        Some(Value::String(message)) => message,
+        other => other.map(|it| it.to_string()).unwrap_or_default(),
+    };
+    let time = chrono::Local::now().to_rfc3339_opts(chrono::SecondsFormat::Millis, true);
+    let level = event.metadata().level();
+    let (logger, message) = (Value::from(logger), Value::from(message + repeats));
+    let mut line =
+        format!(r#"{{"time":"{time}","level":"{level}","logger":{logger},"message":{message}"#);
+    if !fields.0.is_empty() {
+        line.push_str(&format!(r#","fields":{}"#, Value::Object(fields.0)));
+    }
+    line.push('}');
+    escape_for_terminals(line)
+}
+
+/// JSON needs escapes only for the controls of ASCII. Others act on a terminal too.
+fn escape_for_terminals(line: String) -> String {
+    if one_line(&line).len() == line.len() {
+        return line;
+    }
+    let mut escaped = String::new();
+    for letter in line.chars() {
+        if one_line(letter.encode_utf8(&mut [0; 4])).len() == letter.len_utf8() {
+            escaped.push(letter);
+        } else {
+            for unit in letter.encode_utf16(&mut [0; 2]) {
+                let _ = write!(escaped, "\\u{unit:04x}"); // A string takes every write.
+            }
+        }
+    }
+    escaped
+}
+
+impl JsonLogFieldCollector {
+    fn add(&mut self, field: &Field, value: impl Into<Value>) {
+        self.0.insert(field.name().to_owned(), value.into());
+    }
+}
+
+impl Visit for JsonLogFieldCollector {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.add(field, format!("{value:?}"));
+    }
+
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.add(field, value);
+    }
+
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.add(field, value);
+    }
+
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        self.add(field, value);
+    }
+
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        match value.unsigned_abs() <= EXACT_INTEGER_MAX {
+            true => self.add(field, value),
+            false => self.add(field, value.to_string()),
+        }
+    }
+
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        match value <= EXACT_INTEGER_MAX {
+            true => self.add(field, value),
+            false => self.add(field, value.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn controls_are_escaped_and_keep_their_meaning() {
+        let text = "a\n\u{1b}[2J\u{7f}\u{9b}\u{2028}\u{202e}ä\"";
+        let line = escape_for_terminals(Value::from(text).to_string());
+        assert_eq!(line, r#""a\n\u001b[2J\u007f\u009b\u2028\u202eä\"""#);
+        assert_eq!(serde_json::from_str::<String>(&line).unwrap(), text);
+    }
+}
