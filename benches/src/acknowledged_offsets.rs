@@ -63,6 +63,11 @@ impl AcknowledgedOffsets {
         Ok(())
     }
 
+    /// The first offset that was not acknowledged.
+    pub fn next_offset(&self) -> i64 {
+        self.next
+    }
+
     /// The first gap, as (first missing offset, offset after it), once all responses were received.
     pub fn gap(&self) -> Option<(i64, i64)> {
         self.ahead

@@ -9,7 +9,7 @@ mod report;
 mod request;
 pub(crate) mod tail;
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use protocol::api::ApiKey;
@@ -20,12 +20,21 @@ pub use report::ConsumeBenchReport;
 use crate::admin_client::{BenchAdminClient, BenchOffsetSpec};
 use crate::clock::Nanos;
 use crate::measurement_window::BenchMeasurementWindow;
+use crate::progress::{self, BenchProgressObserver};
 use crate::{BenchError, Result, client_properties};
 use load::{ConsumeBenchSharedState, ConsumeBenchThread, ConsumeBenchThreadStats};
 use request::{BenchFetchSettings, ConsumeBenchFetchSession, ConsumeBenchPartitionPosition};
 
 /// Runs `bench consume`.
 pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeBenchReport> {
+    run_observed(options, None)
+}
+
+/// Like [`run`], and reports the progress.
+pub fn run_observed(
+    options: ConsumeBenchOptions,
+    observer: BenchProgressObserver<'_>,
+) -> Result<ConsumeBenchReport> {
     options.check()?;
     let connector = client_properties::connector(options.command_config.as_deref())?;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
@@ -48,11 +57,18 @@ pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeBenchReport> {
     };
     let window = BenchMeasurementWindow::new(Nanos::now(), options.broker_pid.clone());
     let mut total = ConsumeBenchThreadStats::default();
-    for _ in 0..options.passes {
-        total.merge(&pass(&options, &wire, &window, &from, &to)?);
+    let there: i64 = to.iter().zip(&from).map(|(to, from)| to - from).sum();
+    let of_pass = options.records.unwrap_or(u64::MAX).min(there as u64);
+    for done in 0..options.passes {
+        let so_far = AtomicU64::new(0);
+        let share = || {
+            let of_this = so_far.load(Ordering::Relaxed) as f64 / of_pass.max(1) as f64;
+            (f64::from(done) + of_this.min(1.0)) / f64::from(options.passes)
+        };
+        let work = || pass(&options, &wire, &window, (&from, &to), &so_far);
+        total.merge(&progress::observed(observer, share, work)?);
     }
     let (records, bytes) = (total.fetched.records, total.fetched.bytes);
-    let there: i64 = to.iter().zip(&from).map(|(to, from)| to - from).sum();
     let there = there as u64 * u64::from(options.passes);
     if options.records.is_none() && records < there {
         return Err(BenchError::Broken(format!(
@@ -73,10 +89,9 @@ fn pass(
     options: &ConsumeBenchOptions,
     wire: &BenchFetchSettings,
     window: &BenchMeasurementWindow,
-    from: &[i64],
-    to: &[i64],
+    (from, to): (&[i64], &[i64]),
+    so_far: &AtomicU64,
 ) -> Result<ConsumeBenchThreadStats> {
-    let so_far = AtomicU64::new(0);
     let enough = AtomicU64::new(options.records.unwrap_or(u64::MAX));
     let timeout = Nanos::from_seconds(options.timeout);
     let plan = ConsumeBenchSharedState {
@@ -84,7 +99,7 @@ fn pass(
         window,
         timeout,
         enough: &enough,
-        so_far: &so_far,
+        so_far,
     };
     let loads = loads(options, &plan, from, to)?;
     window.is_open(Nanos::now());

@@ -23,6 +23,7 @@ mod payload;
 mod poller;
 pub mod process_cost;
 pub mod produce;
+pub mod progress;
 mod schedule;
 pub mod thread_cpu;
 

@@ -34,6 +34,7 @@ use crate::consume::tail;
 use crate::endpoint::BrokerConnector;
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::BenchMeasurementWindow;
+use crate::progress::{self, BenchProgressObserver};
 use crate::schedule::{OpenLoopSchedule, share_of};
 use crate::{BenchError, IoErrorContextExt, Result, client_properties};
 use feed::{
@@ -58,6 +59,14 @@ type ConnectedProducer = (BenchProducerSequenceState, Vec<BenchConnection>);
 
 /// Runs `bench produce`.
 pub fn run(options: ProduceBenchOptions) -> Result<ProduceBenchReport> {
+    run_observed(options, None)
+}
+
+/// Like [`run`], and reports the progress.
+pub fn run_observed(
+    options: ProduceBenchOptions,
+    observer: BenchProgressObserver<'_>,
+) -> Result<ProduceBenchReport> {
     let (setup, producers) = set_up(&options)?;
     let PreparedProduceBenchRun {
         topic,
@@ -65,7 +74,9 @@ pub fn run(options: ProduceBenchOptions) -> Result<ProduceBenchReport> {
         plan,
     } = &setup;
     let loads = loads(&options, plan, topic, producers)?;
-    let (tally, end_to_end) = run_all(&options, plan, topic, first_offsets, loads)?;
+    let share = || completed_share(options.records, plan, first_offsets);
+    let work = || run_all(&options, plan, topic, first_offsets, loads);
+    let (tally, end_to_end) = progress::observed(observer, share, work)?;
     let payload_bytes = tally.records * options.record_size as u64;
     let costs = plan
         .window
@@ -73,6 +84,26 @@ pub fn run(options: ProduceBenchOptions) -> Result<ProduceBenchReport> {
     check_offsets(&options, &setup, &tally)?;
     let report = ProduceBenchReport::new(&options, topic, &tally, costs?, end_to_end.as_ref());
     Ok(report)
+}
+
+/// The share of the time or of the records, whichever ends the run first.
+fn completed_share(
+    records: Option<u64>,
+    plan: &ProduceBenchSharedState,
+    first_offsets: &[i64],
+) -> f64 {
+    let of_time =
+        Nanos::now().since(plan.begin).seconds() / plan.stop_at.since(plan.begin).seconds();
+    let of_records = records.map_or(0.0, |records| {
+        let ends = plan.acknowledged.iter();
+        let ends = ends.map(|it| it.lock().expect("no thread panicked").next_offset());
+        let acknowledged: i64 = ends
+            .zip(first_offsets)
+            .map(|(end, first)| end - first)
+            .sum();
+        acknowledged as f64 / records as f64
+    });
+    of_time.max(of_records)
 }
 
 fn set_up(

@@ -49,6 +49,8 @@ pub enum Tool {
     ConsumerPerfTest,
     /// `kafka-verifiable-consumer`
     VerifiableConsumer,
+    /// `kafka-delegation-tokens`
+    DelegationTokens,
     /// `kafka-delete-records`
     DeleteRecords,
     /// `kafka-features`
@@ -90,6 +92,7 @@ impl Tool {
             Tool::VerifiableConsumer => "org.apache.kafka.tools.VerifiableConsumer",
             Tool::StreamsReset => "org.apache.kafka.tools.StreamsResetter",
             Tool::VerifiableProducer => "org.apache.kafka.tools.VerifiableProducer",
+            Tool::DelegationTokens => "org.apache.kafka.tools.DelegationTokenCommand",
             Tool::DeleteRecords => "org.apache.kafka.tools.DeleteRecordsCommand",
             Tool::Features => "org.apache.kafka.tools.FeatureCommand",
             Tool::ClientMetrics => "org.apache.kafka.tools.ClientMetricsCommand",

@@ -19,8 +19,8 @@ use protocol::messages::describe_acls::{
 use serde_json::json;
 
 use crate::tool_error::{ToolError, ToolResult, exit_code};
-use client::note;
 use client::{ToolClientError, ToolClusterClient};
+use client::{note, terminal};
 pub use options::AclCommandOptions;
 use options::{AclEntries, AclToolAction};
 
@@ -28,7 +28,7 @@ type AclsByPattern = BTreeMap<ResourcePattern, AclEntries>;
 
 /// Runs the command. Errors of the cluster are printed to standard output, as by Kafka's tool.
 pub fn run(options: &AclCommandOptions) -> ExitCode {
-    let out = &mut io::stdout().lock();
+    let out = &mut terminal::stdout();
     exit_code(act(options, out), |failure| {
         let text = match &failure {
             ToolError::Usage(_) | ToolError::Output(_) => return note!("{failure}"),
@@ -58,7 +58,11 @@ fn add(
     for (pattern, entries) in options.additions()? {
         if !options.output.is_json() {
             let lines = lines(&entries);
-            writeln!(out, "Adding ACLs for resource `{pattern}`: {lines}")?;
+            writeln!(
+                out,
+                "Adding ACLs for resource `{}`: {lines}",
+                shown(&pattern)
+            )?;
         }
         let creations = entries.iter().map(|entry| AclCreation {
             resource_type: pattern.resource_type as i8,
@@ -224,7 +228,11 @@ fn print(acls: &AclsByPattern, principal: Option<&str>, out: &mut dyn Write) -> 
         let listed: Vec<_> = entries.iter().filter(is_listed).collect();
         if !listed.is_empty() {
             let lines = lines(listed);
-            writeln!(out, "Current ACLs for resource `{pattern}`: {lines}")?;
+            writeln!(
+                out,
+                "Current ACLs for resource `{}`: {lines}",
+                shown(pattern)
+            )?;
         }
     }
     Ok(())
@@ -254,8 +262,15 @@ fn print_json(
     Ok(writeln!(out, "{}", json!(rows))?)
 }
 
+fn shown(pattern_or_entry: &impl ToString) -> String {
+    terminal::cell(&pattern_or_entry.to_string()).into_owned()
+}
+
 /// Entries on lines of their own, with the spaces that Kafka's tool prints around them.
 fn lines<'a>(entries: impl IntoIterator<Item = &'a AccessControlEntry>) -> String {
-    let lines: Vec<_> = entries.into_iter().map(|it| format!("\t{it}")).collect();
+    let lines: Vec<_> = entries
+        .into_iter()
+        .map(|it| format!("\t{}", shown(it)))
+        .collect();
     format!("\n {} \n", lines.join("\n"))
 }

@@ -4,8 +4,10 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use benches::progress::BenchProgressObserver;
 use clap::Subcommand;
 
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use client::note;
 
 /// What to measure.
@@ -20,8 +22,22 @@ pub enum BenchSubcommand {
 /// Measures and prints the report.
 pub fn run(bench: BenchSubcommand) -> ExitCode {
     match bench {
-        BenchSubcommand::Produce(options) => print(benches::produce::run(*options)),
-        BenchSubcommand::Consume(options) => print(benches::consume::run(*options)),
+        BenchSubcommand::Produce(options) => print(with_bar("Producing", |it| {
+            benches::produce::run_observed(*options, it)
+        })),
+        BenchSubcommand::Consume(options) => print(with_bar("Consuming", |it| {
+            benches::consume::run_observed(*options, it)
+        })),
+    }
+}
+
+fn with_bar<T>(label: &'static str, run: impl FnOnce(BenchProgressObserver<'_>) -> T) -> T {
+    const STEPS: u32 = 1_000_000;
+    let bar = ToolProgressBar::new(label, ProgressBarUnit::Percent, STEPS.into());
+    let observer = |share: f64| bar.set_position((share * f64::from(STEPS)) as u64);
+    match bar.is_hidden() {
+        true => run(None),
+        false => run(Some(&observer)),
     }
 }
 

@@ -4,10 +4,10 @@
 mod additions;
 mod entity;
 mod quotas;
-mod resources;
+pub mod resources;
 mod scram;
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -17,7 +17,7 @@ use clap::Args;
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use client::join::join;
-use client::note;
+use client::{note, terminal};
 
 use entity::ConfigEntityType::{
     BrokerLoggers, Brokers, ClientMetrics, Clients, Ips, Topics, Users,
@@ -128,7 +128,7 @@ impl ConfigEntityShortcutFlags {
 }
 
 pub fn run(options: &ConfigCommandOptions) -> ExitCode {
-    let result = act(options, &mut io::stdout().lock());
+    let result = act(options, &mut terminal::stdout());
     exit_code(result, |failure| match failure {
         ToolError::Client(error) => {
             let mut words = join(std::env::args().skip(2), " ");

@@ -10,7 +10,7 @@ mod settings;
 mod unavailable_partitions;
 
 use std::collections::BTreeMap;
-use std::io::{self, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -18,11 +18,12 @@ use std::time::{Duration, Instant};
 use clap::Args;
 
 use crate::connection_options::{self, ToolOutputFormatOptions, required};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 use client::interrupt;
-use client::note;
 use client::{ClientTopicPartition, OffsetSpec, ToolClientError, ToolClusterClient};
+use client::{note, terminal};
 
 use fetcher::ConsoleConsumerFetcher;
 use formatter::MessageFormatter;
@@ -117,7 +118,7 @@ pub fn run(options: &ConsoleConsumerOptions) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let mut out = BufWriter::new(io::stdout().lock());
+    let mut out = BufWriter::new(terminal::stdout());
     let consumed = consumer.consume(&mut out);
     let mut closed = consumer.flush(&mut out).and(consumer.close());
     note!("Processed a total of {} messages", consumer.count);
@@ -233,6 +234,13 @@ impl<'o> ConsoleConsumer<'o> {
 
     fn print_records(&mut self, out: &mut dyn Write) -> ToolResult<ConsoleConsumerExitReason> {
         let limit = self.options.max_messages.filter(|limit| *limit >= 0);
+        let bar = limit.map_or_else(ToolProgressBar::hidden, |limit| {
+            ToolProgressBar::beside_output(
+                "Consuming",
+                ProgressBarUnit::Items,
+                limit.unsigned_abs(),
+            )
+        });
         self.assign()?;
         while limit != Some(self.count) && !interrupt::is_requested() {
             if let Some(record) = self.fetcher.next() {
@@ -250,6 +258,7 @@ impl<'o> ConsoleConsumer<'o> {
             }
             // The reader of the output would have to wait for the next fetch otherwise.
             self.flush(out)?;
+            bar.set_position(self.count.unsigned_abs());
             if self.is_idle_after(Duration::ZERO) {
                 return Ok(ConsoleConsumerExitReason::TimedOut);
             }

@@ -23,6 +23,7 @@ use security::properties_file::ConfigKeySourceLocations;
 
 use crate::connection_options::{key_values, required, settings};
 use crate::input_file;
+use crate::progress_bar::ToolProgressBar;
 use crate::tool_error::{ToolError, ToolResult};
 use client::interrupt::{self, CHECK_INTERVAL};
 use client::note;
@@ -266,6 +267,7 @@ fn send_all(
     sender: &mut SingleTopicProducer,
     is_sync: bool,
 ) -> ToolResult {
+    let bar = ToolProgressBar::of_input_file("Producing");
     loop {
         let left = sender
             .next_deadline()
@@ -282,6 +284,7 @@ fn send_all(
         };
         match line {
             Ok(line) => {
+                bar.advance(line.as_ref().map_or(0, |line| line.len() as u64 + 1));
                 let record = line.map_err(ToolError::from);
                 let record = record.and_then(|line| reader.record(&line));
                 // After an error, earlier lines are sent nevertheless, as by Kafka's tool.

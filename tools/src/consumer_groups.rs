@@ -23,7 +23,7 @@ use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions, 
 use crate::java_order::{java_hash, map_order};
 use crate::tool_error::{ToolError, ToolResult};
 use client::ToolClusterClient;
-use client::note;
+use client::{note, terminal};
 
 /// kafka-consumer-groups' options, under its names.
 #[derive(Args)]
@@ -146,7 +146,7 @@ impl ResetOffsetsFlags {
 }
 
 pub fn run(options: &ConsumerGroupCommandOptions) -> ExitCode {
-    let out = &mut io::stdout().lock();
+    let out = &mut terminal::stdout();
     let timeout = Duration::from_millis(options.timeout);
     let client = check(options).and_then(|()| {
         let connect = &options.connect;
@@ -176,7 +176,7 @@ fn fail(failure: &ToolError, code: ExitCode, out: &mut dyn Write) -> ExitCode {
             return ExitCode::FAILURE;
         }
         ToolError::Client(error) => format!("{}: {error}", error.java_class()),
-        ToolError::Message(_) | ToolError::Setting(_) => failure.to_string(),
+        ToolError::Message(_) | ToolError::Terse(_) | ToolError::Setting(_) => failure.to_string(),
     };
     let text = format!("Executing consumer group command failed due to {cause}");
     print_error(out, &text).map_or(ExitCode::FAILURE, |()| code)
@@ -203,7 +203,7 @@ fn act(
 
 /// Prints an error as Kafka's tool does.
 fn print_error(out: &mut dyn Write, text: &str) -> io::Result<()> {
-    writeln!(out, "\nError: {text}")
+    writeln!(out, "\nError: {}", terminal::cell(text))
 }
 
 /// Returns the selected groups, in the order of Kafka's tool.

@@ -26,7 +26,10 @@ mod time_index;
 mod transaction_decoder;
 mod transaction_index;
 
-use std::io::{self, BufWriter, Write};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
+use client::terminal;
+use std::fs;
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -119,12 +122,14 @@ pub(crate) struct SegmentDumpOptions {
     bytes_max: u64,
     /// Whether `--max-bytes` is set. The unread end of a log is not reported as invalid then.
     is_limited: bool,
+    /// Counts the bytes of all files.
+    progress: ToolProgressBar,
 }
 
 /// Prints all files. The exit code is 1 where Kafka's tool ends with an exception.
 pub fn run(options: &DumpLogOptions) -> ExitCode {
-    let mut out = BufWriter::new(io::stdout().lock());
-    let errors = &mut io::stderr().lock();
+    let mut out = BufWriter::new(terminal::stdout());
+    let errors = &mut terminal::stderr();
     let code = dump(options, &mut out, errors);
     match out.flush() {
         Ok(()) => code.into(),
@@ -153,14 +158,22 @@ fn dump_all(
     errors: &mut dyn Write,
     mismatches: &mut DumpLogIndexAndOffsetMismatches,
 ) -> DumpResult {
+    // A file that cannot be read is reported when it is its turn.
+    let size = |name: &String| fs::metadata(name).map_or(0, |file| file.len());
+    let sizes: Vec<u64> = options.files.iter().map(size).collect();
+    let total = sizes.iter().fold(0, |sum, size| size.saturating_add(sum));
+    let mut done = 0u64;
     let log_options = SegmentDumpOptions {
+        progress: ToolProgressBar::beside_output("Dumping", ProgressBarUnit::Bytes, total),
         prints_content: options.prints_content(),
         deep: options.deep_iteration || options.prints_content(),
         skips_record_metadata: options.skip_record_metadata,
         bytes_max: options.max_bytes.max(0) as u64,
         is_limited: options.max_bytes != i32::MAX,
     };
-    for name in &options.files {
+    for (name, size) in options.files.iter().zip(sizes) {
+        log_options.progress.set_position(done);
+        done = done.saturating_add(size);
         let path = as_java_prints(name);
         writeln!(out, "Dumping {}", path.display())?;
         let extension = path.extension().and_then(|suffix| suffix.to_str());

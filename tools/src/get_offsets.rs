@@ -3,7 +3,7 @@
 mod partition_rules;
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -12,8 +12,8 @@ use serde_json::json;
 use crate::connection_options::{ToolConnectionOptions, ToolOutputFormatOptions};
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::is_internal;
-use client::note;
 use client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
+use client::{note, terminal};
 
 use partition_rules::TopicPartitionFilter;
 
@@ -45,7 +45,7 @@ pub struct GetOffsetsCommandOptions {
 }
 
 pub fn run(options: &GetOffsetsCommandOptions) -> ExitCode {
-    let result = get_offsets(options, &mut io::stdout().lock());
+    let result = get_offsets(options, &mut terminal::stdout());
     exit_code(result, |failure| note!("Error occurred: {failure}"))
 }
 

@@ -1,7 +1,7 @@
 //! `chiplog recover-zookeeper`: reports the logs of a stopped broker to a ZooKeeper that was lost or restored from a
 //! backup. The run for the last broker rebuilds the topics.
 
-use std::io::{self, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -10,7 +10,7 @@ use server::ZkMetadataRebuildProgress;
 
 use crate::{log_lines, serve};
 use client::join::join;
-use client::note;
+use client::{note, terminal};
 
 const ACLS_NOTE: &str = "The ACLs are those of the backup, or none without a backup: repeat all later changes. \
     With allow.everyone.if.no.acl.found=true, what has lost its ACLs is open to all users.";
@@ -58,7 +58,7 @@ pub fn run(options: RecoverZooKeeperOptions) -> ExitCode {
         }
     };
     let report = lines.join("\n");
-    if let Err(error) = writeln!(io::stdout(), "{report}") {
+    if let Err(error) = writeln!(terminal::stdout(), "{report}") {
         note!("chiplog: the report could not be written: {error}\n{report}");
         return ExitCode::FAILURE;
     }

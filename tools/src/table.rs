@@ -5,6 +5,8 @@ use std::io::{self, Write};
 
 use serde_json::{Map, Value, json};
 
+use client::terminal;
+
 /// The cell of a value that is not known.
 pub const NOTHING: &str = "-";
 
@@ -46,12 +48,15 @@ impl TextTable {
         let heading: Vec<String> = self.heading.iter().map(|cell| (*cell).to_owned()).collect();
         let widest = |column: usize| {
             let cells = self.rows.iter().chain([&heading]).map(|row| &row[column]);
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+            cells
+                .map(|cell| terminal::cell(cell).chars().count())
+                .max()
+                .unwrap_or(0)
         };
         let widths: Vec<usize> = (0..heading.len()).map(widest).collect();
         for row in [&heading].into_iter().chain(&self.rows) {
             for (cell, width) in row.iter().zip(&widths) {
-                write!(out, "{cell:width$}\t")?;
+                write!(out, "{:width$}\t", terminal::cell(cell))?;
             }
             writeln!(out)?;
         }

@@ -6,8 +6,7 @@ use std::process::ExitCode;
 
 use controller::config_key::InvalidConfig;
 
-use client;
-use client::note;
+use client::{note, terminal};
 
 pub type ToolResult<T = ()> = Result<T, ToolError>;
 
@@ -20,6 +19,9 @@ pub enum ToolError {
     /// An error that the tool detected.
     #[error("{0}")]
     Message(String),
+    /// An error that Kafka's tool prints without the words that precede its other errors.
+    #[error("{0}")]
+    Terse(String),
     /// The value of a setting is invalid.
     #[error(transparent)]
     Setting(#[from] InvalidConfig),
@@ -66,7 +68,7 @@ impl ToolError {
 
 /// Runs a tool that prints its result to standard output, and its error to standard error.
 pub fn run_tool<O>(tool: fn(&O, &mut dyn Write) -> ToolResult, options: &O) -> ExitCode {
-    let result = tool(options, &mut io::stdout().lock());
+    let result = tool(options, &mut terminal::stdout());
     exit_code(result, |failure| note!("{failure}"))
 }
 

@@ -5,7 +5,7 @@ mod create;
 mod describe;
 
 use std::borrow::Cow;
-use std::io::{self, Write};
+use std::io::Write;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -20,10 +20,10 @@ use crate::connection_options::{
 };
 use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::{TopicFilter, is_internal};
-use client::note;
 use client::{
     AdminChangeResult, ClientResult, ClientTopicMetadata, ToolClientError, ToolClusterClient,
 };
+use client::{note, terminal};
 
 /// kafka-topics' options, under its names.
 #[derive(Args)]
@@ -113,7 +113,7 @@ struct TopicCommandActionFlags {
 
 /// Runs the command. Errors of the cluster are printed to standard output, as by Kafka's tool.
 pub fn run(options: &TopicCommandOptions) -> ExitCode {
-    let out = &mut io::stdout().lock();
+    let out = &mut terminal::stdout();
     exit_code(act(options, out), |failure| match failure {
         ToolError::Usage(_) | ToolError::Incomplete | ToolError::Output(_) => note!("{failure}"),
         // If standard output is closed, the error cannot be reported.

@@ -18,6 +18,7 @@ use super::{ConfigCommandOptions, scram};
 use crate::java_order::{java_hash, sized_map_order};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
+use client::terminal;
 use client::{ToolClientError, ToolClusterClient};
 
 /// Matches the entity with this name.
@@ -65,7 +66,7 @@ pub fn describe(
             let mut entities = quota.entity.iter();
             if let Some(entity) = entities.find(|entity| entity.entity_type == kind) {
                 names.push(match &entity.entity_name {
-                    Some(name) => format!("{title} '{name}'"),
+                    Some(name) => format!("{title} '{}'", terminal::cell(name)),
                     None => format!("the default {title}"),
                 });
             }

@@ -15,14 +15,16 @@ use serde_json::{Value, json};
 use super::ConfigCommandOptions;
 use super::entity::ConfigEntitySelector;
 use crate::java_order::{java_hash, map_order};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
+use client::terminal;
 use client::{ToolClientError, ToolClusterClient};
 
 /// The operation that sets a value.
-const SET: i8 = 0;
+pub const SET: i8 = 0;
 /// The operation that deletes a value.
-const DELETE: i8 = 1;
+pub const DELETE: i8 = 1;
 
 /// A type of resource with its code in requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,12 +73,18 @@ pub fn describe(
     };
     let is_only = names.len() == 1;
     let mut rows = Vec::new();
-    for name in names {
+    let bar =
+        ToolProgressBar::beside_output("Describing", ProgressBarUnit::Items, names.len() as u64);
+    for name in bar.counting(names) {
         if !options.output.is_json() {
             let which = if options.all { "All" } else { "Dynamic" };
             match name.as_str() {
                 "" => writeln!(out, "Default configs for {plural} in the cluster are:")?,
-                name => writeln!(out, "{which} configs for {singular} {name} are:")?,
+                name => writeln!(
+                    out,
+                    "{which} configs for {singular} {} are:",
+                    terminal::cell(name)
+                )?,
             }
         }
         let settings = match settings(client, resource, &name, options.all) {
@@ -102,10 +110,11 @@ pub fn describe(
             });
             writeln!(
                 out,
-                "  {}={value} sensitive={} synonyms={{{}}}",
-                setting.name,
+                "  {}={} sensitive={} synonyms={{{}}}",
+                terminal::cell(&setting.name),
+                terminal::cell(value),
                 setting.is_sensitive,
-                join(synonyms, ", ")
+                terminal::cell(&join(synonyms, ", "))
             )?;
         }
     }

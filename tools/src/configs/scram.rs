@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
+use client::terminal;
 use client::{ToolClientError, ToolClusterClient};
 
 const ITERATIONS_MIN: i32 = 4096;
@@ -151,7 +152,7 @@ pub fn describe(
         writeln!(
             out,
             "SCRAM credential configs for user-principal '{}' are {}",
-            found.user,
+            terminal::cell(&found.user),
             join(infos, ", ")
         )?;
     }

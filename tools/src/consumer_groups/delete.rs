@@ -6,7 +6,9 @@ use protocol::error::ErrorCode;
 use serde_json::{Value, json};
 
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, topics};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
+use client::terminal;
 use client::{ClientResult, ClientTopicPartition, ToolClientError, ToolClusterClient};
 
 /// Deletes groups, and prints the errors.
@@ -17,7 +19,13 @@ pub fn delete_groups(
 ) -> ToolResult {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
-    for group in chosen_groups(client, options)? {
+    let groups = chosen_groups(client, options)?;
+    let bar = ToolProgressBar::new(
+        "Deleting groups",
+        ProgressBarUnit::Items,
+        groups.len() as u64,
+    );
+    for group in bar.counting(groups) {
         match client.delete_group(&group) {
             Ok(()) => deleted.push(group),
             Err(error) => {
@@ -26,6 +34,7 @@ pub fn delete_groups(
             }
         }
     }
+    drop(bar);
     if options.output.is_json() {
         let deleted = deleted.iter().map(|group| (group, None));
         let failed = failed
@@ -39,7 +48,7 @@ pub fn delete_groups(
         writeln!(
             out,
             "Deletion of requested consumer groups ('{}') was successful.",
-            deleted.join(", ")
+            terminal::cell(&deleted.join(", "))
         )?;
         return Ok(());
     }
@@ -47,8 +56,9 @@ pub fn delete_groups(
     for (group, error) in failed {
         writeln!(
             out,
-            "* Group '{group}' could not be deleted due to: \
+            "* Group '{}' could not be deleted due to: \
              java.util.concurrent.ExecutionException: {}",
+            terminal::cell(&group),
             error_text(&error)
         )?;
     }
@@ -56,7 +66,7 @@ pub fn delete_groups(
         writeln!(
             out,
             "\nThese consumer groups were deleted successfully: '{}', '",
-            deleted.join("'")
+            terminal::cell(&deleted.join("'"))
         )?;
     }
     Ok(())

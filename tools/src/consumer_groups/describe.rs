@@ -2,21 +2,21 @@
 //! of some tables start with a line break instead of ending with one.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::io::Write;
 
 use serde_json::{Value, json};
 
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error};
 use crate::java_order::{map_order, partition_hash};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::table::{NOTHING, or_nothing};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
-use client::note;
 use client::{
     ClientIsolationLevel, ClientTopicPartition, ConsumerGroupDescription, GroupMemberDescription,
     OffsetSpec, ToolClusterClient,
 };
+use client::{note, terminal};
 
 /// A row of the table of offsets.
 struct DescribeGroupOffsetsRow {
@@ -36,18 +36,32 @@ pub fn describe(
     let mut ids = chosen_groups(client, options)?;
     ids.sort();
     let mut groups: Vec<ConsumerGroupDescription> = Vec::new();
-    for id in &ids {
+    let bar = ToolProgressBar::new(
+        "Describing groups",
+        ProgressBarUnit::Items,
+        ids.len() as u64,
+    );
+    for id in bar.counting(&ids) {
         match client.describe_group(id) {
             Err(error) if ids.len() > 1 => {
-                let what = format!("Consumer group '{id}' cannot be described");
+                let what = format!(
+                    "Consumer group '{}' cannot be described",
+                    terminal::cell(id)
+                );
                 client.warn_lacking(&what, &error);
             }
             group => groups.push(group?),
         }
     }
+    drop(bar);
     let is_json = options.output.is_json();
     let mut described = Vec::new();
-    for group in &groups {
+    let bar = ToolProgressBar::beside_output(
+        "Reading offsets",
+        ProgressBarUnit::Items,
+        groups.len() as u64,
+    );
+    for group in bar.counting(&groups) {
         if options.members {
             match is_json {
                 true => described.push(members_json(group)),
@@ -61,7 +75,10 @@ pub fn describe(
         } else {
             let rows = match rows(client, group) {
                 Err(ToolError::Client(error)) if ids.len() > 1 && error.is_unavailable() => {
-                    let what = format!("Consumer group '{}' cannot be described", group.id);
+                    let what = format!(
+                        "Consumer group '{}' cannot be described",
+                        terminal::cell(&group.id)
+                    );
                     client.warn_lacking(&what, &error);
                     continue;
                 }
@@ -85,7 +102,7 @@ fn has_rows(
     rows: usize,
     out: &mut dyn Write,
 ) -> ToolResult<bool> {
-    let id = &group.id;
+    let id = terminal::cell(&group.id);
     match group.state.as_str() {
         "Dead" => print_error(out, &format!("Consumer group '{id}' does not exist."))?,
         "Empty" => note!("\nConsumer group '{id}' has no active members."),
@@ -164,10 +181,10 @@ fn print_offsets(
     let widest = |text: &dyn Fn(&DescribeGroupOffsetsRow) -> usize| {
         rows.iter().map(text).max().unwrap_or(0).max(15)
     };
-    let group_width = group.id.chars().count().max(15);
-    let topic_width = widest(&|row| row.at.topic.chars().count());
-    let id_width = widest(&|row| row.member[0].chars().count());
-    let host_width = widest(&|row| row.member[1].chars().count());
+    let group_width = width_of(&group.id).max(15);
+    let topic_width = widest(&|row| width_of(&row.at.topic));
+    let id_width = widest(&|row| width_of(&row.member[0]));
+    let host_width = widest(&|row| width_of(&row.member[1]));
     let widths = [
         group_width,
         topic_width,
@@ -192,9 +209,14 @@ fn print_offsets(
 }
 
 /// Pads each cell to its width, and separates the cells by a blank.
-fn padded(cells: impl IntoIterator<Item = impl Display>, widths: &[usize]) -> String {
+fn padded(cells: impl IntoIterator<Item = impl AsRef<str>>, widths: &[usize]) -> String {
     let cells = cells.into_iter().zip(widths);
-    join(cells.map(|(cell, width)| format!("{cell:width$}")), " ")
+    let cells = cells.map(|(cell, width)| format!("{:width$}", terminal::cell(cell.as_ref())));
+    join(cells, " ")
+}
+
+fn width_of(cell: &str) -> usize {
+    terminal::cell(cell).chars().count()
 }
 
 fn print_members(
@@ -210,7 +232,7 @@ fn print_members(
             let cells = member_cells(group, member);
             has_instances |= !cells[INSTANCE_COLUMN].is_empty();
             for (width, cell) in widths.iter_mut().zip(cells) {
-                *width = (*width).max(cell.chars().count());
+                *width = (*width).max(width_of(&cell));
             }
         }
     }

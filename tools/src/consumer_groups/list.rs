@@ -8,6 +8,7 @@ use super::ConsumerGroupCommandOptions;
 use crate::java_order::{java_hash, map_order};
 use crate::tool_error::{ToolError, ToolResult};
 use client::ToolClusterClient;
+use client::terminal;
 
 const STATES: [&str; 7] = [
     "PreparingRebalance",
@@ -44,11 +45,13 @@ pub fn list(
     let (with_type, with_state) = (options.kind.is_some(), options.state.is_some());
     if !with_type && !with_state {
         for group in groups {
-            writeln!(out, "{}", group.group_id)?;
+            writeln!(out, "{}", terminal::cell(&group.group_id))?;
         }
         return Ok(());
     }
-    let widest = groups.iter().map(|group| group.group_id.chars().count());
+    let widest = groups
+        .iter()
+        .map(|group| terminal::cell(&group.group_id).chars().count());
     let width = widest.max().unwrap_or(0).max(15) + 10;
     let mut row = |id: &str, kind: &str, state: &str| {
         write!(out, "{id:width$}")?;
@@ -62,7 +65,7 @@ pub fn list(
     };
     row("GROUP", "TYPE", "STATE")?;
     for group in groups {
-        let id = &group.group_id;
+        let id = &terminal::cell(&group.group_id);
         row(id, kind(&group.group_type), state(&group.group_state))?;
     }
     Ok(())

@@ -10,9 +10,10 @@ use super::reset_plan::{self, OffsetResetPlan};
 use super::{ConsumerGroupCommandOptions, chosen_groups, print_error, reset_time, topics};
 use crate::clock::now_millis;
 use crate::java_order::{map_order, partition_hash};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
-use client::note;
 use client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec, ToolClusterClient};
+use client::{note, terminal};
 
 /// Resets offsets, or only prints the new ones.
 pub fn reset(
@@ -23,7 +24,12 @@ pub fn reset(
     let mut plans: Vec<(String, Vec<(ClientTopicPartition, i64)>)> = Vec::new();
     let groups = chosen_groups(client, options)?;
     let is_only = groups.len() == 1;
-    for id in groups {
+    let bar = ToolProgressBar::beside_output(
+        "Resetting groups",
+        ProgressBarUnit::Items,
+        groups.len() as u64,
+    );
+    for id in bar.counting(groups) {
         match reset_group(client, options, &id, out) {
             Err(ToolError::Client(error)) if !is_only => {
                 client.note_lacking(&error);
@@ -32,6 +38,7 @@ pub fn reset(
             plan => plans.push((id, plan?)),
         }
     }
+    drop(bar);
     if options.output.is_json() {
         print_json(&plans, out)
     } else if options.reset.export {
@@ -92,7 +99,7 @@ fn print_csv(
     for (group, plan) in plans {
         for (at, offset) in plan {
             let line = reset_plan::line(with_groups.then_some(group.as_str()), at, *offset);
-            writeln!(out, "{line}")?;
+            writeln!(out, "{}", terminal::cell(&line))?;
         }
     }
     writeln!(out)?;
@@ -106,6 +113,7 @@ fn print_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
         write!(out, "{:10} {:15}", "PARTITION", "NEW-OFFSET")?;
     }
     for (group, plan) in plans {
+        let group = terminal::cell(group);
         for (ClientTopicPartition { topic, partition }, offset) in plan {
             write!(out, "{group:30} {topic:30} {partition:<10} {offset:<15}")?;
         }

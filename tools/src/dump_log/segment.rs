@@ -4,6 +4,7 @@
 use std::io::Write;
 use std::path::Path;
 
+use client::terminal;
 use protocol::batch::{BatchHeader, sequence_after};
 
 use super::batch_line::{self, DumpLogRecordBatchContext};
@@ -43,6 +44,7 @@ pub fn dump(
             records.print(&batch, &kind, out)?;
         }
         valid_bytes += batch.bytes.len() as u64;
+        options.progress.advance(batch.bytes.len() as u64);
     }
     let trailing_bytes = end - valid_bytes;
     if trailing_bytes > 0 && !options.is_limited {
@@ -161,7 +163,11 @@ impl DumpLogRecordPrinter<'_> {
                 _ => -1,
             };
             let names = header_names.join(",");
-            write!(out, " sequence: {sequence} headerKeys: [{names}]")?;
+            write!(
+                out,
+                " sequence: {sequence} headerKeys: [{}]",
+                terminal::cell(&names)
+            )?;
             if header.attributes.is_control() {
                 control_records::print(record, out)?;
             }
@@ -192,10 +198,10 @@ impl DumpLogRecordPrinter<'_> {
             false => " ",
         };
         if let Some(key) = text.key {
-            write!(out, "{prefix}key: {key}")?;
+            write!(out, "{prefix}key: {}", terminal::cell(&key))?;
         }
         if let Some(payload) = text.payload {
-            write!(out, " payload: {payload}")?;
+            write!(out, " payload: {}", terminal::cell(&payload))?;
         }
         Ok(())
     }

@@ -17,6 +17,7 @@ use super::{TopicCommandOptions, chosen_topics, ensure_topic_exists};
 use crate::java_order::{java_hash, map_order, sized_map_order};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
+use client::terminal;
 use client::{
     ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ToolClientError,
     ToolClusterClient,
@@ -226,7 +227,7 @@ impl TopicDescription<'_> {
             let count = self.topic.partitions.len();
             write!(out, "\tPartitionCount: {count}")?;
             write!(out, "\tReplicationFactor: {}", self.replication_factor())?;
-            writeln!(out, "\tConfigs: {}", join(set, ","))?;
+            writeln!(out, "\tConfigs: {}", terminal::cell(&join(set, ",")))?;
         }
         for partition in self.shown_partitions(options) {
             self.print_partition(partition, out)?;

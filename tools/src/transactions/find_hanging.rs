@@ -10,6 +10,7 @@ use protocol::messages::describe_producers::ProducerState;
 use super::{failed, partitions_of};
 use crate::clock::now_millis;
 use crate::java_order::{java_hash, map_order};
+use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::table::TextTable;
 use crate::tool_error::{ToolError, ToolResult};
 use client::{ClientTopicMetadata, ClientTopicPartition, ToolClusterClient};
@@ -116,6 +117,11 @@ fn open_for_too_long(
 ) -> ToolResult<Vec<HangingTransactionCandidate>> {
     let limit_millis = options.max_transaction_timeout.saturating_mul(60_000);
     let mut open = Vec::new();
+    let bar = ToolProgressBar::new(
+        "Searching partitions",
+        ProgressBarUnit::Items,
+        partitions.len() as u64,
+    );
     for some in partitions.chunks(PARTITIONS_PER_REQUEST) {
         let what = || {
             let broker = options.broker_id;
@@ -126,6 +132,7 @@ fn open_for_too_long(
             )
         };
         let described = client.describe_producers(options.broker_id, some);
+        bar.advance(some.len() as u64);
         for (at, producers) in described.map_err(|error| failed(&what(), &error))? {
             let producers = match producers {
                 Err(error) if partitions.len() > 1 && error.is_unavailable() => {

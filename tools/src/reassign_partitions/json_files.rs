@@ -1,0 +1,185 @@
+//! Reads and writes the files of kafka-reassign-partitions: a reassignment, and a list of topics.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::log_dir_moves::{LogDirsByReplica, TopicPartitionReplica};
+use super::requests::ReplicasByPartition;
+use crate::json_input::{self, duplicates, field, integer, list, string};
+use crate::tool_error::{ToolError, ToolResult};
+use client::ClientTopicPartition;
+use client::join::join;
+
+/// In `log_dirs`: the broker chooses the directory.
+const ANY_LOG_DIR: &str = "any";
+
+/// The content of `--reassignment-json-file`.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ReassignmentJsonFile {
+    pub replicas: ReplicasByPartition,
+    /// The replicas that name a log directory.
+    pub log_dirs: LogDirsByReplica,
+    /// The partitions with several entries, of which the last one counts.
+    repeated: BTreeSet<ClientTopicPartition>,
+}
+
+impl ReassignmentJsonFile {
+    pub fn parse(text: &str) -> ToolResult<ReassignmentJsonFile> {
+        let mut file = ReassignmentJsonFile {
+            replicas: BTreeMap::new(),
+            log_dirs: BTreeMap::new(),
+            repeated: BTreeSet::new(),
+        };
+        for (at, replicas, log_dirs) in entries(text, "partitions", partition_entry)? {
+            let named = replicas.iter().zip(log_dirs);
+            for (&broker, path) in named.filter(|(_, path)| path != ANY_LOG_DIR) {
+                let at = at.clone();
+                file.log_dirs
+                    .insert(TopicPartitionReplica { broker, at }, path);
+            }
+            if file.replicas.insert(at.clone(), replicas).is_some() {
+                file.repeated.insert(at);
+            }
+        }
+        Ok(file)
+    }
+
+    /// Checks what `--execute` requires, and the other actions do not.
+    pub fn check_executable(&self) -> ToolResult {
+        let twice = self.replicas.iter().filter_map(|(at, replicas)| {
+            let ids = join(duplicates(replicas), ",");
+            (!ids.is_empty()).then(|| format!("{at} contains multiple entries for {ids}"))
+        });
+        let twice = join(twice, ". ");
+        Err(ToolError::Message(if self.replicas.is_empty() {
+            "Partition reassignment list cannot be empty".to_owned()
+        } else if self.replicas.values().any(Vec::is_empty) {
+            "Partition replica list cannot be empty".to_owned()
+        } else if !self.repeated.is_empty() {
+            let repeated = join(&self.repeated, ",");
+            format!("Partition reassignment contains duplicate topic partitions: {repeated}")
+        } else if !twice.is_empty() {
+            format!("Partition replica lists may not contain duplicate entries: {twice}")
+        } else {
+            return Ok(());
+        }))
+    }
+
+    pub fn topics(&self) -> BTreeSet<&str> {
+        self.replicas.keys().map(|at| at.topic.as_str()).collect()
+    }
+
+    pub fn brokers(&self) -> BTreeSet<i32> {
+        self.replicas.values().flatten().copied().collect()
+    }
+}
+
+/// Parses the content of `--topics-to-move-json-file`.
+pub fn parse_topics(text: &str) -> ToolResult<Vec<String>> {
+    let topics = entries(text, "topics", |entry| string(field(entry, "topic")?))?;
+    let twice = join(duplicates(&topics), ", ");
+    match twice.is_empty() {
+        true => Ok(topics),
+        false => Err(ToolError::message(format!(
+            "List of topics to reassign contains duplicate entries: [{twice}]"
+        ))),
+    }
+}
+
+/// Formats a reassignment, with the fields in Kafka's order.
+pub fn format(replicas: &ReplicasByPartition) -> String {
+    let entries = replicas.iter().map(|(at, replicas)| {
+        format!(
+            r#"{{"topic":{},"partition":{},"replicas":{},"log_dirs":{}}}"#,
+            json!(at.topic),
+            at.partition,
+            json!(replicas),
+            json!(vec![ANY_LOG_DIR; replicas.len()])
+        )
+    });
+    format!(r#"{{"version":1,"partitions":[{}]}}"#, join(entries, ","))
+}
+
+fn entries<T>(text: &str, name: &str, entry: fn(&Value) -> ToolResult<T>) -> ToolResult<Vec<T>> {
+    let json = json_input::object(text)?;
+    match json.get("version").map_or(Ok(1), integer)? {
+        1 => json.get(name).map_or(Ok(Vec::new()), |it| list(it, entry)),
+        version => Err(ToolError::message(format!(
+            "Not supported version field value {version}"
+        ))),
+    }
+}
+
+fn partition_entry(entry: &Value) -> ToolResult<(ClientTopicPartition, Vec<i32>, Vec<String>)> {
+    let at = json_input::topic_partition(entry)?;
+    let replicas = list(field(entry, "replicas")?, integer)?;
+    let Some(log_dirs) = entry.get("log_dirs") else {
+        return Ok((at, replicas, Vec::new()));
+    };
+    let log_dirs = list(log_dirs, string)?;
+    match log_dirs.len() == replicas.len() {
+        true => Ok((at, replicas, log_dirs)),
+        false => Err(ToolError::message(format!(
+            "Size of replicas list {replicas:?} is different from size of log dirs list [{}] for partition {at}",
+            log_dirs.join(", ")
+        ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use test_rng::Rng;
+
+    use super::*;
+
+    const PLAN: &str = r#"{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1,2],
+        "log_dirs":["any","/disk"]},{"topic":"b","partition":10,"replicas":[3]}]}"#;
+
+    #[test]
+    fn errors_name_the_field_or_the_value() {
+        for (from, to, expected) in [
+            (r#""topic":"b","#, "", "No such field exists: `topic` in {"),
+            ("[3]", "3", "Expected JSON array, received 3"),
+            (
+                "[3]",
+                r#"["3"]"#,
+                r#"Expected `Integer` value, received "3""#,
+            ),
+            ("10", "4294967296", "`Integer` value, received 4294967296"),
+            (r#""/disk""#, "null", "`String` value, received null"),
+            (
+                "]}]}",
+                "]},]}",
+                "not a valid JSON: trailing comma at line 2",
+            ),
+            (PLAN, "[]", "Expected JSON object, received []"),
+        ] {
+            let error = ReassignmentJsonFile::parse(&PLAN.replace(from, to)).unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_mutated_file_is_rejected_or_can_be_written_and_read_again() {
+        let mut accepted = 0;
+        for seed in 0..5000 {
+            let rng = &mut Rng::scrambled(seed);
+            let mut text: Vec<char> = PLAN.chars().collect();
+            for _ in 0..=rng.below(3) {
+                let (at, other) = (rng.below(text.len()), rng.one_of(&text));
+                match rng.below(3) {
+                    0 => text[at] = other,
+                    1 => text.insert(at, rng.one_of(&[other, '-', '9', 'ä', '\\'])),
+                    _ => drop(text.remove(at)),
+                }
+            }
+            if let Ok(file) = ReassignmentJsonFile::parse(&String::from_iter(text)) {
+                let again = ReassignmentJsonFile::parse(&format(&file.replicas)).unwrap();
+                assert_eq!(again.replicas, file.replicas, "seed {seed}");
+                accepted += 1;
+            }
+        }
+        assert!(accepted > 100, "{accepted}");
+    }
+}
