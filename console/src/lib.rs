@@ -1,1 +1,145 @@
-//! The console: its pages, and the data that they request.
+//! The console: the embedded pages, and the JSON API that they call.
+//!
+//! A request passes `request_origin`, and is then a file (`assets`) or a row of `api`. The API is a Kafka
+//! client of the node's own cluster (`cluster`) with the login of its user (`sessions`), so brokers enforce
+//! their ACLs. Only the plots (`history`) and the verdicts on restarts come from the node's memory.
+//!
+//! Must not know sockets of HTTP or the node's shards. Calls block, and run on threads of the caller.
+//! Invariant: no connection to a broker has the credentials or the certificate of the node.
+
+mod api;
+mod assets;
+mod cluster;
+mod error;
+mod history;
+mod login_attempts;
+mod paging;
+mod parameters;
+mod records;
+mod request_origin;
+mod response;
+mod sessions;
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use server::config::ServerConfig;
+use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::text::QuotedTextForLogging;
+use server::monitor::NodeMonitor;
+
+use cluster::{ConsoleTlsClientCache, ConsoleUserClient};
+use error::{ConsoleApiError, ConsoleApiErrorKind, ConsoleApiResult};
+use history::ConsoleTrafficHistory;
+use login_attempts::ConsoleLoginRateLimiter;
+use request_origin::ConsoleRequestOrigin;
+use sessions::ConsoleLoginSessionTable;
+
+/// The largest body of a request: a record of 1 MiB in Base64, with its JSON.
+pub const REQUEST_BODY_BYTES_MAX: usize = 2 << 20;
+/// How often [`Console::tick`] is to be called.
+pub const TICK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A request with its complete body.
+pub type ConsoleHttpRequest = http::Request<Vec<u8>>;
+/// A response, whose body may be an embedded file.
+pub type ConsoleHttpResponse = http::Response<Cow<'static, [u8]>>;
+
+/// The connection on which a request has arrived.
+#[derive(Clone, Copy, Debug)]
+pub struct ConsolePeer {
+    /// The browser's end, or that of a proxy.
+    pub address: SocketAddr,
+    /// The node's end.
+    pub local_address: SocketAddr,
+    /// Whether the connection is encrypted.
+    pub is_tls: bool,
+}
+
+/// The console of one node. Any number of threads may call it.
+pub struct Console {
+    monitor: Arc<NodeMonitor>,
+    /// Serves all browsers if the console's listener has no logins.
+    anonymous: Arc<ConsoleUserClient>,
+    sessions: ConsoleLoginSessionTable,
+    login_attempts: ConsoleLoginRateLimiter,
+    tls: ConsoleTlsClientCache,
+    history: ConsoleTrafficHistory,
+}
+
+impl Console {
+    /// Starts no thread and opens no connection.
+    pub fn new(monitor: Arc<NodeMonitor>) -> Console {
+        Console {
+            monitor,
+            anonymous: Arc::new(ConsoleUserClient::new(None)),
+            sessions: ConsoleLoginSessionTable::default(),
+            login_attempts: ConsoleLoginRateLimiter::default(),
+            tls: ConsoleTlsClientCache::default(),
+            history: ConsoleTrafficHistory::default(),
+        }
+    }
+
+    /// Responds to a request. Blocks while brokers respond, for about 10 s at most.
+    pub fn handle(&self, request: ConsoleHttpRequest, peer: &ConsolePeer) -> ConsoleHttpResponse {
+        let response = self.respond(&request, peer, &self.monitor.config());
+        response::with_security_headers(response.unwrap_or_else(|error| {
+            log_refusal(&request, peer, &error);
+            response::of_error(&error)
+        }))
+    }
+
+    /// Adds a point to the plots, and ends logins and connections that are no longer used. Blocks until
+    /// the shards have responded.
+    pub fn tick(&self) {
+        let now = Instant::now();
+        if let Some(settings) = &self.monitor.config().http.console {
+            self.sessions.end_expired(now, settings.session_timeout);
+        }
+        for client in self.sessions.clients() {
+            client.release_expired(now);
+        }
+        self.anonymous.release_expired(now);
+        self.history.sample(&self.monitor);
+    }
+
+    fn respond(
+        &self,
+        request: &ConsoleHttpRequest,
+        peer: &ConsolePeer,
+        config: &ServerConfig,
+    ) -> ConsoleApiResult<ConsoleHttpResponse> {
+        let Some(settings) = &config.http.console else {
+            let text = "The console is turned off by chiplog.console.enable=false.";
+            return Err(ConsoleApiErrorKind::NotFound.because(text));
+        };
+        let is_known = |host: &str| {
+            settings.hosts.iter().any(|it| it == host) || self.monitor.is_own_host_name(host)
+        };
+        let origin = ConsoleRequestOrigin::check(request, peer, is_known)?;
+        match request.uri().path().strip_prefix("/api/") {
+            None => assets::respond(request),
+            Some(route) => {
+                origin.check_api_call(request, &settings.hosts)?;
+                api::respond(self, route, request, origin, settings)
+            }
+        }
+    }
+}
+
+fn log_refusal(request: &ConsoleHttpRequest, peer: &ConsolePeer, error: &ConsoleApiError) {
+    static LIMIT: LoggingRateLimiter = LoggingRateLimiter::new(20, 1);
+    let client = peer.address.ip().to_canonical();
+    if error.kind.is_logged()
+        && let Some(more) = LIMIT.due((client, error.kind))
+    {
+        tracing::warn!(
+            %client,
+            path = %QuotedTextForLogging(request.uri().path()),
+            reason = %QuotedTextForLogging(&error.message),
+            "the console could not serve a request{more}"
+        );
+    }
+}

@@ -15,6 +15,7 @@ mod samples;
 pub(crate) mod scalars;
 mod snapshot;
 pub(crate) mod topics;
+mod traffic_totals;
 mod windows;
 
 use std::time::Duration;
@@ -28,6 +29,7 @@ use self::requests::ShardRequestCounters;
 pub use self::samples::add_samples;
 pub use self::snapshot::ShardCountersSnapshot;
 use self::topics::ShardTopicCounters;
+pub use self::traffic_totals::{NodeTrafficTotals, TopicTrafficTotals};
 use self::windows::{SlidingMetricWindow, WindowedDurationHistogram};
 
 /// How often the windows are checked. Their steps are multiples of it.

@@ -30,7 +30,14 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("client", &["text", "protocol", "security", "controller"]),
     (
         "console",
-        &["protocol", "security", "controller", "server", "client"],
+        &[
+            "protocol",
+            "security",
+            "replication",
+            "controller",
+            "server",
+            "client",
+        ],
     ),
     ("web", &["security", "ring", "metrics", "server", "console"]),
     // The load harness uses the protocol; micro-benchmarks measure single layers.

@@ -18,7 +18,6 @@ use super::{
     leader_offsets, process_samples, replica_samples,
 };
 use crate::config::http::HTTP_LISTENER_NAME;
-use crate::config::metrics_collection::MetricsDetailLevel;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
 use crate::node::SharedNodeState;
@@ -51,25 +50,11 @@ impl NodeMonitor {
         Ok(samples)
     }
 
-    /// Collects only what the shards count: requests, connections, and the traffic of each topic. It visits no
-    /// partition and no group. Blocks.
-    ///
-    /// # Errors
-    /// If a shard does not respond within 5 s.
-    pub fn scrape_counters(&self) -> Result<MetricSamples, ShardUnresponsiveError> {
-        let mut samples = MetricSamples::new();
-        let counters =
-            self.run_on_shards(|_| async |_: Rc<Shard>| ShardCountersSnapshot::take().await)?;
-        if let Some(node) = self.node().filter(|_| !counters.is_empty()) {
-            let listeners = node.listener_names.all();
-            shard_counters::add_samples(
-                &mut samples,
-                &counters,
-                &listeners,
-                MetricsDetailLevel::Topic,
-            );
-        }
-        Ok(samples)
+    /// The counters that the console plots; `None` unless all shards run and respond. Blocks.
+    pub fn traffic_totals(&self) -> Option<super::NodeTrafficTotals> {
+        let task_of = |_| async |_: Rc<Shard>| ShardCountersSnapshot::take().await;
+        let shards = self.run_on_shards(task_of).ok()?;
+        (!shards.is_empty()).then(|| super::NodeTrafficTotals::of(&shards))
     }
 
     /// Starts a shard's timers, if metrics are enabled.

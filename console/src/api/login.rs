@@ -1,0 +1,192 @@
+//! Begins, describes and ends a session. A login succeeds if this node's listener accepts its credentials.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use client::ToolClientError;
+use http::header;
+use security::connector::ClientSideAuthenticationError;
+use security::sasl::{SaslMechanism, SaslMechanismAndCredentials};
+use security::secret::Secret;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::text::QuotedTextForLogging;
+use server::monitor::ConsoleKafkaListener;
+
+use super::ConsoleRouteAccess::{Metadata, Write};
+use super::{ConsoleCaller, check_method, listener_of};
+use crate::cluster::{ConsoleClusterCall, ConsoleUserClient};
+use crate::error::{ConsoleApiErrorKind, ConsoleApiResult, bad_request};
+use crate::sessions::{ConsoleLoginSession, cookie};
+use crate::{Console, ConsoleHttpRequest, ConsoleHttpResponse, response};
+
+const USER_BYTES_MAX: usize = 1024;
+/// As for a token at a listener.
+const SECRET_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ConsoleLoginForm {
+    mechanism: Option<String>,
+    username: Option<String>,
+    password: Option<String>,
+    token: Option<String>,
+}
+
+/// Returns `None` for other routes.
+pub(super) fn respond(
+    console: &Console,
+    route: &str,
+    request: &ConsoleHttpRequest,
+    caller: &ConsoleCaller<'_>,
+) -> Option<ConsoleApiResult<ConsoleHttpResponse>> {
+    let replace_session = |session: Option<ConsoleLoginSession>| {
+        if let Some(old) = &caller.session {
+            console.sessions.end(old);
+        }
+        let caller = ConsoleCaller { session, ..*caller };
+        let mut response = describe(console, &caller);
+        let cookie = cookie(caller.session.as_ref(), &caller.origin);
+        response.headers_mut().insert(header::SET_COOKIE, cookie);
+        response
+    };
+    Some(match route {
+        "session" => check_method(request, Metadata).map(|()| describe(console, caller)),
+        "login" => check_method(request, Write)
+            .and_then(|()| log_in(console, request, caller))
+            .map(|session| replace_session(Some(session))),
+        "logout" => check_method(request, Write).map(|()| replace_session(None)),
+        _ => return None,
+    })
+}
+
+fn describe(console: &Console, caller: &ConsoleCaller<'_>) -> ConsoleHttpResponse {
+    let monitor = &console.monitor;
+    let wanted = caller.settings.listener_name.as_deref();
+    let mechanisms = monitor.console_mechanisms(wanted);
+    let unavailable_reason = mechanisms.as_ref().err().map(ToString::to_string);
+    let mechanisms = mechanisms.unwrap_or_default();
+    let is_logged_out = !mechanisms.is_empty() && caller.session.is_none();
+    let records = caller.check_records();
+    response::of_json(&json!({
+        "loginRequired": !mechanisms.is_empty(),
+        "mechanisms": mechanisms.iter().map(|it| it.name()).collect::<Vec<_>>(),
+        "user": caller.session.as_ref().map(|session| &session.user),
+        "canReadRecords": records.is_ok() && !is_logged_out,
+        "recordsDisabledReason": records.err().filter(|_| !is_logged_out).map(|it| it.message),
+        "canWrite": caller.check_writes().is_ok() && !is_logged_out,
+        "unavailableReason": unavailable_reason,
+        "passwordInClear": !caller.origin.is_https && !caller.origin.is_loopback,
+        "nodeId": monitor.broker_id().map(|id| id.0),
+        "version": env!("CARGO_PKG_VERSION"),
+    }))
+}
+
+fn log_in(
+    console: &Console,
+    request: &ConsoleHttpRequest,
+    caller: &ConsoleCaller<'_>,
+) -> ConsoleApiResult<ConsoleLoginSession> {
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 10);
+    // The parser's message could quote a password.
+    let form: ConsoleLoginForm = serde_json::from_slice(request.body()).map_err(|_| {
+        bad_request("A login is a JSON object with the texts username and password, or token.")
+    })?;
+    let listener = listener_of(console, caller.settings)?;
+    let (user, candidates) = form.into_credentials(&listener)?;
+    let (address, now) = (caller.origin.address, Instant::now());
+    let attempt = || first_accepted(console, &listener, &user, candidates);
+    let client = console.login_attempts.run(address, now, attempt)?;
+    let session = console.sessions.begin(&user, Arc::new(client), now)?;
+    if let Some(more) = LINES.due(&user) {
+        let user = QuotedTextForLogging(&user);
+        tracing::info!(%user, client = %address, "a user has logged in to the console{more}");
+    }
+    Ok(session)
+}
+
+fn first_accepted(
+    console: &Console,
+    listener: &ConsoleKafkaListener,
+    user: &str,
+    candidates: Vec<SaslMechanismAndCredentials>,
+) -> ConsoleApiResult<ConsoleUserClient> {
+    for credentials in candidates {
+        let client = ConsoleUserClient::new(Some(credentials));
+        let result = ConsoleClusterCall::new(listener, &console.tls, &client).log_in();
+        match result {
+            Ok(()) => return Ok(client),
+            Err(ToolClientError::Authentication {
+                source: ClientSideAuthenticationError::Sasl(_),
+                ..
+            }) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let user = QuotedTextForLogging(user);
+    let text = format!("The broker has not accepted the credentials of {user}.");
+    Err(ConsoleApiErrorKind::LoginFailed.because(text))
+}
+
+impl ConsoleLoginForm {
+    /// The user's name, and the credentials to try. Users seldom know which mechanism has their password.
+    fn into_credentials(
+        self,
+        listener: &ConsoleKafkaListener,
+    ) -> ConsoleApiResult<(String, Vec<SaslMechanismAndCredentials>)> {
+        if listener.mechanisms.is_empty() {
+            return Err(bad_request("This console has no logins."));
+        }
+        let enabled = listener.mechanisms.iter().copied();
+        let mut chosen =
+            enabled.filter(|it| self.mechanism.as_ref().is_none_or(|name| name == it.name()));
+        let (user, candidates): (String, Vec<_>) = match (self.token, self.username, self.password)
+        {
+            (Some(token), _, _) if !token.is_empty() => {
+                let token = Secret(token.trim().to_owned());
+                let credentials = SaslMechanismAndCredentials::of_bearer_token(&token);
+                let credentials = credentials.filter(|_| token.0.len() <= SECRET_BYTES_MAX);
+                let credentials =
+                    credentials.ok_or_else(|| bad_request("This is not a bearer token."))?;
+                let is_enabled = chosen.any(|it| it == SaslMechanism::OAuthBearer);
+                (
+                    subject_of(&token),
+                    Vec::from_iter(is_enabled.then_some(credentials)),
+                )
+            }
+            (_, Some(user), Some(password)) if !user.is_empty() && !password.is_empty() => {
+                if user.len() > USER_BYTES_MAX || password.len() > SECRET_BYTES_MAX {
+                    return Err(bad_request("The user name or the password is too long."));
+                }
+                let password = Secret(password);
+                let with =
+                    |it| SaslMechanismAndCredentials::of_password(it, &user, password.clone());
+                let candidates = chosen.filter_map(with).collect();
+                (user, candidates)
+            }
+            _ => return Err(bad_request("Enter a user name and a password, or a token.")),
+        };
+        if candidates.is_empty() {
+            let names: Vec<&str> = listener.mechanisms.iter().map(|it| it.name()).collect();
+            return Err(bad_request(format!(
+                "This login suits no mechanism of the listener {}, which has: {}.",
+                listener.name,
+                names.join(", ")
+            )));
+        }
+        Ok((user, candidates))
+    }
+}
+
+/// The claim `sub` of a JWT, for the page and the log. The broker verifies the token and derives the principal.
+fn subject_of(token: &Secret) -> String {
+    let subject = || {
+        let claims = token.0.split('.').nth(1)?.trim_end_matches('=');
+        let claims = data_encoding::BASE64URL_NOPAD.decode(claims.as_bytes());
+        let claims: Value = serde_json::from_slice(&claims.ok()?).ok()?;
+        let subject = claims.get("sub")?.as_str()?;
+        (subject.len() <= USER_BYTES_MAX).then(|| subject.to_owned())
+    };
+    subject().unwrap_or_else(|| "(bearer token)".to_owned())
+}

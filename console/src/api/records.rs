@@ -1,0 +1,165 @@
+//! A page of a topic's records, and one record in full.
+
+use std::collections::BTreeMap;
+
+use client::ClientIsolationLevel;
+use controller::acls::AclOperation;
+use serde_json::{Value, json};
+
+use super::ConsoleApiCall;
+use crate::cluster::metadata::ConsoleTopicMetadata;
+use crate::cluster::offsets::{EARLIEST, LATEST};
+use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+use crate::parameters::ConsoleApiParameters;
+use crate::records::{
+    ConsoleRecordCursor, ConsoleRecordPage, ConsoleRecordQuery, ConsoleRecordSearch,
+    ConsoleScanDirection, IN_FULL, IN_LISTS,
+};
+use crate::response::long_as_text;
+
+const RECORDS_DEFAULT: usize = 50;
+const RECORDS_MAX: usize = 500;
+
+/// The offsets that can be read in each partition whose leader has responded.
+type ReadableOffsetRanges = BTreeMap<i32, std::ops::Range<i64>>;
+
+pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+    let given = call.parameters(&[
+        "topic",
+        "partition",
+        "from",
+        "offset",
+        "time",
+        "cursor",
+        "limit",
+        "q",
+        "in",
+        "isolation",
+    ])?;
+    let isolation = match given.choice("isolation", &["committed", "uncommitted"])? {
+        "committed" => ClientIsolationLevel::ReadCommitted,
+        _ => ClientIsolationLevel::ReadUncommitted,
+    };
+    let query = ConsoleRecordQuery {
+        isolation,
+        limit: (given.number("limit", 1..=RECORDS_MAX)?).unwrap_or(RECORDS_DEFAULT),
+        search: ConsoleRecordSearch::new(given.search()?, given.text("in"))?,
+        shown: IN_LISTS,
+    };
+    let topic = readable_topic(call, &given)?;
+    let ranges = readable_ranges(call, &topic, isolation);
+    let indexes = topic.partitions.iter().map(|it| it.partition_index);
+    let ends = indexes.map(|index| (index, ranges.get(&index).map(|range| range.end)));
+    let at_end = ConsoleRecordCursor {
+        direction: ConsoleScanDirection::Tail,
+        positions: ends.collect(),
+    };
+    let cursor = match given.text("cursor") {
+        Some(text) => ConsoleRecordCursor::parse(text)?,
+        None => first_cursor(call, &topic, &given, isolation, &at_end)?,
+    };
+    let page = ConsoleRecordPage::read(&call.cluster, &topic, &ranges, &cursor, &query)?;
+    let is_tail = cursor.direction == ConsoleScanDirection::Tail;
+    let mut body = json!({
+        "cursor": (is_tail || !page.is_at_end).then(|| page.next.to_string()),
+        "tailCursor": if is_tail { &page.next } else { &at_end }.to_string(),
+        "isAtEnd": page.is_at_end,
+        "stoppedBy": page.stopped_by,
+        "scannedRecords": page.scanned_records,
+        "scannedBytes": page.scanned_bytes,
+        "skipped": long_as_text(page.skipped_offsets),
+    });
+    body["records"] = page.records.iter().map(|it| it.to_json()).collect();
+    Ok(body)
+}
+
+pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+    let given = call.parameters(&["topic", "partition", "offset"])?;
+    let index = given.required_number("partition", 0..=i32::MAX)?;
+    let offset = given.required_number("offset", 0..=i64::MAX - 1)?;
+    let query = ConsoleRecordQuery {
+        isolation: ClientIsolationLevel::ReadUncommitted,
+        limit: 1,
+        search: None,
+        shown: IN_FULL,
+    };
+    let topic = readable_topic(call, &given)?;
+    let mut ranges = readable_ranges(call, &topic, query.isolation);
+    for range in ranges.values_mut() {
+        range.end = range.end.min(offset + 1);
+    }
+    let cursor = ConsoleRecordCursor {
+        direction: ConsoleScanDirection::Forward,
+        positions: BTreeMap::from([(index, Some(offset))]),
+    };
+    let page = ConsoleRecordPage::read(&call.cluster, &topic, &ranges, &cursor, &query)?;
+    match (page.records.first(), call.cluster.take_warnings().pop()) {
+        (Some(record), _) => Ok(record.to_json()),
+        (None, Some(cause)) => Err(ConsoleApiErrorKind::Unavailable.because(cause)),
+        (None, None) => Err(ConsoleApiErrorKind::NotFound.because(format!(
+            "Partition {index} has no record at offset {offset}. It may have been deleted or compacted, \
+             or the offset is that of a transaction's marker."
+        ))),
+    }
+}
+
+/// The topic with the partitions to read. Fetches check the ACLs too, but an empty topic needs none.
+fn readable_topic(
+    call: &ConsoleApiCall<'_>,
+    given: &ConsoleApiParameters,
+) -> ConsoleApiResult<ConsoleTopicMetadata> {
+    let mut topic = call.cluster.topic(given.required("topic")?)?;
+    if !topic.allows(AclOperation::Read) {
+        let text = "This needs an ACL that allows you Read on the topic.";
+        return Err(ConsoleApiErrorKind::Forbidden.because(text));
+    }
+    topic.narrow_to(given.number("partition", 0..=i32::MAX)?)?;
+    Ok(topic)
+}
+
+fn readable_ranges(
+    call: &ConsoleApiCall<'_>,
+    topic: &ConsoleTopicMetadata,
+    isolation: ClientIsolationLevel,
+) -> ReadableOffsetRanges {
+    let starts = call.cluster.topic_offsets(topic, EARLIEST, isolation);
+    let ends = call.cluster.topic_offsets(topic, LATEST, isolation);
+    let with_end = |(index, start): (i32, i64)| Some((index, start..*ends.get(&index)?));
+    starts.into_iter().filter_map(with_end).collect()
+}
+
+fn first_cursor(
+    call: &ConsoleApiCall<'_>,
+    topic: &ConsoleTopicMetadata,
+    given: &ConsoleApiParameters,
+    isolation: ClientIsolationLevel,
+    at_end: &ConsoleRecordCursor,
+) -> ConsoleApiResult<ConsoleRecordCursor> {
+    use ConsoleScanDirection::{Backward, Forward, Tail};
+    let ends = at_end.positions.clone();
+    let all_at = |offset| ends.keys().map(|index| (*index, Some(offset))).collect();
+    let starts = ["newest", "oldest", "offset", "time", "end"];
+    let (direction, positions) = match given.choice("from", &starts)? {
+        "newest" => (Backward, ends),
+        "oldest" => (Forward, all_at(0)),
+        "offset" => (
+            Forward,
+            all_at(given.required_number("offset", 0..=i64::MAX)?),
+        ),
+        "time" => {
+            let time = given.required_number("time", 0..=i64::MAX)?;
+            let found = call.cluster.topic_offsets(topic, time, isolation);
+            // The offset is -1 if no record is that new.
+            let found = found.into_iter().filter(|(_, offset)| *offset >= 0);
+            (
+                Forward,
+                found.map(|(index, offset)| (index, Some(offset))).collect(),
+            )
+        }
+        _ => (Tail, ends),
+    };
+    Ok(ConsoleRecordCursor {
+        direction,
+        positions,
+    })
+}

@@ -1,0 +1,241 @@
+//! A user's connections to the brokers, which calls take turns to use.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use client::{
+    ClientResult, ToolBrokerConnection, ToolClientError, ToolClientRequest, ToolClientSettings,
+    ToolResponseTimeouts, host_and_port,
+};
+use protocol::error::ErrorCode;
+use security::connector::{ClientSecurityConnector, ClientSideAuthenticationError, is_closed};
+use security::sasl::SaslMechanismAndCredentials;
+use security::tls::{TlsClientContext, TlsServerContext};
+
+use super::ConsoleClusterCall;
+use super::snapshot_cache::ConsoleUserSnapshots;
+
+/// What brokers' logs and quotas know the console by.
+const CLIENT_ID: &str = "chiplog-console";
+/// How long a broker may be silent. The rest of the call's time is left for the other brokers.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// For how long a broker that has failed is left out, so that a page does not wait for it in each step.
+const FAILURE_KEPT_FOR: Duration = Duration::from_secs(5);
+/// The next connection logs in again, so a session ends soon after its password was changed.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(30);
+const IDLE_CONNECTIONS_TO_BROKER_MAX: usize = 3;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+/// The Kafka client of one session.
+pub struct ConsoleUserClient {
+    /// `None` on a listener without SASL.
+    credentials: Option<SaslMechanismAndCredentials>,
+    /// Whether this node has refused the credentials.
+    is_login_rejected: AtomicBool,
+    /// By `host:port`.
+    pools: Mutex<BTreeMap<String, ConsoleBrokerConnectionPool>>,
+    pub(super) snapshots: ConsoleUserSnapshots,
+}
+
+#[derive(Default)]
+struct ConsoleBrokerConnectionPool {
+    /// Each with the time at which it was opened.
+    idle: Vec<(Instant, ToolBrokerConnection)>,
+    failure: Option<(Instant, ToolClientError)>,
+}
+
+/// The client's side of TLS for the listener's current stores.
+#[derive(Default)]
+pub struct ConsoleTlsClientCache(Mutex<Option<(TlsServerContext, TlsClientContext)>>);
+
+impl ConsoleUserClient {
+    pub fn new(credentials: Option<SaslMechanismAndCredentials>) -> ConsoleUserClient {
+        ConsoleUserClient {
+            credentials,
+            is_login_rejected: AtomicBool::new(false),
+            pools: Mutex::default(),
+            snapshots: ConsoleUserSnapshots::default(),
+        }
+    }
+
+    pub fn is_login_rejected(&self) -> bool {
+        self.is_login_rejected.load(Ordering::Relaxed)
+    }
+
+    /// Closes old connections, and frees old snapshots.
+    pub fn release_expired(&self, now: Instant) {
+        self.pools().retain(|_, pool| {
+            pool.release_expired(now);
+            !pool.idle.is_empty() || pool.failure.is_some()
+        });
+        self.snapshots.release_expired(now);
+    }
+
+    fn with_pool<T>(
+        &self,
+        address: &str,
+        f: impl FnOnce(&mut ConsoleBrokerConnectionPool) -> T,
+    ) -> T {
+        let mut pools = self.pools();
+        let pool = pools.entry(address.to_owned()).or_default();
+        pool.release_expired(Instant::now());
+        f(pool)
+    }
+
+    fn pools(&self) -> MutexGuard<'_, BTreeMap<String, ConsoleBrokerConnectionPool>> {
+        self.pools.lock().expect("lock poisoned")
+    }
+}
+
+impl ConsoleBrokerConnectionPool {
+    fn release_expired(&mut self, now: Instant) {
+        let age = |since: &Instant| now.duration_since(*since);
+        self.idle.retain(|it| age(&it.0) < CONNECTION_AGE_MAX);
+        self.failure.take_if(|it| age(&it.0) >= FAILURE_KEPT_FOR);
+    }
+}
+
+impl ConsoleTlsClientCache {
+    pub(super) fn client_of(&self, server: &TlsServerContext) -> TlsClientContext {
+        let mut cached = self.0.lock().expect("lock poisoned");
+        cached.take_if(|(known, _)| !Arc::ptr_eq(&known.config(), &server.config()));
+        let create = || (server.clone(), server.client_without_certificate());
+        cached.get_or_insert_with(create).1.clone()
+    }
+}
+
+impl ConsoleClusterCall<'_> {
+    /// Sends a request that changes nothing.
+    pub fn send<E: ToolClientRequest>(
+        &self,
+        broker: i32,
+        request: &E,
+    ) -> ClientResult<E::Response> {
+        let address = self.address_of(broker)?;
+        let idle = self
+            .client
+            .with_pool(&address, |pool| match &pool.failure {
+                Some((_, error)) => Err(error.clone()),
+                None => Ok(pool.idle.pop()),
+            })?;
+        let result = match idle.map(|idle| self.exchange(&address, idle, request)) {
+            // The broker may have closed an idle connection, or may have been restarted.
+            Some(Err(ToolClientError::Connection { source, .. })) if is_closed(&source) => {
+                self.send_on_new_connection(broker, &address, request)
+            }
+            Some(result) => result,
+            None => self.send_on_new_connection(broker, &address, request),
+        };
+        if let Err(error) = &result
+            && error.is_connection_error()
+            && broker != self.listener.node_id
+        {
+            let failure = Some((Instant::now(), error.clone()));
+            self.client
+                .with_pool(&address, |pool| pool.failure = failure);
+        }
+        result
+    }
+
+    /// Sends a request that must not be repeated, and lets the user's next call see its effect.
+    pub fn send_change<E: ToolClientRequest>(
+        &self,
+        broker: i32,
+        request: &E,
+    ) -> ClientResult<E::Response> {
+        let result = self.send_on_new_connection(broker, &self.address_of(broker)?, request);
+        self.client.snapshots.clear();
+        result
+    }
+
+    /// Connects to this node, which checks the user's credentials.
+    pub fn log_in(&self) -> ClientResult {
+        let node = self.listener.node_id;
+        self.open(node, &self.address_of(node)?).map(drop)
+    }
+
+    fn send_on_new_connection<E: ToolClientRequest>(
+        &self,
+        broker: i32,
+        address: &str,
+        request: &E,
+    ) -> ClientResult<E::Response> {
+        let connection = (Instant::now(), self.open(broker, address)?);
+        self.exchange(address, connection, request)
+    }
+
+    fn exchange<E: ToolClientRequest>(
+        &self,
+        address: &str,
+        (opened_at, mut connection): (Instant, ToolBrokerConnection),
+        request: &E,
+    ) -> ClientResult<E::Response> {
+        let timeouts = ToolResponseTimeouts {
+            timeout: self.limited(SILENCE_MAX + connection.throttle_time_left())?,
+            grace: Duration::ZERO,
+        };
+        let result = connection.send_within(timeouts, request, E::OLDEST);
+        if result.is_ok() {
+            self.client.with_pool(address, |pool| {
+                if pool.idle.len() < IDLE_CONNECTIONS_TO_BROKER_MAX {
+                    pool.idle.push((opened_at, connection));
+                }
+            });
+        }
+        result
+    }
+
+    fn open(&self, broker: i32, address: &str) -> ClientResult<ToolBrokerConnection> {
+        let timeout = self.limited(SILENCE_MAX)?;
+        let credentials = self.client.credentials.clone();
+        let settings = ToolClientSettings {
+            client_id: CLIENT_ID.to_owned(),
+            connector: ClientSecurityConnector::new(self.tls.clone(), credentials),
+            request_timeout: timeout,
+            connect_timeout: timeout,
+            // A single connection does not retry.
+            api_timeout: timeout,
+            election_timeout: Duration::ZERO,
+            retry_backoff: Duration::ZERO,
+            retry_backoff_longest: Duration::ZERO,
+        };
+        let advertised = self.listener.brokers.get(&broker);
+        let (host, _) = advertised.ok_or(ToolClientError::NoSuchBroker(broker))?;
+        let opened = ToolBrokerConnection::open_with_certificate_host(
+            address,
+            host,
+            &settings,
+            Duration::ZERO,
+        );
+        if let Err(ToolClientError::Authentication { source, .. }) = &opened
+            && matches!(source, ClientSideAuthenticationError::Sasl(_))
+            && broker == self.listener.node_id
+        {
+            self.client.is_login_rejected.store(true, Ordering::Relaxed);
+        }
+        let mut connection = opened?;
+        connection.limit_responses(RESPONSE_BYTES_MAX);
+        Ok(connection)
+    }
+
+    fn address_of(&self, broker: i32) -> ClientResult<String> {
+        let (host, port) = match broker == self.listener.node_id {
+            true => &self.listener.local_address,
+            false => {
+                (self.listener.brokers.get(&broker)).ok_or(ToolClientError::NoSuchBroker(broker))?
+            }
+        };
+        Ok(host_and_port(host, (*port).into()))
+    }
+
+    /// `timeout`, or what is left of the call's time if that is less.
+    fn limited(&self, timeout: Duration) -> ClientResult<Duration> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        match left.is_zero() {
+            true => Err(ToolClientError::of(ErrorCode::RequestTimedOut)),
+            false => Ok(left.min(timeout)),
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! Groups with their members, committed offsets and lag.
+//!
+//! A broker lists the groups that it coordinates. FindCoordinator is not used: it would create
+//! `__consumer_offsets`, and reading must change nothing.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use client::{
+    ClientIsolationLevel, ClientResult, GroupMemberDescription, MultiGroupOffsetFetchRequest,
+    ToolClientError, assigned_partitions,
+};
+use protocol::error::ErrorCode;
+use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
+use protocol::messages::list_groups::ListGroupsRequest;
+use protocol::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup,
+};
+use server::logging::text::QuotedTextForLogging;
+
+use super::metadata::ConsoleClusterMetadata;
+use super::offsets::LATEST;
+use super::{ConsoleClusterCall, ConsolePartitionMap, sum_of_known, value_at};
+use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+
+const GROUPS_IN_REQUEST_MAX: usize = 200;
+/// The groups, members, assigned partitions and committed offsets that are loaded for the list of groups.
+const LOADED_ITEMS_MAX: usize = 1_000_000;
+
+/// A group with all that its coordinator knows.
+pub struct ConsoleGroupDetails {
+    pub name: String,
+    pub state: String,
+    pub protocol_type: String,
+    pub assignor: String,
+    pub coordinator: i32,
+    pub members: Vec<GroupMemberDescription>,
+    /// Of the topics that the user may describe.
+    pub committed: ConsolePartitionMap<i64>,
+}
+
+/// A row of the list of groups.
+pub struct ConsoleGroupSummary {
+    pub name: String,
+    pub state: String,
+    pub protocol_type: String,
+    pub coordinator: i32,
+    pub members: usize,
+    /// The topics with an assigned partition or a committed offset.
+    pub lag_by_topic: BTreeMap<String, Option<i64>>,
+}
+
+impl ConsoleClusterCall<'_> {
+    /// The groups that the user may describe, by name, from a recent snapshot.
+    pub fn groups(&self) -> ConsoleApiResult<Arc<Vec<ConsoleGroupSummary>>> {
+        let metadata = self.metadata()?;
+        self.client.snapshots.groups.get_or_load(self, |call| {
+            let mut groups = call.load_groups(&metadata, None);
+            groups.sort_by(|a, b| a.name.cmp(&b.name));
+            // Two brokers may list a group while it moves.
+            groups.dedup_by(|a, b| a.name == b.name);
+            let ends = call.end_offsets_for(&metadata, &groups);
+            Ok(groups.iter().map(|group| group.summary(&ends)).collect())
+        })
+    }
+
+    /// One group as it is now, and the high watermarks of its topics.
+    pub fn group(
+        &self,
+        name: &str,
+    ) -> ConsoleApiResult<(ConsoleGroupDetails, ConsolePartitionMap<i64>)> {
+        let metadata = self.metadata()?;
+        let mut found = self.load_groups(&metadata, Some(name));
+        let ends = self.end_offsets_for(&metadata, &found);
+        let group = found.pop().ok_or_else(|| {
+            let name = QuotedTextForLogging(name);
+            match self.take_warnings().first() {
+                Some(cause) => ConsoleApiErrorKind::Unavailable
+                    .because(format!("The group {name} was not found. {cause}")),
+                None => ConsoleApiErrorKind::NotFound
+                    .because(format!("There is no group {name} that you may describe.")),
+            }
+        })?;
+        Ok((group, ends))
+    }
+
+    fn load_groups(
+        &self,
+        metadata: &ConsoleClusterMetadata,
+        only_named: Option<&str>,
+    ) -> Vec<ConsoleGroupDetails> {
+        let offsets_topic = metadata.topics.get("__consumer_offsets");
+        if offsets_topic.is_some_and(|it| it.partitions.iter().any(|it| it.leader_id < 0)) {
+            let text =
+                "Partitions of __consumer_offsets have no leader, so their groups are missing.";
+            self.warn(text.to_owned());
+        }
+        let loaded_items = AtomicUsize::new(0);
+        let brokers = self.listener.brokers.keys().map(|id| (*id, ()));
+        let results = self.ask_each(brokers, |broker, ()| {
+            let listed = self.send(broker, &ListGroupsRequest::default())?;
+            // A coordinator that is loading lists the groups that it has.
+            if let Err(error) = ToolClientError::check(listed.error_code, None) {
+                self.warn_about_broker(broker, "all its groups", &error);
+            }
+            let names = listed.groups.into_iter().map(|group| group.group_id);
+            let names = names.filter(|name| only_named.is_none_or(|only| only == name));
+            let mut groups = Vec::new();
+            for names in names.collect::<Vec<_>>().chunks(GROUPS_IN_REQUEST_MAX) {
+                if loaded_items.load(Ordering::Relaxed) > LOADED_ITEMS_MAX {
+                    self.warn(format!(
+                        "Some groups are missing: the console loads up to {LOADED_ITEMS_MAX} members, \
+                         assigned partitions and offsets."
+                    ));
+                    break;
+                }
+                let described = self.describe_groups(broker, names)?;
+                let items = described.iter().map(ConsoleGroupDetails::item_count);
+                loaded_items.fetch_add(items.sum(), Ordering::Relaxed);
+                groups.extend(described);
+            }
+            Ok(groups)
+        });
+        let mut all = Vec::new();
+        for (broker, result) in results {
+            match result {
+                Ok(groups) => all.extend(groups),
+                Err(error) => self.warn_about_broker(broker, "its groups", &error),
+            }
+        }
+        all
+    }
+
+    fn describe_groups(
+        &self,
+        broker: i32,
+        names: &[Cow<'_, str>],
+    ) -> ClientResult<Vec<ConsoleGroupDetails>> {
+        let is_usable = |code: i16| match ToolClientError::check(code, None) {
+            Ok(()) => true,
+            // A user who may describe the cluster is given the names of all groups.
+            Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => false,
+            Err(error) => {
+                self.warn_about_broker(broker, "all its groups", &error);
+                false
+            }
+        };
+        let request = DescribeGroupsRequest {
+            groups: names.to_vec(),
+            include_authorized_operations: false,
+        };
+        let mut groups = self.send(broker, &request)?.groups;
+        groups.retain(|group| is_usable(group.error_code));
+        if groups.is_empty() {
+            return Ok(Vec::new());
+        }
+        let of_all_topics = groups.iter().map(|group| OffsetFetchRequestGroup {
+            group_id: group.group_id.as_ref().into(),
+            topics: None,
+            ..Default::default()
+        });
+        let request = MultiGroupOffsetFetchRequest(OffsetFetchRequest {
+            groups: of_all_topics.collect(),
+            ..Default::default()
+        });
+        let fetched = self.send(broker, &request)?.groups.into_iter();
+        let fetched = fetched.filter(|group| is_usable(group.error_code));
+        let mut committed: BTreeMap<_, _> = fetched.map(committed_offsets).collect();
+        let details = groups.into_iter().map(|group| {
+            let committed = committed.remove(&*group.group_id).unwrap_or_default();
+            ConsoleGroupDetails::of(group, broker, committed)
+        });
+        Ok(details.collect())
+    }
+
+    /// They are looked up after the committed offsets, which therefore are not beyond them.
+    fn end_offsets_for(
+        &self,
+        metadata: &ConsoleClusterMetadata,
+        groups: &[ConsoleGroupDetails],
+    ) -> ConsolePartitionMap<i64> {
+        let names: BTreeSet<&str> = groups.iter().flat_map(|it| it.topics()).collect();
+        let topics = names.into_iter().filter_map(|it| metadata.topics.get(it));
+        self.offsets(topics, LATEST, ClientIsolationLevel::ReadUncommitted)
+    }
+}
+
+fn committed_offsets(group: OffsetFetchResponseGroup<'_>) -> (String, ConsolePartitionMap<i64>) {
+    let mut committed = ConsolePartitionMap::new();
+    for topic in group.topics {
+        let partitions = topic.partitions.iter();
+        let partitions = partitions.filter(|it| it.error_code == 0 && it.committed_offset >= 0);
+        let offsets = partitions.map(|it| (it.partition_index, it.committed_offset));
+        let offsets: BTreeMap<i32, i64> = offsets.collect();
+        if !offsets.is_empty() {
+            committed.insert(topic.name.into_owned(), offsets);
+        }
+    }
+    (group.group_id.into_owned(), committed)
+}
+
+impl ConsoleGroupDetails {
+    fn of(
+        group: DescribedGroup<'_>,
+        coordinator: i32,
+        committed: ConsolePartitionMap<i64>,
+    ) -> Self {
+        // The assignments of other protocols, such as Kafka Connect's, have another format.
+        let is_of_consumers = group.protocol_type == "consumer";
+        let members = group.members.into_iter();
+        let members = members.map(|member| GroupMemberDescription {
+            id: member.member_id.into_owned(),
+            instance_id: member.group_instance_id.map(Cow::into_owned),
+            client_id: member.client_id.into_owned(),
+            host: member.client_host.into_owned(),
+            assignment: match is_of_consumers {
+                true => assigned_partitions(&member.member_assignment),
+                false => Vec::new(),
+            },
+        });
+        ConsoleGroupDetails {
+            name: group.group_id.into_owned(),
+            state: group.group_state.into_owned(),
+            protocol_type: group.protocol_type.into_owned(),
+            assignor: group.protocol_data.into_owned(),
+            coordinator,
+            members: members.collect(),
+            committed,
+        }
+    }
+
+    /// The high watermark minus the committed offset, if both are known.
+    pub fn lag(&self, ends: &ConsolePartitionMap<i64>, topic: &str, index: i32) -> Option<i64> {
+        let committed = value_at(&self.committed, topic, index)?;
+        let end = value_at(ends, topic, index)?;
+        Some(end.saturating_sub(*committed).max(0))
+    }
+
+    pub fn summary(&self, ends: &ConsolePartitionMap<i64>) -> ConsoleGroupSummary {
+        let lag_of = |topic: &str| {
+            let committed = self.committed.get(topic)?.keys();
+            sum_of_known(committed.map(|index| self.lag(ends, topic, *index)))
+        };
+        let topics = self.topics().into_iter();
+        ConsoleGroupSummary {
+            name: self.name.clone(),
+            state: self.state.clone(),
+            protocol_type: self.protocol_type.clone(),
+            coordinator: self.coordinator,
+            members: self.members.len(),
+            lag_by_topic: topics.map(|it| (it.to_owned(), lag_of(it))).collect(),
+        }
+    }
+
+    /// The partitions that are assigned or have a committed offset, each with its member.
+    pub fn partitions(&self) -> BTreeMap<(&str, i32), Option<&GroupMemberDescription>> {
+        let mut all = BTreeMap::new();
+        for (topic, offsets) in &self.committed {
+            all.extend(offsets.keys().map(|index| ((topic.as_str(), *index), None)));
+        }
+        for member in &self.members {
+            let assigned = member.assignment.iter();
+            all.extend(assigned.map(|at| ((at.topic.as_str(), at.partition), Some(member))));
+        }
+        all
+    }
+
+    fn topics(&self) -> BTreeSet<&str> {
+        let assigned = self.members.iter().flat_map(|member| &member.assignment);
+        let all = assigned.map(|at| &at.topic).chain(self.committed.keys());
+        all.map(String::as_str).collect()
+    }
+
+    fn item_count(&self) -> usize {
+        let of_members = self.members.iter().map(|it| 1 + it.assignment.len());
+        let of_topics = self.committed.values().map(BTreeMap::len);
+        1 + of_members.chain(of_topics).sum::<usize>()
+    }
+}
+
+impl ConsoleGroupSummary {
+    pub fn lag(&self) -> Option<i64> {
+        sum_of_known(self.lag_by_topic.values().copied())
+    }
+}

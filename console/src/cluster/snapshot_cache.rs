@@ -1,0 +1,89 @@
+//! Keeps what is known about the whole cluster for a moment, since a page makes several calls, and a search
+//! one for each key that is typed.
+//!
+//! Invariant: a snapshot is given only to the session whose requests it was made from.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use super::ConsoleClusterCall;
+use super::groups::ConsoleGroupSummary;
+use super::log_dirs::ConsoleLogDirSizes;
+use super::metadata::ConsoleClusterMetadata;
+use crate::error::ConsoleApiResult;
+
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(1);
+
+/// The snapshots of one session.
+#[derive(Default)]
+pub struct ConsoleUserSnapshots {
+    pub metadata: ConsoleSnapshotCache<ConsoleClusterMetadata>,
+    pub log_dirs: ConsoleSnapshotCache<ConsoleLogDirSizes>,
+    pub groups: ConsoleSnapshotCache<Vec<ConsoleGroupSummary>>,
+}
+
+pub struct ConsoleSnapshotCache<T>(Mutex<Option<ConsoleSnapshot<T>>>);
+
+struct ConsoleSnapshot<T> {
+    completed_at: Instant,
+    value: Arc<T>,
+    warnings: Vec<String>,
+}
+
+impl ConsoleUserSnapshots {
+    pub fn release_expired(&self, now: Instant) {
+        self.metadata.release_expired(now);
+        self.log_dirs.release_expired(now);
+        self.groups.release_expired(now);
+    }
+
+    pub fn clear(&self) {
+        *self.metadata.0.lock().expect("lock poisoned") = None;
+        *self.log_dirs.0.lock().expect("lock poisoned") = None;
+        *self.groups.0.lock().expect("lock poisoned") = None;
+    }
+}
+
+impl<T> Default for ConsoleSnapshotCache<T> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<T> ConsoleSnapshotCache<T> {
+    /// Returns a recent snapshot, or loads one. Concurrent calls wait for the same one.
+    pub fn get_or_load(
+        &self,
+        call: &ConsoleClusterCall<'_>,
+        load: impl FnOnce(&ConsoleClusterCall<'_>) -> ConsoleApiResult<T>,
+    ) -> ConsoleApiResult<Arc<T>> {
+        let mut cached = self.0.lock().expect("lock poisoned");
+        let recent = cached.take();
+        let snapshot = match recent.filter(|it| it.completed_at.elapsed() < SNAPSHOT_AGE_MAX) {
+            Some(recent) => recent,
+            None => {
+                let loading = ConsoleClusterCall {
+                    tls: call.tls.clone(),
+                    warnings: Mutex::default(),
+                    ..*call
+                };
+                ConsoleSnapshot {
+                    value: Arc::new(load(&loading)?),
+                    warnings: loading.take_warnings(),
+                    completed_at: Instant::now(),
+                }
+            }
+        };
+        for warning in &snapshot.warnings {
+            call.warn(warning.clone());
+        }
+        Ok(cached.insert(snapshot).value.clone())
+    }
+
+    /// Does not wait for a snapshot that is being loaded.
+    fn release_expired(&self, now: Instant) {
+        if let Ok(mut cached) = self.0.try_lock() {
+            cached.take_if(|it| now.duration_since(it.completed_at) >= SNAPSHOT_AGE_MAX);
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The parameters of a call: those of its query, or the members of a JSON object in its body.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use server::logging::text::QuotedTextForLogging;
+
+use crate::error::{ConsoleApiError, ConsoleApiResult, bad_request};
+
+/// The length of a text that is searched for.
+const SEARCH_BYTES_MAX: usize = 1024;
+
+/// The values by name. An empty value counts as none, except in [`Self::required`].
+#[derive(Debug, Default)]
+pub struct ConsoleApiParameters(BTreeMap<String, String>);
+
+impl ConsoleApiParameters {
+    /// Parses a query whose names must be among `known`.
+    pub fn of_query(query: &str, known: &[&str]) -> ConsoleApiResult<Self> {
+        let pairs = form_urlencoded::parse(query.as_bytes());
+        Self::of(
+            pairs.map(|(name, value)| (name.into_owned(), value.into_owned())),
+            known,
+        )
+    }
+
+    /// Parses a JSON object whose names must be among `known`.
+    pub fn of_body(body: &[u8], known: &[&str]) -> ConsoleApiResult<Self> {
+        let members: BTreeMap<String, Value> = parse_body(body)?;
+        let pairs = members.into_iter().map(|(name, value)| match value {
+            Value::Null => (name, String::new()),
+            Value::String(text) => (name, text),
+            other => (name, other.to_string()),
+        });
+        Self::of(pairs, known)
+    }
+
+    fn of(pairs: impl Iterator<Item = (String, String)>, known: &[&str]) -> ConsoleApiResult<Self> {
+        let mut values = BTreeMap::new();
+        for (name, value) in pairs {
+            if !known.contains(&name.as_str()) {
+                let (name, known) = (QuotedTextForLogging(&name), known.join(", "));
+                let text = format!("There is no parameter {name}. The parameters are: [{known}].");
+                return Err(bad_request(text));
+            }
+            if values.contains_key(&name) {
+                return Err(bad_request(format!("The parameter {name} is given twice.")));
+            }
+            values.insert(name, value);
+        }
+        Ok(Self(values))
+    }
+
+    pub fn text(&self, name: &str) -> Option<&str> {
+        let value = self.0.get(name).map(String::as_str);
+        value.filter(|value| !value.is_empty())
+    }
+
+    /// The value may be empty, as the id of a group may.
+    pub fn required(&self, name: &str) -> ConsoleApiResult<&str> {
+        let value = self.0.get(name).map(String::as_str);
+        value.ok_or_else(|| missing(name))
+    }
+
+    /// The parameter `q` in lower case; empty if it is not given.
+    pub fn search(&self) -> ConsoleApiResult<String> {
+        let text = self.text("q").unwrap_or_default();
+        match text.len() <= SEARCH_BYTES_MAX {
+            true => Ok(text.to_lowercase()),
+            false => Err(bad_request(format!(
+                "The text to search for has more than {SEARCH_BYTES_MAX} bytes."
+            ))),
+        }
+    }
+
+    pub fn number<T>(&self, name: &str, range: RangeInclusive<T>) -> ConsoleApiResult<Option<T>>
+    where
+        T: FromStr + PartialOrd + Display,
+    {
+        let text = self.text(name);
+        text.map(|text| parse_number(name, text, range)).transpose()
+    }
+
+    pub fn required_number<T>(&self, name: &str, range: RangeInclusive<T>) -> ConsoleApiResult<T>
+    where
+        T: FromStr + PartialOrd + Display,
+    {
+        self.number(name, range)?.ok_or_else(|| missing(name))
+    }
+
+    /// One of `choices`, by default the first.
+    pub fn choice(&self, name: &str, choices: &[&'static str]) -> ConsoleApiResult<&'static str> {
+        let given = self.text(name);
+        let mut all = choices.iter().copied();
+        let found = all.find(|choice| given.is_none_or(|given| given == *choice));
+        found.ok_or_else(|| bad_request(format!("{name} must be one of: {}.", choices.join(", "))))
+    }
+
+    pub fn flag(&self, name: &str) -> ConsoleApiResult<bool> {
+        Ok(self.choice(name, &["false", "true"])? == "true")
+    }
+}
+
+pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> ConsoleApiResult<T> {
+    let parsed = serde_json::from_slice(body);
+    parsed.map_err(|error| bad_request(format!("The request's JSON is invalid: {error}.")))
+}
+
+fn parse_number<T>(name: &str, text: &str, range: RangeInclusive<T>) -> ConsoleApiResult<T>
+where
+    T: FromStr + PartialOrd + Display,
+{
+    let number = text.trim().parse().ok();
+    number.filter(|it| range.contains(it)).ok_or_else(|| {
+        let (min, max, text) = (range.start(), range.end(), QuotedTextForLogging(text));
+        bad_request(format!(
+            "{name} must be a whole number from {min} to {max}, not {text}."
+        ))
+    })
+}
+
+fn missing(name: &str) -> ConsoleApiError {
+    bad_request(format!("The parameter {name} is missing."))
+}

@@ -1,0 +1,183 @@
+//! The users who have logged in, by the cookies of their browsers.
+//!
+//! Sessions are in memory only. Each keeps its user's credentials, since every connection to a broker logs in.
+
+use std::fmt::Write as _;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use http::{HeaderValue, header};
+use subtle::ConstantTimeEq;
+
+use crate::ConsoleHttpRequest;
+use crate::cluster::ConsoleUserClient;
+use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+use crate::request_origin::ConsoleRequestOrigin;
+
+const SESSIONS_MAX: usize = 256;
+const SESSIONS_OF_USER_MAX: usize = 16;
+/// An open page keeps calling, so its session is never idle.
+const SESSION_AGE_MAX: Duration = Duration::from_secs(12 * 60 * 60);
+const TOKEN_BYTES: usize = 32;
+
+/// One login of a user.
+#[derive(Clone)]
+pub struct ConsoleLoginSession {
+    pub user: String,
+    pub client: Arc<ConsoleUserClient>,
+    token: String,
+    begun_at: Instant,
+    used_at: Instant,
+}
+
+#[derive(Default)]
+pub struct ConsoleLoginSessionTable(Mutex<Vec<ConsoleLoginSession>>);
+
+impl ConsoleLoginSession {
+    fn is_expired(&self, now: Instant, idle_max: Duration) -> bool {
+        now.duration_since(self.used_at) >= idle_max
+            || now.duration_since(self.begun_at) >= SESSION_AGE_MAX
+            || self.client.is_login_rejected()
+    }
+}
+
+impl ConsoleLoginSessionTable {
+    /// Begins a session for a user whom the broker has accepted. If the user has too many, the one that
+    /// was used least recently ends.
+    pub fn begin(
+        &self,
+        user: &str,
+        client: Arc<ConsoleUserClient>,
+        now: Instant,
+    ) -> ConsoleApiResult<ConsoleLoginSession> {
+        let mut random = [0; TOKEN_BYTES];
+        getrandom::fill(&mut random).map_err(|error| {
+            let text = format!("The system has no random numbers for a session: {error}.");
+            ConsoleApiErrorKind::Unavailable.because(text)
+        })?;
+        let mut token = String::new();
+        for byte in random {
+            let _ = write!(token, "{byte:02x}");
+        }
+        let mut all = self.lock();
+        let own = || all.iter().enumerate().filter(|(_, it)| it.user == user);
+        let is_full = all.len() >= SESSIONS_MAX;
+        let oldest = own().min_by_key(|(_, it)| it.used_at).map(|(at, _)| at);
+        match oldest.filter(|_| is_full || own().count() >= SESSIONS_OF_USER_MAX) {
+            Some(oldest) => drop(all.swap_remove(oldest)),
+            None if is_full => {
+                return Err(ConsoleApiErrorKind::TooManyRequests.because(format!(
+                    "This node's console has {SESSIONS_MAX} sessions, which is its limit. Try again \
+                     later, or use another node."
+                )));
+            }
+            None => {}
+        }
+        let session = ConsoleLoginSession {
+            user: user.to_owned(),
+            client,
+            token,
+            begun_at: now,
+            used_at: now,
+        };
+        all.push(session.clone());
+        Ok(session)
+    }
+
+    /// The session with this token, which counts as used now.
+    pub fn find(
+        &self,
+        token: &str,
+        now: Instant,
+        idle_max: Duration,
+    ) -> Option<ConsoleLoginSession> {
+        let mut all = self.lock();
+        let mut valid = all.iter_mut().filter(|it| !it.is_expired(now, idle_max));
+        let session = valid.find(|it| it.token.as_bytes().ct_eq(token.as_bytes()).into())?;
+        session.used_at = now;
+        Some(session.clone())
+    }
+
+    pub fn end(&self, session: &ConsoleLoginSession) {
+        self.lock()
+            .retain(|it| !Arc::ptr_eq(&it.client, &session.client));
+    }
+
+    pub fn end_expired(&self, now: Instant, idle_max: Duration) {
+        self.lock().retain(|it| !it.is_expired(now, idle_max));
+    }
+
+    pub fn clients(&self) -> Vec<Arc<ConsoleUserClient>> {
+        self.lock().iter().map(|it| it.client.clone()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<ConsoleLoginSession>> {
+        self.0.lock().expect("lock poisoned")
+    }
+}
+
+/// The tokens in a request's cookies. Consoles below different paths of a proxy may each have set one.
+pub fn tokens_of<'r>(
+    request: &'r ConsoleHttpRequest,
+    origin: &ConsoleRequestOrigin,
+) -> impl Iterator<Item = &'r str> + use<'r> {
+    let name = cookie_name(origin);
+    let headers = request.headers().get_all(header::COOKIE).iter();
+    // Cookies of other programs on this host need not be ASCII.
+    let cookies = headers.flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
+    let pairs = cookies.filter_map(|it| str::from_utf8(it).ok()?.trim().split_once('='));
+    pairs.filter_map(move |(given, token)| (given == name).then_some(token))
+}
+
+/// The value of `Set-Cookie` for a session, or for its end. Without `Path` it applies to the folder `api`,
+/// wherever a proxy has put that.
+pub fn cookie(session: Option<&ConsoleLoginSession>, origin: &ConsoleRequestOrigin) -> HeaderValue {
+    let token = session.map_or("; Max-Age=0", |session| &session.token);
+    let secure = if origin.is_https { "; Secure" } else { "" };
+    let name = cookie_name(origin);
+    let text = format!("{name}={token}; HttpOnly; SameSite=Strict{secure}");
+    HeaderValue::try_from(text).expect("it is ASCII")
+}
+
+/// Browsers share cookies among all ports of a host, which may be those of several nodes.
+fn cookie_name(origin: &ConsoleRequestOrigin) -> String {
+    format!("chiplog_session_{}", origin.local_port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IDLE_MAX: Duration = Duration::from_secs(3600);
+
+    fn begin(table: &ConsoleLoginSessionTable, user: &str, now: Instant) -> Option<String> {
+        let client = Arc::new(ConsoleUserClient::new(None));
+        table.begin(user, client, now).ok().map(|it| it.token)
+    }
+
+    #[test]
+    fn sessions_end_when_idle_or_old() {
+        let (table, start) = (ConsoleLoginSessionTable::default(), Instant::now());
+        let [idle, busy] = ["a", "b"].map(|user| begin(&table, user, start).unwrap());
+        let exists = |token: &str, after| table.find(token, start + after, IDLE_MAX).is_some();
+        assert!(!exists(&idle, IDLE_MAX) && !exists("", Duration::ZERO));
+        assert!((1..24).all(|step| exists(&busy, IDLE_MAX / 2 * step)));
+        assert!(!exists(&busy, SESSION_AGE_MAX));
+        table.end_expired(start + SESSION_AGE_MAX, IDLE_MAX);
+        assert!(table.clients().is_empty());
+    }
+
+    #[test]
+    fn a_user_displaces_only_own_sessions() {
+        let (table, start) = (ConsoleLoginSessionTable::default(), Instant::now());
+        let at = |step: usize| start + Duration::from_secs(step as u64);
+        let other = begin(&table, "other", start).unwrap();
+        let own = (0..=SESSIONS_OF_USER_MAX).map(|step| begin(&table, "a", at(step)).unwrap());
+        let own: Vec<String> = own.collect();
+        let exists = |token: &str| table.find(token, at(99), IDLE_MAX).is_some();
+        assert!(exists(&other) && !exists(&own[0]) && exists(&own[1]));
+        let admitted = (0..SESSIONS_MAX).filter_map(|it| begin(&table, &it.to_string(), start));
+        assert_eq!(admitted.count(), SESSIONS_MAX - SESSIONS_OF_USER_MAX - 1);
+        assert!(exists(&other) && begin(&table, "a", start).is_some());
+    }
+}

@@ -1,0 +1,222 @@
+//! Chooses the listener through which the console reaches the brokers.
+//!
+//! The console has no identity of its own. A browser can give it a password or a token, but no certificate
+//! that other brokers would accept. A node that identifies its clients only by certificates therefore has no
+//! console, unless the operator names a listener for anonymous users.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+
+use security::sasl::SaslMechanism;
+use security::tls::{SslClientAuth, TlsServerContext};
+
+use super::NodeMonitor;
+use crate::config::listener_security::ListenerSecuritySettings;
+use crate::config::{ListenerEndpoint, ServerConfig};
+
+/// A listener of Kafka's protocol, with what a client in this process needs to know.
+pub struct ConsoleKafkaListener {
+    /// The listener's name.
+    pub name: String,
+    /// The id of this node.
+    pub node_id: i32,
+    /// Whether this node runs without ZooKeeper.
+    pub is_standalone: bool,
+    /// The host and port at which this node listens. In a container the advertised ones may lead nowhere.
+    pub local_address: (String, u16),
+    /// The advertised host and port of each broker that is alive, and of this node.
+    pub brokers: BTreeMap<i32, (String, u16)>,
+    /// Empty without SASL.
+    pub mechanisms: Vec<SaslMechanism>,
+    /// The listener's stores, if it has TLS.
+    pub tls: Option<TlsServerContext>,
+}
+
+/// Why the console cannot reach the brokers.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConsoleKafkaListenerError {
+    /// No listener is named, and none has logins that a browser can give.
+    #[error(
+        "This node identifies its clients by certificates, with which no one can log in to the console. \
+         Add a listener with SASL that requires no certificate, or name one for anonymous users in \
+         chiplog.console.listener.name."
+    )]
+    OnlyCertificates,
+    /// The named listener requires a client's certificate.
+    #[error(
+        "The listener {0} of chiplog.console.listener.name requires a client's certificate, and the \
+         console has none. Name another listener."
+    )]
+    CertificateRequired(String),
+    /// The listener is closed, or is not advertised.
+    #[error(
+        "The listener {0}, which the console uses, is not open or not in advertised.listeners."
+    )]
+    NotOpen(String),
+}
+
+impl NodeMonitor {
+    /// The listener named `wanted`, or else the best one.
+    pub fn console_listener(
+        &self,
+        wanted: Option<&str>,
+    ) -> Result<ConsoleKafkaListener, ConsoleKafkaListenerError> {
+        let config = self.config();
+        let (listener, settings) = choose(&config, wanted)?;
+        let name = &listener.name;
+        let not_open = || ConsoleKafkaListenerError::NotOpen(name.clone());
+        let (node, image) = self.node().zip(self.image()).ok_or_else(not_open)?;
+        let security = node.listener_security.of(name).ok_or_else(not_open)?;
+        let brokers = image.brokers();
+        let brokers = brokers.filter(|broker| !broker.fenced || broker.id == node.broker_id);
+        let brokers = brokers.filter_map(|broker| {
+            let endpoint = broker.endpoint(name)?;
+            Some((broker.id.0, (endpoint.host.clone(), endpoint.port)))
+        });
+        let brokers: BTreeMap<_, _> = brokers.collect();
+        let (_, advertised_port) = brokers.get(&node.broker_id.0).ok_or_else(not_open)?;
+        let port = match listener.port {
+            0 => *advertised_port,
+            port => port,
+        };
+        Ok(ConsoleKafkaListener {
+            name: name.clone(),
+            node_id: node.broker_id.0,
+            is_standalone: node.zk_broker().is_none(),
+            local_address: (local_host(&listener.host), port),
+            brokers,
+            mechanisms: mechanisms_of(settings),
+            tls: security.tls.clone(),
+        })
+    }
+
+    /// The mechanisms of [`Self::console_listener`], which are known while the node starts too.
+    pub fn console_mechanisms(
+        &self,
+        wanted: Option<&str>,
+    ) -> Result<Vec<SaslMechanism>, ConsoleKafkaListenerError> {
+        choose(&self.config(), wanted).map(|(_, settings)| mechanisms_of(settings))
+    }
+
+    /// Whether the HTTP port or a listener is bound or advertised under this name.
+    pub fn is_own_host_name(&self, host: &str) -> bool {
+        let (config, image) = (self.config(), self.image());
+        let configured = config.listeners.iter().chain(&config.advertised_listeners);
+        let registered = image.as_ref().zip(self.broker_id());
+        let registered = registered.and_then(|(image, id)| image.broker(id));
+        let registered = registered.into_iter().flat_map(|broker| &broker.endpoints);
+        (configured.map(|listener| &listener.host))
+            .chain(registered.map(|endpoint| &endpoint.host))
+            .chain(config.http.listener.iter().map(|listener| &listener.host))
+            .any(|own| own.eq_ignore_ascii_case(host))
+    }
+}
+
+fn choose<'c>(
+    config: &'c ServerConfig,
+    wanted: Option<&str>,
+) -> Result<(&'c ListenerEndpoint, &'c ListenerSecuritySettings), ConsoleKafkaListenerError> {
+    let all = config.listeners.iter();
+    let all = all.filter_map(|it| Some((it, config.listener_security.get(&it.name)?)));
+    let client_auth = |settings: &ListenerSecuritySettings| {
+        let tls = settings.tls.as_ref();
+        tls.map_or(SslClientAuth::None, |tls| tls.client_auth)
+    };
+    if let Some(name) = wanted {
+        let found = all.clone().find(|(listener, _)| listener.name == name);
+        let found = found.ok_or_else(|| ConsoleKafkaListenerError::NotOpen(name.to_owned()))?;
+        return match client_auth(found.1) {
+            SslClientAuth::Required => Err(ConsoleKafkaListenerError::CertificateRequired(
+                name.to_owned(),
+            )),
+            _ => Ok(found),
+        };
+    }
+    // A PLAINTEXT listener beside secured ones is often open to brokers only, with all rights.
+    let is_secured = (all.clone()).any(|(_, settings)| {
+        settings.sasl.is_some() || client_auth(settings) != SslClientAuth::None
+    });
+    let control_plane = config.values.text("control.plane.listener.name");
+    let usable = all.filter(|(listener, settings)| {
+        let mut advertised = config.advertised_listeners.iter();
+        advertised.any(|it| it.name == listener.name)
+            && !control_plane
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(&listener.name))
+            && client_auth(settings) != SslClientAuth::Required
+            && settings.sasl.is_some() == is_secured
+    });
+    // Users have their logins on the clients' listener, and their passwords should be encrypted. Without
+    // logins, the listener between brokers is the one that is sure to lead to the others.
+    let best = usable.min_by_key(|(_, settings)| {
+        let has_tls = settings.tls.is_some();
+        (
+            settings.is_between_brokers == is_secured,
+            has_tls != is_secured,
+        )
+    });
+    best.ok_or(ConsoleKafkaListenerError::OnlyCertificates)
+}
+
+fn mechanisms_of(settings: &ListenerSecuritySettings) -> Vec<SaslMechanism> {
+    let sasl = settings.sasl.iter();
+    sasl.flat_map(|sasl| sasl.mechanisms()).collect()
+}
+
+/// A host that reaches a listener which is bound to `bound`.
+fn local_host(bound: &str) -> String {
+    match bound.parse::<IpAddr>() {
+        Ok(IpAddr::V6(address)) if address.is_unspecified() => "::1".to_owned(),
+        Ok(address) if address.is_unspecified() => Ipv4Addr::LOCALHOST.to_string(),
+        _ if bound.is_empty() => Ipv4Addr::LOCALHOST.to_string(),
+        _ => bound.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ConsoleKafkaListenerError::{CertificateRequired, OnlyCertificates};
+
+    /// The choice among the listeners with these names, of which the first is the one between brokers.
+    fn chosen(names: &[&str], wanted: Option<&str>) -> Result<String, ConsoleKafkaListenerError> {
+        let listeners = (names.iter().zip(9092..)).map(|(name, port)| format!("{name}://a:{port}"));
+        let listeners = listeners.collect::<Vec<_>>().join(",");
+        let protocols = "OPEN:PLAINTEXT,TLS:SSL,MUTUAL:SSL,SASL:SASL_PLAINTEXT,SASL_TLS:SASL_SSL";
+        let module =
+            "org.apache.kafka.common.security.plain.PlainLoginModule required user_a=\"b\";";
+        let config = ServerConfig::local([
+            ("listeners", &*listeners),
+            ("inter.broker.listener.name", names[0]),
+            ("listener.security.protocol.map", protocols),
+            ("listener.name.mutual.ssl.client.auth", "required"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("listener.name.sasl.plain.sasl.jaas.config", module),
+            ("listener.name.sasl_tls.plain.sasl.jaas.config", module),
+        ]);
+        choose(&config.unwrap(), wanted).map(|(listener, _)| listener.name.clone())
+    }
+
+    #[test]
+    fn a_secured_node_has_logins_or_no_console() {
+        let of = |names: &[&str]| chosen(names, None);
+        assert_eq!(of(&["TLS", "OPEN"]).unwrap(), "OPEN");
+        assert_eq!(of(&["TLS"]).unwrap(), "TLS");
+        assert_eq!(of(&["OPEN", "MUTUAL", "SASL"]).unwrap(), "SASL");
+        assert_eq!(of(&["OPEN", "SASL", "SASL_TLS"]).unwrap(), "SASL_TLS");
+        assert_eq!(of(&["OPEN", "MUTUAL"]), Err(OnlyCertificates));
+    }
+
+    #[test]
+    fn a_named_listener_is_used_unless_it_requires_a_certificate() {
+        let of = |name| chosen(&["OPEN", "MUTUAL", "SASL"], Some(name));
+        assert_eq!(of("OPEN").unwrap(), "OPEN");
+        assert_eq!(of("MUTUAL"), Err(CertificateRequired("MUTUAL".into())));
+    }
+
+    #[test]
+    fn all_addresses_include_loopback() {
+        let hosts = ["", "0.0.0.0", "::", "192.0.2.1", "a"].map(local_host);
+        assert_eq!(hosts, ["127.0.0.1", "127.0.0.1", "::1", "192.0.2.1", "a"]);
+    }
+}
