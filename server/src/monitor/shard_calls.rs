@@ -32,7 +32,7 @@ pub enum ShardUnresponsiveError {
 
 impl NodeMonitor {
     /// Calls `task_of` with the number of each shard, and runs the task that it returns there. Returns the results
-    /// in the order of the shards; none before the shards start, and none once one has ended. Blocks.
+    /// in the order of the shards; none before the node runs, and none once one has ended. Blocks.
     pub(crate) fn run_on_shards<T, F>(
         &self,
         task_of: impl FnMut(usize) -> F,
@@ -42,9 +42,11 @@ impl NodeMonitor {
         F: AsyncFnOnce(Rc<Shard>) -> T + Send + 'static,
     {
         static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
-        let Some(shards) = self.shards.get() else {
+        let is_starting = matches!(self.state(), BrokerState::Starting | BrokerState::Recovery);
+        let Some(shards) = self.shards.get().filter(|_| !is_starting) else {
             return Ok(Vec::new());
         };
+        let began = Instant::now();
         let error = match call_all(&shards.mailboxes, RESPONSE_WITHIN, task_of) {
             Ok(results) => return Ok(results),
             Err(error) => error,
@@ -53,8 +55,8 @@ impl NodeMonitor {
             self.state(),
             BrokerState::ShuttingDown | BrokerState::NotRunning
         );
-        let mut heartbeats = shards.heartbeats.iter();
-        if is_ending && heartbeats.any(|it| it.since_last_turn().is_none()) {
+        // A shard that has ended drops its messages, so the call fails at once.
+        if is_ending && began.elapsed() < RESPONSE_WITHIN {
             return Ok(Vec::new());
         }
         if let Some(more) = FAILURES.due(()) {
