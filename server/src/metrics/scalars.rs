@@ -71,6 +71,11 @@ impl ShardCounterKind {
     pub fn add(self, amount: u64) {
         COUNTS.with(|counts| counts[self as usize].add(amount));
     }
+
+    #[cfg(test)]
+    pub fn get(self) -> u64 {
+        counts()[self as usize]
+    }
 }
 
 /// A share of a gauge, which ends when this is dropped. It stays on its shard.

@@ -232,3 +232,21 @@ impl Shard {
         (promise, PendingShardResponse { receiver, call })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_that_wait_for_a_full_mailbox_are_counted() {
+        let runtime = ring::Runtime::new(ring::RuntimeOptions::default());
+        runtime.unwrap().block_on(async {
+            let (sender, _mailbox) = ring::mailbox::channel(4);
+            let outbox = ShardOutbox::new(ShardId(1), vec![sender]);
+            for _ in 0..7 {
+                outbox.post(ShardId(0), Box::new(|_| {}));
+            }
+            assert_eq!(ShardCounterKind::MessagesDelayedByMailbox.get(), 3);
+        });
+    }
+}

@@ -527,6 +527,7 @@ mod tests {
 
     fn read(high_watermark: i64) -> LogReadResult {
         LogReadResult {
+            topic_id: Uuid::ZERO,
             error: ErrorCode::None,
             high_watermark: Offset(high_watermark),
             last_stable_offset: Offset(high_watermark),
