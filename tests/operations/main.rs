@@ -1,6 +1,7 @@
 //! What operators use: metrics, alerts, probes, the console, the tools that move replicas, and packages.
 
 mod browser;
+mod console_api;
 mod counters;
 mod health;
 mod http;

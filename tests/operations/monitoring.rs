@@ -1,0 +1,41 @@
+//! What Prometheus and Grafana get from a cluster: queries in each naming scheme, the shipped
+//! dashboards and alerts, and the same figures as from Kafka.
+
+mod alerts;
+mod dashboards;
+mod kafka_comparison;
+mod page_format;
+mod query_files;
+mod traffic;
+
+use std::path::PathBuf;
+
+use chiplog_tests::paths::tests_directory;
+
+/// The values of `chiplog.metrics.names`.
+const NAMING_SCHEMES: [&str; 3] = ["strimzi", "confluent", "reporter"];
+
+/// The absolute path of a file or folder of the project.
+fn project_path(path: &str) -> PathBuf {
+    tests_directory().join("..").join(path)
+}
+
+/// Replaces `$name` and `${name}` as Grafana does.
+fn with_variables(expression: &str, variables: &[(String, String)]) -> String {
+    let mut longest_first: Vec<_> = variables.iter().collect();
+    longest_first.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
+    let mut filled = expression.to_owned();
+    for (name, value) in longest_first {
+        filled = filled.replace(&format!("${{{name}}}"), value);
+        filled = filled.replace(&format!("${name}"), value);
+    }
+    assert!(!filled.contains('$'), "a variable has no value: {filled}");
+    filled
+}
+
+/// Parses `name=value name=value`.
+fn parse_pairs(text: &str) -> Vec<(String, String)> {
+    let pairs = text.split_whitespace().map(|pair| pair.split_once('='));
+    let pairs = pairs.map(|pair| pair.expect("name=value"));
+    pairs.map(|it| (it.0.into(), it.1.into())).collect()
+}

@@ -1,0 +1,95 @@
+//! The page of a broker: what `promtool` says about it, and that it has the documented series.
+
+use std::fs::{self, File};
+use std::process::Command;
+
+use chiplog_tests::certificates::CertificateAuthority;
+use chiplog_tests::cluster::POLL;
+use chiplog_tests::node::Setup;
+use chiplog_tests::paths::free_port;
+use chiplog_tests::state::{SOON, reach_in_steps};
+
+use super::traffic::{HOSTILE_GROUP, cluster_after_traffic};
+use super::{NAMING_SCHEMES, project_path};
+use crate::http::HttpTestClient;
+use crate::metrics_page::MetricsPage;
+
+/// The cleaner uses only idle time, so on a busy machine it may never have run.
+const OF_CLEANER: &str = "chiplog_cleaner_last_success_timestamp_seconds";
+
+#[test]
+fn pages_are_well_formed_and_have_all_documented_series() {
+    let authority = CertificateAuthority::new();
+    authority.certify("broker");
+    let cluster = cluster_after_traffic(&|setup| {
+        with_tls_listener(setup, &authority).set("chiplog.metrics.consumer.lag", "partition")
+    });
+    let scrape_all = |scheme: &str| -> Vec<String> {
+        let path = format!("/metrics?names={scheme}");
+        let responses = cluster
+            .brokers()
+            .map(|it| HttpTestClient::of(it).get(&path));
+        responses
+            .map(|it| it.text_with_status(200).into())
+            .collect()
+    };
+    let has_lag = |text: &String| {
+        let labels = [("group", HOSTILE_GROUP)];
+        let page = MetricsPage::parse(text);
+        let is_measured = !page.samples("chiplog_log_directory_free_bytes").is_empty();
+        is_measured && page.sum("chiplog_consumer_group_lag", &labels) > 0.0
+    };
+    let pages = reach_in_steps(POLL, "lag and free space are known", SOON, || {
+        Some(scrape_all("strimzi")).filter(|pages| pages.iter().any(has_lag))
+    });
+    let all = pages.concat();
+    assert!(!all.contains("\nchiplog_injected"));
+    let mut missing = documented_series();
+    assert!(missing.len() > 100, "{missing:?}");
+    missing.retain(|name| !all.contains(&format!("# TYPE {name} ")));
+    missing.retain(|name| name != OF_CLEANER);
+    assert_eq!(missing, [""; 0]);
+    for scheme in NAMING_SCHEMES {
+        for page in scrape_all(scheme) {
+            MetricsPage::parse(&page);
+            assert_eq!(objections_of_promtool(&page), [""; 0], "{scheme}");
+        }
+    }
+}
+
+/// Adds a listener with the certificate `broker.pem` of an authority.
+pub fn with_tls_listener(setup: Setup, authority: &CertificateAuthority) -> Setup {
+    let port = free_port();
+    let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},SSL://127.0.0.1:{port}");
+    let key_store = authority.path("broker.pem").display().to_string();
+    setup
+        .set("listeners", &listeners)
+        .set("advertised.listeners", &listeners)
+        .set("ssl.keystore.type", "PEM")
+        .set("ssl.keystore.location", &key_store)
+}
+
+/// The first column of the tables in docs/metrics.md, which are written from the table of series.
+fn documented_series() -> Vec<String> {
+    let text = fs::read_to_string(project_path("docs/metrics.md")).expect("readable");
+    let first_cells = text.lines().filter_map(|line| line.strip_prefix("| `"));
+    let names = first_cells.filter_map(|cell| cell.split_once('`'));
+    names.map(|(name, _)| name.to_owned()).collect()
+}
+
+/// What `promtool check metrics` prints, except about the names that Kafka's exporters have chosen.
+fn objections_of_promtool(page: &str) -> Vec<String> {
+    const ONLY_NAMES_ARE_BAD: i32 = 3;
+    let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
+    fs::write(&file, page).expect("writable");
+    let output = Command::new("promtool")
+        .args(["check", "metrics"])
+        .stdin(File::open(&file).expect("readable"))
+        .output()
+        .expect("the Debian package prometheus is installed");
+    let text = String::from_utf8_lossy(&output.stderr);
+    let code = output.status.code();
+    assert!(matches!(code, Some(0 | ONLY_NAMES_ARE_BAD)), "{text}");
+    let own = text.lines().filter(|line| !line.starts_with("kafka_"));
+    own.map(str::to_owned).collect()
+}
