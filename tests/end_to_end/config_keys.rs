@@ -25,16 +25,10 @@ const VALUES_OF_OUR_OWN: [&str; 10] = [
     "socket.send.buffer.bytes",
 ];
 
-/// Keys that Kafka does not have.
-const KEYS_OF_OUR_OWN: [&str; 7] = [
-    "chiplog.standalone",
-    "chiplog.controller.enable",
-    "chiplog.io",
-    "chiplog.segment.writes",
-    "chiplog.lost.log.dirs",
-    "chiplog.validation",
-    "num.shards",
-];
+/// Whether a key is one that Kafka does not have.
+fn is_our_own(key: &str) -> bool {
+    key.starts_with("chiplog.") || key == "num.shards"
+}
 
 /// The description of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -119,8 +113,8 @@ fn keys(of: &BTreeMap<String, Entry>) -> BTreeSet<&str> {
 
 /// Returns the keys that both must have, without the documentation, whose texts differ.
 fn assert_same(ours: &BTreeMap<String, Entry>, kafkas: &BTreeMap<String, Entry>) {
-    let own = BTreeSet::from(KEYS_OF_OUR_OWN);
-    let common: BTreeSet<&str> = keys(ours).difference(&own).copied().collect();
+    let mut common = keys(ours);
+    common.retain(|key| !is_our_own(key));
     assert_eq!(common, keys(kafkas));
     for (key, kafkas) in kafkas {
         let mut ours = ours[key].clone();
