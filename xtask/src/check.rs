@@ -7,8 +7,9 @@ mod plan;
 use std::thread;
 use std::time::Instant;
 
+use crate::console::{self, ConsoleLintMode};
 use crate::step::{XtaskError, cargo, timed};
-use crate::{clients, data, peers};
+use crate::{clients, data, peers, system_packages};
 
 /// Which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,15 +36,19 @@ const QUICK_TESTS: &[&str] = &[
     "--locked",
     "--no-fail-fast",
     "--package=chiplog",
+    "--package=chiplog-client",
+    "--package=chiplog-console",
     "--package=chiplog-controller",
     "--package=chiplog-coordinator",
     "--package=chiplog-engine",
+    "--package=chiplog-metrics",
     "--package=chiplog-protocol",
     "--package=chiplog-replication",
     "--package=chiplog-ring",
     "--package=chiplog-security",
     "--package=chiplog-server",
     "--package=chiplog-text",
+    "--package=chiplog-web",
     "--lib",
     "--bins",
 ];
@@ -87,11 +92,16 @@ fn format() -> Result<(), XtaskError> {
 }
 
 fn download(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
+    system_packages::install_missing(system_packages::FOR_CHECK)?;
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     timed("real data", "cargo xtask data", data::run)?;
+    console::run(ConsoleLintMode::Check)?;
     match coverage {
         StandardOrFullTestSuite::Standard => Ok(()),
-        StandardOrFullTestSuite::Full => clients::download(),
+        StandardOrFullTestSuite::Full => {
+            system_packages::install_missing(system_packages::FOR_FULL_CHECK)?;
+            clients::download()
+        }
     }
 }
 

@@ -23,6 +23,7 @@ const LONGEST_FIRST: &[&str] = &[
     END_TO_END,
     "tests/cluster:cluster",
     CLIENTS,
+    "tests/operations:operations",
     "tests:security",
     "tests/crowd:crowd",
     CHAOS,
