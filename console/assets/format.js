@@ -9,6 +9,7 @@ const DURATION_UNITS = [
   ["h", 3_600_000],
   ["min", 60_000],
   ["s", 1000],
+  ["ms", 1],
 ];
 const WHOLE = new Intl.NumberFormat("en-US", { maximumFractionDigits: 0 });
 const THREE_DIGITS = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 });
@@ -72,12 +73,19 @@ export function percent(ratio) {
 }
 
 /**
- * In the largest unit: `7 d`, `1.5 h`.
+ * In the two largest units: `7 d`, `1 h 30 min`.
  * @param {number} ms
  */
 export function duration(ms) {
-  const [unit, unitMs] = DURATION_UNITS.find(([, unitMs]) => ms >= unitMs) ?? ["ms", 1];
-  return `${THREE_DIGITS.format(ms / unitMs)} ${unit}`;
+  const largest = DURATION_UNITS.findIndex(([, unitMs]) => ms >= unitMs);
+  if (largest < 0) return "0 ms";
+  let restMs = ms;
+  const parts = DURATION_UNITS.slice(largest, largest + 2).map(([unit, unitMs]) => {
+    const whole = Math.floor(restMs / unitMs);
+    restMs %= unitMs;
+    return whole > 0 && `${count(whole)} ${unit}`;
+  });
+  return parts.filter(Boolean).join(" ");
 }
 
 /**

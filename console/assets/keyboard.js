@@ -5,8 +5,6 @@ import { h } from "./dom.js";
 import { dialogHeader, openDialog } from "./widgets/dialog.js";
 import { openPalette } from "./widgets/palette.js";
 
-const PREFIX_TIMEOUT_MS = 2000;
-
 /** @type {Record<string, [keys: string, effect: string][]>} */
 const SHORTCUTS = {
   "Go to": [
@@ -35,7 +33,8 @@ const SHORTCUTS = {
   ],
 };
 
-let prefixPressedAtMs = -Infinity;
+/** Whether the last key was the `g` that begins a pair. */
+let isAfterPrefix = false;
 
 /** @param {KeyboardEvent} event */
 export function handleShortcut(event) {
@@ -96,8 +95,8 @@ export function openShortcutList() {
  * @param {HTMLElement} target
  */
 function handleKey(key, target) {
-  const hasPrefix = performance.now() - prefixPressedAtMs < PREFIX_TIMEOUT_MS;
-  prefixPressedAtMs = key === "g" && !hasPrefix ? performance.now() : -Infinity;
+  const hasPrefix = isAfterPrefix;
+  isAfterPrefix = key === "g" && !hasPrefix;
   if (hasPrefix) return activate(`g ${key}`);
   const isInRow = target.closest("tbody tr") !== null;
   if (key === "j" || (key === "ArrowDown" && isInRow)) return moveRowFocus(1);

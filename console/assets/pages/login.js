@@ -15,7 +15,7 @@ let failure = "";
 let isSending = false;
 
 /** @param {LoginSessionJson} session */
-export function loginPage({ mechanisms, passwordInClear, nodeId }) {
+export function loginPage({ mechanisms, passwordInClear }) {
   const takesToken = mechanisms.includes(TOKEN_MECHANISM);
   const takesPassword = mechanisms.some((mechanism) => mechanism !== TOKEN_MECHANISM);
   const usesToken = takesToken && (chosenMethod === "token" || !takesPassword);
@@ -41,7 +41,7 @@ export function loginPage({ mechanisms, passwordInClear, nodeId }) {
         h(
           "p.muted",
           {},
-          `Use the login that your Kafka clients use${nodeId === null ? "" : ` on node ${nodeId}`}. Its ACLs apply here too.`,
+          "Use a login of this cluster, as a Kafka client does. Its ACLs apply here too.",
         ),
       ),
       passwordInClear &&

@@ -94,7 +94,7 @@ function clusterFigures(cluster) {
       label: "Topics",
       value: count(cluster.topics),
       note: plural(cluster.partitions, "partition"),
-      href: link(["topics"]),
+      href: link(["topics"], { internal: "true" }),
     },
     {
       label: "Under-replicated",

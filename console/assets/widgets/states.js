@@ -50,6 +50,7 @@ export function emptyState(iconName, title, ...explanation) {
 export function errorState(error, retry = reloadAll) {
   const message = sentence(error.message);
   if (error.code === "starting") return emptyState("info", "The node is starting", message);
+  if (error.status === 400) return emptyState("warning", "A parameter is not valid", message);
   if (error.status === 403) return emptyState("lock", "Not allowed", message);
   if (error.status === 404) return emptyState("search", "Not found", message);
   return emptyState("warning", "This could not be loaded", message, button("Try again", retry));

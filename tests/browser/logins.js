@@ -1,0 +1,58 @@
+// A node with logins and ACLs, on which alice may do everything, and bob only describe `salaries`.
+
+import assert from "node:assert/strict";
+import {
+  browserTest,
+  click,
+  HOSTILE_NAME,
+  open,
+  page,
+  press,
+  screenshot,
+  shows,
+} from "./chromium.js";
+
+/**
+ * @param {string} user
+ * @param {string} password
+ */
+async function logIn(user, password = `secret of ${user}`) {
+  await page.getByLabel("User name").fill(user);
+  await page.getByLabel("Password").fill(password);
+  await press("Enter");
+}
+
+browserTest("a link opens after the login, and a wrong password is explained", async () => {
+  await open("/topics/salaries/records?record=0-0", "Log in to chiplog");
+  await logIn("alice", "wrong");
+  await page.getByRole("alert").waitFor();
+  await screenshot("login");
+  await logIn("alice");
+  await shows("Partition 0, offset 0", "confidential", "read-only");
+  assert.equal(await page.getByRole("button", { name: /Delete|Produce/ }).count(), 0);
+});
+
+browserTest("a user without Read sees no record, also not one that was shown before", async () => {
+  await click("Log out");
+  await logIn("bob");
+  await shows("You may not read these records");
+  assert.doesNotMatch(await page.content(), /confidential/);
+  const response = await page.evaluate(async () => {
+    const response = await fetch("api/records?topic=salaries");
+    return `${response.status} ${await response.text()}`;
+  });
+  assert.match(response, /^403 /);
+  assert.doesNotMatch(response, /confidential/);
+  await open("/topics", "salaries", "1–1 of 1");
+  await open("/topics/unlisted", "Not allowed");
+  await open("/acls", "Not allowed");
+});
+
+browserTest("the end of a session brings the form back", async () => {
+  await page.context().clearCookies();
+  await open("/topics", "Log in to chiplog");
+  await logIn("alice");
+  await shows("1–2 of 2");
+  await open("/acls", "User:bob Allow Describe Topic salaries", `User:${HOSTILE_NAME}`);
+  await screenshot("acls");
+});
