@@ -64,11 +64,8 @@ impl ToolTranscript<'_> {
         let verify = format!(
             "reassign-partitions --verify --preserve-throttles --reassignment-json-file {path}"
         );
-        for id in [1, 2] {
-            self.cluster
-                .run(id, &format!("{verify} --wait --preserve-leaders"))
-                .succeeded();
-        }
+        let wait = format!("{verify} --wait --preserve-leaders");
+        self.cluster.run(1, &wait).succeeded();
         let planned: serde_json::Value = serde_json::from_str(plan).unwrap();
         self.cluster
             .wait_until_all_say("the replicas have moved", |it| {

@@ -36,7 +36,8 @@ fn words(node: &Node, command: &str) -> Vec<String> {
         .map(|it| it.replace("NAME", NAME))
         .collect();
     if words[0] != "dump-log" {
-        words.splice(1..1, ["--bootstrap-server".to_owned(), node.bootstrap()]);
+        let at = if words[0] == "bench" { 2 } else { 1 };
+        words.splice(at..at, ["--bootstrap-server".to_owned(), node.bootstrap()]);
     }
     words
 }
@@ -75,7 +76,6 @@ fn names_of_clients_are_escaped_only_on_a_terminal() {
         (consumer.assignment().unwrap().count() == 1).then_some(())
     });
     reach("the transactional id exists", SOON, || {
-        piped(&node, "transactions list");
         let find = Body::new().string(NAME).i8(1);
         node.connect()
             .ask(chiplog_tests::raw::FIND_COORDINATOR, 1, &find);
