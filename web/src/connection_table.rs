@@ -317,7 +317,7 @@ mod tests {
         all.extend((1..CONNECTIONS_MAX).map(|_| table.admit(peer(2))));
         all[1].begin_handling();
         drop(all[2].begin_sending(Bytes::from_static(b"ready")));
-        assert_eq!(closed(&all, TooManyConnections), []);
+        assert!(closed(&all, TooManyConnections).is_empty());
         all.extend([table.admit(peer(3)), table.admit(peer(2))]);
         assert_eq!(closed(&all, TooManyConnections), [3, 4]);
         all[3].begin_handling();
@@ -338,7 +338,7 @@ mod tests {
             all[2].begin_sending(shared),
             all[3].begin_sending(half()),
         ];
-        assert_eq!(closed(&all, TooManyResponseBytes), []);
+        assert!(closed(&all, TooManyResponseBytes).is_empty());
         sent.push(all[4].begin_sending(half()));
         assert_eq!(closed(&all, TooManyResponseBytes), [1, 2]);
         sent.push(all[5].begin_sending(vec![0; SENDING_BYTES_MAX + 1].into()));
