@@ -1,5 +1,5 @@
-// A node with 10,000 partitions and 1,000 groups. Prints how long each page takes in a tab that
-// loads the console for it, from the start of the navigation until its data is shown.
+// A node with 10,000 partitions and 1,000 groups. Prints how long it takes until each page shows
+// its data: once with the loading of the console, and once from another page.
 
 import { browserTest, open, page } from "./chromium.js";
 
@@ -20,11 +20,19 @@ const PAGES = [
   ["/reassignments", "No replica is moving"],
 ];
 
+const clockMs = () => page.evaluate(() => performance.now());
+
 for (const [address, text] of PAGES) {
   browserTest(`${address} appears`, async () => {
     await page.goto("about:blank");
     await open(String(address), text);
-    const ms = await page.evaluate(() => performance.now());
-    console.log(`${ms.toFixed(0).padStart(6)} ms  ${address}`);
+    const loadMs = await clockMs();
+    await open("/nothing", "This page does not exist");
+    const beginMs = await clockMs();
+    await open(String(address), text);
+    const linkMs = (await clockMs()) - beginMs;
+    console.log(
+      `${address}: ${loadMs.toFixed(0)} ms with the console's files, ${linkMs.toFixed(0)} ms from another page`,
+    );
   });
 }
