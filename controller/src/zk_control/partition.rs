@@ -1,5 +1,6 @@
 //! The controller's state of one partition: the stored leader and ISR, queued requests, and the write in flight.
 
+mod decision_context;
 mod leaderless;
 mod longest_log_election;
 mod next_leader_and_isr;
@@ -20,9 +21,7 @@ use super::pending_responses::{
     AlterPartitionResult, AlterPartitionResultPosition, ElectionResult, PartitionResultPosition,
 };
 use super::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
-use crate::zookeeper::{
-    ControllerEpoch, PartitionState, ReplicaAssignment, ReplicaLogDataLossStatus,
-};
+use crate::zookeeper::{PartitionState, ReplicaAssignment, ReplicaLogDataLossStatus};
 pub use leaderless::LeaderlessReason;
 use longest_log_election::ReplicaLogEndRequestState;
 use pending_replica_events::UnhandledReplicaFailures;
@@ -39,29 +38,7 @@ pub enum ElectionType {
     Unclean,
 }
 
-/// The cluster's state and the settings that a decision about one partition depends on.
-pub(super) struct LeaderAndIsrDecisionContext<'a> {
-    pub name: &'a ZkTopicPartition,
-    pub live_brokers: &'a LiveBrokers,
-    pub controller_epoch: ControllerEpoch,
-    /// Whether a replica outside the ISR may be elected.
-    pub allows_unclean: bool,
-    /// Whether the state has a field for unclean elections.
-    pub has_recovery_state: bool,
-    /// `min.insync.replicas` of the topic.
-    pub min_insync_replicas: usize,
-    /// Whether a requested assignment is being written to the topic's znode.
-    pub awaits_assignment: bool,
-    /// The number of the next write.
-    pub attempt: PartitionZnodeWriteId,
-}
-
-impl LeaderAndIsrDecisionContext<'_> {
-    fn is_online(&self, broker: BrokerId) -> bool {
-        self.live_brokers.is_online(broker, self.name)
-    }
-}
-
+pub(super) use decision_context::LeaderAndIsrDecisionContext;
 pub(super) use queued_proposals_and_elections::{AbortedPartitionRequests, QueuedIsrProposal};
 
 /// The controller's state of one partition. It has at most one write in flight.

@@ -15,15 +15,11 @@ pub use tagged::TaggedFieldsReader;
 use super::varint::{unzigzag32, unzigzag64};
 use super::{DecodeError, Layout, LazilyDecodedWireArray, Records};
 use crate::ids::Uuid;
-use budget::DecodeMemoryBudget;
+use budget::{
+    BUDGET_BASE_BYTES, BUDGET_PER_FRAME_BYTE, BUDGET_PER_PEER_FRAME_BYTE, DecodeMemoryBudget,
+};
 use std::borrow::Cow;
 
-/// The memory budget for arrays, per byte of the frame.
-const BUDGET_PER_FRAME_BYTE: usize = 4;
-/// The same for frames from brokers of this cluster.
-const BUDGET_PER_PEER_FRAME_BYTE: usize = 16;
-/// An additional memory budget for each frame, so that small frames are never rejected.
-const BUDGET_BASE_BYTES: usize = 64 * 1024;
 /// Reads a frame from the beginning.
 ///
 /// Errors are kept, as described in [`wire`](super). Check [`WireDecoder::status`] once, after reading.

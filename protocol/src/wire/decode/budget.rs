@@ -2,6 +2,13 @@
 //!
 //! Invariant: the admitted elements never need more than the initial budget.
 
+/// The memory budget for arrays, per byte of the frame.
+pub const BUDGET_PER_FRAME_BYTE: usize = 4;
+/// The same for frames from brokers of this cluster.
+pub const BUDGET_PER_PEER_FRAME_BYTE: usize = 16;
+/// An additional memory budget for each frame, so that small frames are never rejected.
+pub const BUDGET_BASE_BYTES: usize = 64 * 1024;
+
 /// A limit on the memory of arrays.
 #[derive(Clone, Debug)]
 pub struct DecodeMemoryBudget {

@@ -1,0 +1,30 @@
+//! What a decision about one partition needs to know of the rest of the cluster.
+
+use protocol::ids::BrokerId;
+
+use crate::zk_control::event::{PartitionZnodeWriteId, ZkTopicPartition};
+use crate::zk_control::live_brokers::LiveBrokers;
+use crate::zookeeper::ControllerEpoch;
+
+/// The cluster's state and the settings that a decision about one partition depends on.
+pub(in crate::zk_control) struct LeaderAndIsrDecisionContext<'a> {
+    pub name: &'a ZkTopicPartition,
+    pub live_brokers: &'a LiveBrokers,
+    pub controller_epoch: ControllerEpoch,
+    /// Whether a replica outside the ISR may be elected.
+    pub allows_unclean: bool,
+    /// Whether the state has a field for unclean elections.
+    pub has_recovery_state: bool,
+    /// `min.insync.replicas` of the topic.
+    pub min_insync_replicas: usize,
+    /// Whether a requested assignment is being written to the topic's znode.
+    pub awaits_assignment: bool,
+    /// The number of the next write.
+    pub attempt: PartitionZnodeWriteId,
+}
+
+impl LeaderAndIsrDecisionContext<'_> {
+    pub(super) fn is_online(&self, broker: BrokerId) -> bool {
+        self.live_brokers.is_online(broker, self.name)
+    }
+}
