@@ -6,6 +6,9 @@ import { isDark } from "../theme.js";
 import uPlot from "../vendor/uplot/uPlot.esm.js";
 
 const AXIS_FONT = '11px "Inter", system-ui, sans-serif';
+const TIME_STEPS_MS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 21_600, 86_400].map(
+  (seconds) => 1000 * seconds,
+);
 const BINARY_STEPS = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent);
 
 /** @type {Record<PlotDescription["unit"], { format: (value: number) => string, leastTop: number }>} */
@@ -108,7 +111,8 @@ function options(element, { unit, series }) {
       {
         ...axis,
         size: 26,
-        space: 80,
+        space: 64,
+        incrs: TIME_STEPS_MS,
         grid: { show: false },
         values: (_chart, ticks, _axis, _space, stepMs) =>
           ticks.map((ms) => clockTime(ms).slice(0, stepMs < 60_000 ? 8 : 5)),
