@@ -29,6 +29,7 @@ pub(crate) mod listeners;
 pub(crate) mod load;
 mod logging_format;
 pub(crate) mod metadata_log;
+mod metric_reporters;
 pub mod metrics_collection;
 mod misspelled_keys;
 mod quota_windows;

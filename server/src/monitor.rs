@@ -44,7 +44,7 @@ pub use crate::metrics::{NodeTrafficTotals, TopicTrafficTotals};
 use crate::node::SharedNodeState;
 use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
-pub use broker_state::{BrokerState, NodeNotReadyReason};
+pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};
 pub use console_listener::{ConsoleKafkaListener, ConsoleKafkaListenerError};
 use disk_space::MeasuredDiskSpace;
 use leader_offsets::RemoteHighWatermarks;
@@ -72,7 +72,7 @@ pub struct NodeMonitor {
 /// What readiness depends on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct BrokerStartupStatus {
-    state: BrokerState,
+    state: BrokerLifecycleState,
     has_controller_metadata: bool,
 }
 
@@ -100,7 +100,7 @@ impl NodeMonitor {
             started_at: SystemTime::now(),
             has_metrics: AtomicBool::new(false),
             status: Mutex::new(BrokerStartupStatus {
-                state: BrokerState::Starting,
+                state: BrokerLifecycleState::Starting,
                 has_controller_metadata: config.zookeeper.is_none(),
             }),
             status_changed: Condvar::new(),
@@ -125,7 +125,7 @@ impl NodeMonitor {
     }
 
     /// Where the node is between its start and its end.
-    pub fn state(&self) -> BrokerState {
+    pub fn state(&self) -> BrokerLifecycleState {
         self.status().state
     }
 
@@ -139,13 +139,15 @@ impl NodeMonitor {
     pub fn readiness(&self) -> Result<(), NodeNotReadyReason> {
         let status = *self.status();
         match status.state {
-            BrokerState::Running if status.has_controller_metadata => Ok(()),
-            BrokerState::Running => Err(NodeNotReadyReason::NoControllerMetadata),
-            BrokerState::Starting => Err(NodeNotReadyReason::Starting),
-            BrokerState::Recovery => Err(NodeNotReadyReason::LoadingLogs(self.log_load_progress())),
-            BrokerState::PendingControlledShutdown
-            | BrokerState::ShuttingDown
-            | BrokerState::NotRunning => Err(NodeNotReadyReason::Stopping),
+            BrokerLifecycleState::Running if status.has_controller_metadata => Ok(()),
+            BrokerLifecycleState::Running => Err(NodeNotReadyReason::NoControllerMetadata),
+            BrokerLifecycleState::Starting => Err(NodeNotReadyReason::Starting),
+            BrokerLifecycleState::Recovery => {
+                Err(NodeNotReadyReason::LoadingLogs(self.log_load_progress()))
+            }
+            BrokerLifecycleState::PendingControlledShutdown
+            | BrokerLifecycleState::ShuttingDown
+            | BrokerLifecycleState::NotRunning => Err(NodeNotReadyReason::Stopping),
         }
     }
 
@@ -219,7 +221,7 @@ impl NodeMonitor {
         }
     }
 
-    pub(crate) fn set_state(&self, state: BrokerState) {
+    pub(crate) fn set_state(&self, state: BrokerLifecycleState) {
         self.status().state = state;
         self.status_changed.notify_all();
     }
@@ -284,11 +286,11 @@ mod tests {
         let config = ServerConfig::local([("zookeeper.connect", "a:2181")]).unwrap();
         let monitor = NodeMonitor::new(&config);
         assert_eq!(monitor.readiness(), Err(NodeNotReadyReason::Starting));
-        monitor.set_state(BrokerState::Recovery);
+        monitor.set_state(BrokerLifecycleState::Recovery);
         monitor.log_loading().set_total(3);
         let reason = monitor.readiness().unwrap_err().to_string();
         assert!(reason.contains("3 of 3 logs"), "{reason}");
-        monitor.set_state(BrokerState::Running);
+        monitor.set_state(BrokerLifecycleState::Running);
         let reason = NodeNotReadyReason::NoControllerMetadata;
         assert_eq!(monitor.readiness(), Err(reason));
         assert!(!monitor.wait_until(Duration::ZERO, |it| it.readiness().is_ok()));
@@ -296,7 +298,7 @@ mod tests {
             scope.spawn(|| monitor.on_controller_metadata());
             assert!(monitor.wait_until(Duration::from_secs(600), |it| it.readiness().is_ok()));
         });
-        monitor.set_state(BrokerState::PendingControlledShutdown);
+        monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         assert_eq!(monitor.readiness(), Err(NodeNotReadyReason::Stopping));
     }
 }

@@ -39,7 +39,7 @@ use crate::maintenance::{
 };
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
-use crate::monitor::{BrokerState, NodeMonitor};
+use crate::monitor::{BrokerLifecycleState, NodeMonitor};
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
@@ -166,7 +166,7 @@ pub fn serve(
     monitor: &Arc<NodeMonitor>,
 ) -> Result<(), BrokerStartOrRunError> {
     let ended = start_and_run(config, credentials, monitor);
-    monitor.set_state(BrokerState::NotRunning);
+    monitor.set_state(BrokerLifecycleState::NotRunning);
     ended
 }
 
@@ -403,7 +403,7 @@ async fn run_node(
     cleaner::start(shard);
     reconfigure::start(shard, listeners);
     ring::spawn(reload_stores::reload_forever(shard.clone()));
-    monitor.set_state(BrokerState::Running);
+    monitor.set_state(BrokerLifecycleState::Running);
     tracing::info!(
         "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",
         shard.count(),

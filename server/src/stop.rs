@@ -19,7 +19,7 @@ use crate::directories::PartitionCheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
-use crate::monitor::{BrokerState, NodeMonitor};
+use crate::monitor::{BrokerLifecycleState, NodeMonitor};
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -140,7 +140,7 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
 /// Stops the node. This runs on the metadata shard; afterwards the threads of all shards may end.
 pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeMonitor) {
     if let Some(member) = shard.node.zk_broker() {
-        monitor.set_state(BrokerState::PendingControlledShutdown);
+        monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         member.begin_leaving();
         let handing_over = controlled_shutdown::hand_over(shard);
         if let FirstFinishedFutureOutput::B(()) =
@@ -151,7 +151,7 @@ pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeMonitor) {
             );
         }
     }
-    monitor.set_state(BrokerState::ShuttingDown);
+    monitor.set_state(BrokerLifecycleState::ShuttingDown);
     shard.broadcast(|| DrainConnectionsShardRequest).await;
     let mut stopped_logs = CloseLogsResult::default();
     for of_shard in shard.broadcast(|| CloseLogsShardRequest).await {

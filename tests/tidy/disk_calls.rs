@@ -25,6 +25,8 @@ const EXCEPT: &[(&str, &str)] = &[
     ("server/src/config/file.rs", "std::fs::read"),
     // Reads the memory limits from the kernel.
     ("server/src/node/memory_budget.rs", "fs::read_to_string("),
+    // Reads /proc/self, on the thread of a scrape.
+    ("server/src/monitor/process_samples.rs", "fs::"),
 ];
 
 /// Functions of std, rustix and libc that access the disk.

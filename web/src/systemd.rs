@@ -11,7 +11,7 @@ use std::{env, io, thread};
 
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::logging::text::one_line;
-use server::monitor::{BrokerState, NodeMonitor};
+use server::monitor::{BrokerLifecycleState, NodeMonitor};
 
 use crate::probes;
 
@@ -42,7 +42,7 @@ pub struct SystemdNotifier {
 /// What systemd is told about.
 #[derive(Clone, Debug)]
 struct NodeConditionForSystemd {
-    state: BrokerState,
+    state: BrokerLifecycleState,
     is_ready: bool,
     is_live: bool,
     status: String,
@@ -178,15 +178,18 @@ impl SystemdNotificationHistory {
         let status_since = *self.status_since.get_or_insert(now);
         let needs_time = match node.state {
             // A start that is ended now would have to recover the same logs again.
-            BrokerState::Recovery => now - status_since < LOG_RECOVERY_EXTENDED_FOR,
-            BrokerState::PendingControlledShutdown | BrokerState::ShuttingDown => {
+            BrokerLifecycleState::Recovery => now - status_since < LOG_RECOVERY_EXTENDED_FOR,
+            BrokerLifecycleState::PendingControlledShutdown
+            | BrokerLifecycleState::ShuttingDown => {
                 if self.stopping_since.is_none() {
                     message += "STOPPING=1\n";
                 }
                 let since = *self.stopping_since.get_or_insert(now);
                 node.is_live && now - since < STOP_EXTENDED_FOR
             }
-            BrokerState::NotRunning | BrokerState::Starting | BrokerState::Running => false,
+            BrokerLifecycleState::NotRunning
+            | BrokerLifecycleState::Starting
+            | BrokerLifecycleState::Running => false,
         };
         if needs_time {
             message += &format!("EXTEND_TIMEOUT_USEC={}\n", EXTENSION.as_micros());
@@ -231,21 +234,24 @@ mod tests {
             };
             history.add(&node, begin + Duration::from_secs(seconds))
         };
-        assert_eq!(add(BrokerState::Starting, "a", 0), "STATUS=a\n");
-        assert_eq!(add(BrokerState::Recovery, "a", 1799), EXTEND);
-        assert_eq!(add(BrokerState::Recovery, "a", 1800), "");
-        let progress = add(BrokerState::Recovery, "c", 5000);
+        assert_eq!(add(BrokerLifecycleState::Starting, "a", 0), "STATUS=a\n");
+        assert_eq!(add(BrokerLifecycleState::Recovery, "a", 1799), EXTEND);
+        assert_eq!(add(BrokerLifecycleState::Recovery, "a", 1800), "");
+        let progress = add(BrokerLifecycleState::Recovery, "c", 5000);
         assert_eq!(progress, format!("{EXTEND}STATUS=c\n"));
-        assert_eq!(add(BrokerState::Running, "c", 5001), "");
-        let ready = add(BrokerState::Running, "ready", 5002);
+        assert_eq!(add(BrokerLifecycleState::Running, "c", 5001), "");
+        let ready = add(BrokerLifecycleState::Running, "ready", 5002);
         assert_eq!(ready, "READY=1\nSTATUS=ready\n");
-        assert_eq!(add(BrokerState::Running, "ready", 5003), "");
-        let stopping = add(BrokerState::PendingControlledShutdown, "b", 6000);
+        assert_eq!(add(BrokerLifecycleState::Running, "ready", 5003), "");
+        let stopping = add(BrokerLifecycleState::PendingControlledShutdown, "b", 6000);
         assert_eq!(stopping, format!("STOPPING=1\n{EXTEND}STATUS=b\n"));
-        assert_eq!(add(BrokerState::ShuttingDown, "b", 6598), EXTEND);
-        let stalled = add(BrokerState::ShuttingDown, "stalled", 6599);
+        assert_eq!(add(BrokerLifecycleState::ShuttingDown, "b", 6598), EXTEND);
+        let stalled = add(BrokerLifecycleState::ShuttingDown, "stalled", 6599);
         assert_eq!(stalled, "STATUS=stalled\n");
-        assert_eq!(add(BrokerState::ShuttingDown, "b", 6600), "STATUS=b\n");
+        assert_eq!(
+            add(BrokerLifecycleState::ShuttingDown, "b", 6600),
+            "STATUS=b\n"
+        );
     }
 
     #[test]

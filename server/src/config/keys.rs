@@ -199,6 +199,7 @@ mod tests {
             "tests",
             "config_source.rs",
             "internal.rs",
+            "metric_reporters.rs",
         ];
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::coordinators::offsets_codec;
 use super::{
-    ListenerEndpoint, ValidatedConfigValues, authorizer, http, keys, misspelled_keys, replication,
-    stored_passwords, zk_mode_hints,
+    ListenerEndpoint, ValidatedConfigValues, authorizer, http, keys, metric_reporters,
+    misspelled_keys, replication, stored_passwords, zk_mode_hints,
 };
 
 /// All warnings. `inter_broker` is the name of the listener between brokers.
@@ -35,12 +35,7 @@ pub(super) fn all(
         ));
     }
     warnings.extend(replication::warn_of_selector(values));
-    warnings.extend(
-        values
-            .words("metric.reporters")
-            .iter()
-            .filter_map(|it| missing_reporter(it)),
-    );
+    warnings.extend(metric_reporters::warnings(values));
     let names = log_dirs.iter().map(|dir| dir.display().to_string());
     let literal =
         names.filter(|name| name.starts_with(['~', '$', '"', '\'']) || name.contains(';'));
@@ -64,21 +59,6 @@ pub(super) fn all(
     let rejected = rejected_by_kafka(values, inter_broker).into_iter();
     warnings.extend(rejected.map(|what| format!("{what}. Kafka does not start with this.")));
     warnings
-}
-
-/// The consequence of a class in `metric.reporters` on which other programs rely.
-fn missing_reporter(class: &str) -> Option<String> {
-    let consequence = if class.ends_with(".CruiseControlMetricsReporter") {
-        "Cruise Control gets no samples from this broker, and the partitions that it leads are missing \
-         in its load model"
-    } else if class.starts_with("io.strimzi.kafka.metrics.") {
-        "chiplog.http.listener with chiplog.metrics.names=reporter serves its series"
-    } else {
-        return None;
-    };
-    Some(format!(
-        "metric.reporters: {class} is Java code, and is not run. {consequence}."
-    ))
 }
 
 /// The warning about a key that is in no table.

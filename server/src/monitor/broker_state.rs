@@ -4,7 +4,7 @@ use super::StartupLogLoadProgress;
 
 /// Kafka's `BrokerState`, with its numbers. A node passes through the states in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BrokerState {
+pub enum BrokerLifecycleState {
     /// The node opens its directories and reads the cluster's metadata.
     Starting = 1,
     /// It loads its logs, and recovers them after an unclean shutdown. In a cluster it then registers.
@@ -19,7 +19,7 @@ pub enum BrokerState {
     NotRunning = 0,
 }
 
-impl BrokerState {
+impl BrokerLifecycleState {
     /// The value of the series `BrokerState`.
     pub fn code(self) -> u8 {
         self as u8
@@ -28,12 +28,12 @@ impl BrokerState {
     /// Kafka's name.
     pub fn name(self) -> &'static str {
         match self {
-            BrokerState::Starting => "STARTING",
-            BrokerState::Recovery => "RECOVERY",
-            BrokerState::Running => "RUNNING",
-            BrokerState::PendingControlledShutdown => "PENDING_CONTROLLED_SHUTDOWN",
-            BrokerState::ShuttingDown => "SHUTTING_DOWN",
-            BrokerState::NotRunning => "NOT_RUNNING",
+            BrokerLifecycleState::Starting => "STARTING",
+            BrokerLifecycleState::Recovery => "RECOVERY",
+            BrokerLifecycleState::Running => "RUNNING",
+            BrokerLifecycleState::PendingControlledShutdown => "PENDING_CONTROLLED_SHUTDOWN",
+            BrokerLifecycleState::ShuttingDown => "SHUTTING_DOWN",
+            BrokerLifecycleState::NotRunning => "NOT_RUNNING",
         }
     }
 }
@@ -44,7 +44,7 @@ pub enum NodeNotReadyReason {
     /// It has not begun to load its logs.
     #[error("the node opens its directories and reads the cluster's metadata")]
     Starting,
-    /// It is in the state [`BrokerState::Recovery`].
+    /// It is in the state [`BrokerLifecycleState::Recovery`].
     #[error("the node is starting, and has {} of {} logs left to load", .0.remaining(), .0.total)]
     LoadingLogs(StartupLogLoadProgress),
     /// It is registered, but no controller has reached it.

@@ -1,6 +1,7 @@
 //! The samples of the process, from `/proc/self`. It runs on the scraping thread; these files are on no disk.
 
-use std::{fs, io};
+use std::fs;
+use std::io;
 
 use metrics::{MetricSamples, MetricSeries};
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use super::{BrokerState, NodeMonitor};
+use super::{BrokerLifecycleState, NodeMonitor};
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 
@@ -42,7 +42,10 @@ impl NodeMonitor {
         F: AsyncFnOnce(Rc<Shard>) -> T + Send + 'static,
     {
         static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
-        let is_starting = matches!(self.state(), BrokerState::Starting | BrokerState::Recovery);
+        let is_starting = matches!(
+            self.state(),
+            BrokerLifecycleState::Starting | BrokerLifecycleState::Recovery
+        );
         let Some(shards) = self.shards.get().filter(|_| !is_starting) else {
             return Ok(Vec::new());
         };
@@ -53,7 +56,7 @@ impl NodeMonitor {
         };
         let is_ending = matches!(
             self.state(),
-            BrokerState::ShuttingDown | BrokerState::NotRunning
+            BrokerLifecycleState::ShuttingDown | BrokerLifecycleState::NotRunning
         );
         // A shard that has ended drops its messages, so the call fails at once.
         if is_ending && began.elapsed() < RESPONSE_WITHIN {

@@ -15,7 +15,7 @@ use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::topic_settings;
 use crate::directories::{LogDirectories, LogDirectoriesError};
-use crate::monitor::{BrokerState, NodeMonitor};
+use crate::monitor::{BrokerLifecycleState, NodeMonitor};
 use crate::node::SharedNodeState;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::owner;
@@ -46,7 +46,7 @@ pub fn load(
     is_own: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
     monitor: &NodeMonitor,
 ) -> Result<LoadedLogs, LogDirectoriesError> {
-    monitor.set_state(BrokerState::Recovery);
+    monitor.set_state(BrokerLifecycleState::Recovery);
     let broker = BrokerConfigDescriber::new(config, image);
     let log_config = |topic: &str| {
         let overrides = image.topic_overrides(topic);
