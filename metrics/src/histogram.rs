@@ -31,12 +31,7 @@ impl DurationHistogram {
     /// Counts one duration.
     #[inline]
     pub fn record(&self, duration: Duration) {
-        self.record_nanos(saturating_nanos(duration));
-    }
-
-    /// Counts one duration that is given in nanoseconds.
-    #[inline]
-    pub fn record_nanos(&self, nanos: u64) {
+        let nanos = saturating_nanos(duration);
         let count = &self.counts[bucket_of(nanos / 1000)];
         count.set(count.get() + 1);
         self.sum_nanos.set(self.sum_nanos.get() + u128::from(nanos));
@@ -72,21 +67,11 @@ pub struct DurationHistogramSnapshot {
 }
 
 impl DurationHistogramSnapshot {
-    /// Converts another histogram: a duration within each of its buckets with that bucket's count,
-    /// and the sum of all its samples.
-    pub fn from_buckets(buckets: impl IntoIterator<Item = (Duration, u64)>, sum: Duration) -> Self {
-        let histogram = DurationHistogram::new();
-        for (duration, samples) in buckets {
-            let count = &histogram.counts[bucket_of(saturating_nanos(duration) / 1000)];
-            count.set(count.get().saturating_add(samples));
-        }
-        histogram.sum_nanos.set(sum.as_nanos());
-        histogram.snapshot()
-    }
-
     /// Counts one duration. It may allocate, so it is for rare events.
     pub fn record(&mut self, duration: Duration) {
-        self.add(&Self::from_buckets([(duration, 1)], duration));
+        let one = DurationHistogram::new();
+        one.record(duration);
+        self.add(&one.snapshot());
     }
 
     /// Adds the samples of another snapshot, such as another shard's.

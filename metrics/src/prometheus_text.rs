@@ -12,7 +12,7 @@ use crate::naming::MetricNamingScheme;
 use crate::samples::{MetricSample, MetricSamples, MetricValue};
 use crate::series::MetricSeries;
 
-/// The `Content-Type` of what [`write_prometheus_text`] returns.
+/// The `Content-Type` of what [`write_prometheus_text`] writes.
 pub const PROMETHEUS_TEXT_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The quantiles of Kafka's histograms, with their labels under jmx_exporter.
@@ -29,22 +29,35 @@ const QUANTILES: [(f64, &str); 6] = [
 /// `DurationHistogram` end there, so the counts are exact.
 const BOUNDS_MICROS_LOG2: std::ops::RangeInclusive<u32> = 5..=25;
 
-/// Returns the page of a scrape with the names of a scheme. Series without samples are left out.
-pub fn write_prometheus_text(samples: &MetricSamples, scheme: MetricNamingScheme) -> String {
+/// A chunk ends with the first line that reaches this size.
+const CHUNK_BYTES_MIN: usize = 32 * 1024;
+
+/// Writes the page of a scrape with the names of a scheme. Series without samples are left out.
+///
+/// `take` gets it in chunks of whole lines, so that a caller who compresses it never holds its many megabytes.
+pub fn write_prometheus_text(
+    samples: &MetricSamples,
+    scheme: MetricNamingScheme,
+    take: &mut dyn FnMut(&[u8]),
+) {
     let mut omitted = MetricSamples::new();
     omitted.add(MetricSeries::SamplesOmitted, &[], samples.omitted());
-    let writers: Vec<_> = MetricSeries::ALL
-        .iter()
-        .filter_map(|&series| match series {
-            MetricSeries::SamplesOmitted => SeriesTextWriter::new(&omitted, series, scheme),
-            _ => SeriesTextWriter::new(samples, series, scheme),
-        })
-        .collect();
-    let mut out = String::with_capacity(writers.iter().map(|each| each.estimate_bytes()).sum());
-    for writer in &writers {
-        writer.write(&mut out);
-    }
-    out
+    let writers = MetricSeries::ALL.iter().filter_map(|&series| match series {
+        MetricSeries::SamplesOmitted => SeriesTextWriter::new(&omitted, series, scheme),
+        _ => SeriesTextWriter::new(samples, series, scheme),
+    });
+    let mut out = PrometheusTextChunk {
+        text: String::new(),
+        take,
+    };
+    writers.for_each(|writer| writer.write(&mut out));
+    (out.take)(out.text.as_bytes());
+}
+
+/// The lines that the caller has not taken yet.
+struct PrometheusTextChunk<'a> {
+    text: String,
+    take: &'a mut dyn FnMut(&[u8]),
 }
 
 /// Writes the lines of one series.
@@ -79,20 +92,7 @@ impl<'a> SeriesTextWriter<'a> {
         })
     }
 
-    /// Returns about the size of the lines, so that a page of megabytes is not copied as it grows.
-    fn estimate_bytes(&self) -> usize {
-        let (lines, value_bytes) = match self.series.definition().kind {
-            MetricKind::Gauge | MetricKind::Counter => (1, 16),
-            MetricKind::Quantiles => (QUANTILES.len() + 2, 32),
-            MetricKind::Histogram => (BOUNDS_MICROS_LOG2.count() + 3, 40),
-        };
-        let label_names: usize = self.label_starts.iter().map(|start| start.len() + 2).sum();
-        let line = self.name.len() + label_names + value_bytes;
-        let label_values = self.samples.label_text(self.series).len();
-        512 + lines * (self.samples.of(self.series).len() * line + label_values)
-    }
-
-    fn write(&self, out: &mut String) {
+    fn write(&self, out: &mut PrometheusTextChunk<'_>) {
         let definition = self.series.definition();
         let is_mbean = matches!(definition.name, MetricNameSource::MBean { .. });
         match definition.kind {
@@ -107,14 +107,14 @@ impl<'a> SeriesTextWriter<'a> {
         }
     }
 
-    fn write_values(&self, out: &mut String, suffix: &str, type_name: &str) {
+    fn write_values(&self, out: &mut PrometheusTextChunk<'_>, suffix: &str, type_name: &str) {
         self.write_head(out, suffix, type_name);
         for sample in self.samples.of(self.series) {
             self.write_line(out, suffix, sample, None, sample.value());
         }
     }
 
-    fn write_kafka_histograms(&self, out: &mut String) {
+    fn write_kafka_histograms(&self, out: &mut PrometheusTextChunk<'_>) {
         let type_name = match self.scheme {
             MetricNamingScheme::Strimzi => "gauge",
             MetricNamingScheme::Confluent => "untyped",
@@ -149,7 +149,7 @@ impl<'a> SeriesTextWriter<'a> {
         }
     }
 
-    fn write_own_histograms(&self, out: &mut String) {
+    fn write_own_histograms(&self, out: &mut PrometheusTextChunk<'_>) {
         self.write_head(out, "", "histogram");
         let bounds: Vec<(u64, String)> = BOUNDS_MICROS_LOG2
             .map(|log2| 1_u64 << log2)
@@ -169,7 +169,7 @@ impl<'a> SeriesTextWriter<'a> {
         }
     }
 
-    fn write_head(&self, out: &mut String, suffix: &str, type_name: &str) {
+    fn write_head(&self, out: &mut PrometheusTextChunk<'_>, suffix: &str, type_name: &str) {
         let (name, help) = (&self.name, self.series.definition().help);
         let prefix = if suffix.is_empty() {
             ""
@@ -177,18 +177,19 @@ impl<'a> SeriesTextWriter<'a> {
             "The number of samples of: "
         };
         // Writing to a string does not fail.
-        let _ = writeln!(out, "# HELP {name}{suffix} {prefix}{help}");
-        let _ = writeln!(out, "# TYPE {name}{suffix} {type_name}");
+        let _ = writeln!(out.text, "# HELP {name}{suffix} {prefix}{help}");
+        let _ = writeln!(out.text, "# TYPE {name}{suffix} {type_name}");
     }
 
     fn write_line(
         &self,
-        out: &mut String,
+        chunk: &mut PrometheusTextChunk<'_>,
         suffix: &str,
         sample: MetricSample<'_>,
         last_label: Option<(&str, &str)>,
         value: MetricValue,
     ) {
+        let out = &mut chunk.text;
         out.push_str(&self.name);
         out.push_str(suffix);
         let mut separator = '{';
@@ -213,6 +214,10 @@ impl<'a> SeriesTextWriter<'a> {
         out.push_str(if separator == ',' { "} " } else { " " });
         append_value(out, value);
         out.push('\n');
+        if out.len() >= CHUNK_BYTES_MIN {
+            (chunk.take)(out.as_bytes());
+            out.clear();
+        }
     }
 }
 
@@ -249,9 +254,18 @@ mod tests {
     use super::*;
     use crate::DurationHistogramSnapshot;
 
+    fn chunks(samples: &MetricSamples, scheme: MetricNamingScheme) -> Vec<String> {
+        let mut chunks = Vec::new();
+        write_prometheus_text(samples, scheme, &mut |chunk| {
+            chunks.push(String::from_utf8(chunk.to_vec()).unwrap());
+        });
+        chunks
+    }
+
     /// Returns the lines without help texts and the last series, with `X` in place of a stem.
     fn lines(samples: &MetricSamples, scheme: MetricNamingScheme, stem: &str) -> Vec<String> {
-        write_prometheus_text(samples, scheme)
+        chunks(samples, scheme)
+            .concat()
             .lines()
             .filter(|line| !line.starts_with("# HELP") && !line.contains("omitted_samples"))
             .map(|line| line.replace(stem, "X"))
@@ -357,10 +371,23 @@ mod tests {
     }
 
     #[test]
+    fn a_large_page_is_written_in_small_chunks() {
+        let mut samples = MetricSamples::new();
+        let mut expected = vec!["# TYPE X gauge".to_owned()];
+        for index in 0..5000 {
+            samples.add(MetricSeries::LogSize, &["t".into(), index.into()], 1);
+            expected.push(format!(r#"X{{topic="t",partition="{index}"}} 1"#));
+        }
+        let largest = chunks(&samples, Strimzi).iter().map(String::len).max();
+        assert!(largest < Some(CHUNK_BYTES_MIN + 100), "{largest:?}");
+        assert_eq!(lines(&samples, Strimzi, "kafka_log_log_size"), expected);
+    }
+
+    #[test]
     fn the_page_ends_with_the_number_of_omitted_samples() {
         let mut samples = MetricSamples::new();
         samples.count_omitted(4);
-        let page = write_prometheus_text(&samples, Strimzi);
+        let page = chunks(&samples, Strimzi).concat();
         assert!(
             page.ends_with("\nchiplog_scrape_omitted_samples 4\n"),
             "{page}"

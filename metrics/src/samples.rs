@@ -19,16 +19,6 @@ pub enum MetricValue {
     Float(f64),
 }
 
-impl MetricValue {
-    /// Returns the value as Prometheus stores it.
-    pub fn as_f64(self) -> f64 {
-        match self {
-            Self::Integer(integer) => integer as f64,
-            Self::Float(float) => float,
-        }
-    }
-}
-
 macro_rules! from_integers {
     ($($exact:ty),*; $($saturating:ty),*) => {
         $(impl From<$exact> for MetricValue {
@@ -228,11 +218,6 @@ impl<'a> MetricSample<'a> {
     /// Returns the value; for durations, their number since the start.
     pub fn value(&self) -> MetricValue {
         self.samples.values[self.index]
-    }
-
-    /// Returns the recent durations of one of Kafka's histograms, or all of one of chiplog's.
-    pub fn distribution(&self) -> Option<&'a DurationHistogramSnapshot> {
-        self.durations().map(|durations| &durations.distribution)
     }
 
     pub(crate) fn durations(&self) -> Option<&'a SampledDurations> {

@@ -114,7 +114,7 @@ series! {
     OfflineLogDirectoryCount = mbean_gauge("kafka.log.LogManager", "OfflineLogDirectoryCount"), [],
         "Log directories that are offline.";
     LogFlushTime = mbean_histogram("kafka.log.LogFlushStats", "LogFlushRateAndTimeMs"), [],
-        "Milliseconds to flush a segment.";
+        "Milliseconds to flush a log, with all of its segments that need it.";
 
     ActiveControllerCount = mbean_gauge(CONTROLLER, "ActiveControllerCount"), [],
         "1 on the controller and on a standalone node, else 0.";

@@ -6,6 +6,7 @@
 //! 1. `requests`, `topics`, `connections`, `quota_usage` and `scalars` count.
 //! 2. `windows` keeps earlier values, from which rates and quantiles of the recent past follow.
 //! 3. `snapshot` copies a shard's counters for a scrape, which changes nothing that another scrape would see.
+//!    `turn_budget` spreads that over turns.
 //! 4. `samples` adds the copies of all shards, on another thread.
 
 pub(crate) mod connections;
@@ -16,6 +17,7 @@ pub(crate) mod scalars;
 mod snapshot;
 pub(crate) mod topics;
 mod traffic_totals;
+pub(crate) mod turn_budget;
 mod windows;
 
 use std::time::Duration;

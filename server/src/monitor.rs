@@ -23,7 +23,6 @@ mod restart_probes;
 mod scrape;
 mod shard_calls;
 mod shard_snapshot;
-mod turn_budget;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
@@ -182,27 +181,11 @@ impl NodeMonitor {
         Some(self.node()?.broker_id)
     }
 
-    /// The broker that is the controller, if it is known. A standalone node is its own.
-    pub fn controller_id(&self) -> Option<BrokerId> {
-        self.node()?.controller()
-    }
-
-    /// When the node began to start.
-    pub fn started_at(&self) -> SystemTime {
-        self.started_at
-    }
-
     /// The `min.insync.replicas` of a topic, which may be a default of this broker.
     pub fn min_insync_replicas(&self, image: &MetadataImage, topic: &str) -> usize {
         let config = self.node().map_or(&self.config, |node| &node.config);
         let broker = BrokerConfigDescriber::new(config, image);
         topic_settings(&broker, &image.topic_overrides(topic)).min_insync_replicas
-    }
-
-    /// Blocks until the state or the readiness changes, or for `timeout`.
-    pub fn wait_for_change(&self, timeout: Duration) {
-        let known = *self.status();
-        self.wait_for_change_from(known, timeout);
     }
 
     /// Blocks until `holds` returns true, or for `timeout`, and returns its last result. It is called again

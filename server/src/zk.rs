@@ -68,8 +68,7 @@ impl ZkModeBrokerComponents {
 
 /// Whether this is the metadata shard of a broker that has no connection to ZooKeeper.
 pub fn is_disconnected(shard: &Shard) -> bool {
-    use zookeeper::ZooKeeperClient;
-    ZkModeBrokerComponents::of(shard).is_some_and(|broker| !broker.session.away_for().is_zero())
+    client_statistics(shard).is_some_and(|(_, away_for)| !away_for.is_zero())
 }
 
 /// The counts of the session, and how long it has had no connection. `None` on other shards than the metadata

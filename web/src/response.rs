@@ -43,9 +43,15 @@ pub fn accepts_gzip(headers: &HeaderMap) -> bool {
 
 /// Compresses at the fastest level, since the time counts for the scrape. Takes processor time.
 pub fn gzip(bytes: &[u8]) -> Vec<u8> {
+    gzip_chunks(|take| take(bytes))
+}
+
+/// Like [`gzip`], for all that `write` passes to its argument.
+pub fn gzip_chunks(write: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Vec<u8> {
+    const INFALLIBLE: &str = "a vector takes everything";
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    let compressed = encoder.write_all(bytes).and_then(|()| encoder.finish());
-    compressed.expect("a vector takes everything")
+    write(&mut |chunk| encoder.write_all(chunk).expect(INFALLIBLE));
+    encoder.finish().expect(INFALLIBLE)
 }
 
 #[cfg(test)]

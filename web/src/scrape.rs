@@ -46,11 +46,17 @@ impl MetricsScrapeEndpoint {
         let has_gzip = response::accepts_gzip(&request.headers);
         let monitor = self.monitor.clone();
         let scrape = move || -> MetricsPageResult {
-            let page = write_prometheus_text(&monitor.scrape()?, names);
-            Ok(match has_gzip {
-                true => response::gzip(page.as_bytes()).into(),
-                false => page.into(),
-            })
+            let samples = monitor.scrape()?;
+            if has_gzip {
+                let page =
+                    response::gzip_chunks(|take| write_prometheus_text(&samples, names, take));
+                return Ok(page.into());
+            }
+            let mut page = Vec::new();
+            write_prometheus_text(&samples, names, &mut |chunk| page.extend_from_slice(chunk));
+            // The limit on responses that are being sent counts their length.
+            page.shrink_to_fit();
+            Ok(page.into())
         };
         let waiting = &self.waiting[names as usize][usize::from(has_gzip)];
         let page = match self.queue.run_shared(waiting, scrape).await {

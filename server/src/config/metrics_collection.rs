@@ -15,7 +15,7 @@ pub struct MetricsCollectionSettings {
     pub lag_refresh_interval: Duration,
 }
 
-/// The smallest unit that has series of its own. A partition that is under-replicated, or at or below its
+/// The smallest unit that has series of its own. A partition that is under-replicated, or below its
 /// minimum of in-sync replicas, has that flag at every level, because alerts add up the flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetricsDetailLevel {

@@ -10,11 +10,12 @@ use super::quota_usage::{QuotaMetricsKey, QuotaUsageSnapshot};
 use super::requests::{RequestKindSnapshot, RequestMetricsKind};
 use super::scalars::{self, COUNTER_KINDS, GAUGE_KINDS};
 use super::topics::{TopicCounterValues, TopicCountersSnapshot};
+use super::turn_budget::ShardTurnBudget;
 use super::windows::WindowedHistogramSnapshot;
 use super::with_counters;
 
-/// The number of topics that are copied before other tasks run.
-const TOPICS_PER_STEP: usize = 256;
+/// The number of topics that are copied between two looks at the clock.
+const TOPICS_PER_STEP: usize = 64;
 
 /// The counters of one shard at one time.
 #[derive(Clone, Debug)]
@@ -40,18 +41,19 @@ pub struct ShardCountersSnapshot {
 
 impl ShardCountersSnapshot {
     /// Copies the counters of the shard that calls it.
-    pub(crate) async fn take() -> ShardCountersSnapshot {
-        let mut topics = Vec::new();
-        while with_counters(|it| it.topics.copy_next(&mut topics, TOPICS_PER_STEP))
-            == TOPICS_PER_STEP
-        {
-            ring::yield_now().await;
+    pub(crate) async fn take(budget: &mut ShardTurnBudget) -> ShardCountersSnapshot {
+        // Growing would copy all earlier topics in one step.
+        let mut topics = Vec::with_capacity(with_counters(|it| it.topics.count()));
+        while with_counters(|it| it.topics.copy_next(&mut topics, TOPICS_PER_STEP)) > 0 {
+            budget.yield_if_used_up().await;
         }
+        let requests = with_counters(|it| it.requests.snapshot());
+        budget.yield_if_used_up().await;
         let (now, busy, pool) = (ring::timer::now(), ring::busy_time(), ring::buffer::pool());
         with_counters(|counters| ShardCountersSnapshot {
             counts: scalars::counts(),
             gauges: scalars::gauges(),
-            requests: counters.requests.snapshot(),
+            requests,
             errors: counters.requests.error_counts(),
             topics,
             all_topics: counters.topics.broker_values(),
@@ -68,5 +70,39 @@ impl ShardCountersSnapshot {
             request_memory_bytes: pool.in_use_bytes(),
             request_memory_bytes_max: pool.limit_bytes(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use protocol::ids::Uuid;
+
+    use super::*;
+    use crate::metrics::record_turn;
+    use crate::metrics::topics::TopicCounters;
+
+    #[test]
+    fn many_topics_are_copied_in_several_turns() {
+        const TOPICS: usize = 30_000;
+        for number in 0..TOPICS {
+            TopicCounters::of(Uuid((number as u128).to_be_bytes()));
+        }
+        let options = ring::RuntimeOptions {
+            turn_time_max: Duration::from_secs(3600),
+            on_turn: Some(record_turn),
+            ..ring::RuntimeOptions::default()
+        };
+        let snapshot = ring::Runtime::new(options).unwrap().block_on(async {
+            let (done, copied) = ring::event::oneshot();
+            ring::spawn(async move {
+                let snapshot = ShardCountersSnapshot::take(&mut ShardTurnBudget::new()).await;
+                done.send(snapshot);
+            });
+            copied.await.expect("the task sends it")
+        });
+        assert_eq!(snapshot.topics.len(), TOPICS);
+        assert!(snapshot.turns.count() > 0);
     }
 }

@@ -243,6 +243,10 @@ impl ShardTopicCounters {
         self.of_broker.each_ref().map(ShardLocalCounter::get)
     }
 
+    pub fn count(&self) -> usize {
+        self.by_id.borrow().len()
+    }
+
     /// Appends up to `count_max` topics that follow the last one in `copied`. Returns their number.
     pub fn copy_next(&self, copied: &mut Vec<TopicCountersSnapshot>, count_max: usize) -> usize {
         let (by_id, before) = (self.by_id.borrow(), copied.len());

@@ -10,7 +10,7 @@ use std::time::Instant;
 use controller::MetadataImage;
 use controller::image::TopicImage;
 use coordinator::group::summary::{GroupSummary, GroupTopicOffsets};
-use metrics::{MetricSamples, MetricSeries};
+use metrics::{MetricLabelValue, MetricSamples, MetricSeries};
 use protocol::ids::{Offset, PartitionIndex};
 
 use super::hosted_replicas::HostedReplicas;
@@ -81,10 +81,12 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
     ) {
         let mut unknown = 0;
         for group in groups {
+            // An id may have 32 KiB, which would otherwise be hashed for each sample.
+            let id = MetricLabelValue::from(&group.id).shortened();
             if settings.kafka_exporter_names {
                 samples.add(
                     MetricSeries::ExporterGroupMembers,
-                    &[(&group.id).into()],
+                    &[(&id).into()],
                     group.members,
                 );
             }
@@ -95,7 +97,7 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
                 let lag = GroupTopicLag::of(commits, ends);
                 unknown += lag.unknown;
                 let topic = ConsumedTopic {
-                    group: &group.id,
+                    group: &id,
                     commits,
                     ends,
                     lag,

@@ -16,8 +16,8 @@ use controller::image::TopicImage;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use super::NodeMonitor;
-use super::turn_budget::ShardTurnBudget;
 use crate::inter_broker::broker_connection::BrokerConnection;
+use crate::metrics::turn_budget::ShardTurnBudget;
 use crate::shard::Shard;
 
 /// Leaders are no longer asked once there has been no scrape for this long.
@@ -102,12 +102,7 @@ impl WatchedTopicOffsets {
         refresh_interval: Duration,
     ) -> Option<Offset> {
         let topic = self.topics.get(&topic)?;
-        let slot = topic.slot(partition)?;
-        let offset = slot.offset.load(Ordering::Relaxed);
-        let confirmed_at = Duration::from_millis(slot.confirmed_at_ms.load(Ordering::Relaxed));
-        let now = self.scraped_at.saturating_duration_since(topic.created_at);
-        let is_recent = now.saturating_sub(confirmed_at) <= refresh_interval + OVERDUE_MAX;
-        (offset >= 0 && is_recent).then_some(Offset(offset))
+        topic.recent(partition, self.scraped_at, refresh_interval)
     }
 }
 
@@ -133,17 +128,32 @@ impl RemoteTopicOffsets {
 
     fn set(&self, partition: PartitionIndex, offset: Offset, now: Instant) {
         if let Some(slot) = self.slot(partition) {
-            slot.offset.store(offset.0, Ordering::Relaxed);
-        }
-        self.confirm(partition, now);
-    }
-
-    /// The last offset is still the current one.
-    fn confirm(&self, partition: PartitionIndex, now: Instant) {
-        if let Some(slot) = self.slot(partition) {
             let at_ms = now.saturating_duration_since(self.created_at).as_millis() as u64;
+            slot.offset.store(offset.0, Ordering::Relaxed);
             slot.confirmed_at_ms.store(at_ms, Ordering::Relaxed);
         }
+    }
+
+    /// Without a leader the high watermark does not move. An offset that is outdated already stays so: it may be
+    /// from before this node led the partition, or from before a long time without scrapes.
+    fn on_leaderless(&self, partition: PartitionIndex, now: Instant, refresh_interval: Duration) {
+        if let Some(offset) = self.recent(partition, now, refresh_interval) {
+            self.set(partition, offset, now);
+        }
+    }
+
+    fn recent(
+        &self,
+        partition: PartitionIndex,
+        now: Instant,
+        refresh_interval: Duration,
+    ) -> Option<Offset> {
+        let slot = self.slot(partition)?;
+        let offset = slot.offset.load(Ordering::Relaxed);
+        let confirmed_at = Duration::from_millis(slot.confirmed_at_ms.load(Ordering::Relaxed));
+        let now = now.saturating_duration_since(self.created_at);
+        let is_recent = now.saturating_sub(confirmed_at) <= refresh_interval + OVERDUE_MAX;
+        (offset >= 0 && is_recent).then_some(Offset(offset))
     }
 
     fn slot(&self, partition: PartitionIndex) -> Option<&RemotePartitionOffset> {
@@ -189,6 +199,7 @@ async fn queries_by_leader(
     watched: &WatchedTopicOffsets,
 ) -> HashMap<BrokerId, Vec<LeaderOffsetQuery>> {
     let (image, mut budget) = (shard.image(), ShardTurnBudget::new());
+    let interval = shard.config.http.metrics.lag_refresh_interval;
     let mut queries: HashMap<_, Vec<_>> = HashMap::new();
     for (id, topic) in &watched.topics {
         let Some(known) = image.topic_by_id(*id) else {
@@ -196,8 +207,7 @@ async fn queries_by_leader(
         };
         for (index, state) in &known.partitions {
             match state.leader {
-                // Without a leader the high watermark does not move.
-                None => topic.confirm(*index, ring::timer::now()),
+                None => topic.on_leaderless(*index, ring::timer::now(), interval),
                 Some(leader) if leader == shard.node.broker_id => {}
                 Some(leader) => queries.entry(leader).or_default().push(LeaderOffsetQuery {
                     topic: topic.clone(),
@@ -244,6 +254,20 @@ mod tests {
         let last = began + INTERVAL + OVERDUE_MAX;
         assert_eq!(found(2, last), [Some(Offset(7)), None]);
         assert_eq!(found(2, last + INTERVAL), [None, None]);
+    }
+
+    #[test]
+    fn a_partition_without_a_leader_keeps_only_a_recent_offset() {
+        let began = Instant::now();
+        let offsets = RemoteTopicOffsets::new(&topic(2), None, began);
+        let (old, new) = (PartitionIndex(0), PartitionIndex(1));
+        offsets.set(old, Offset(7), began);
+        offsets.set(new, Offset(8), began + OVERDUE_MAX);
+        let found = [old, new].map(|index| {
+            offsets.on_leaderless(index, began + 2 * OVERDUE_MAX, INTERVAL);
+            offsets.recent(index, began + 3 * OVERDUE_MAX, INTERVAL)
+        });
+        assert_eq!(found, [None, Some(Offset(8))]);
     }
 
     #[test]

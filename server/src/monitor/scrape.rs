@@ -19,6 +19,7 @@ use super::{
 };
 use crate::config::http::HTTP_LISTENER_NAME;
 use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::metrics::turn_budget::ShardTurnBudget;
 use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
 use crate::node::SharedNodeState;
 use crate::shard::{METADATA_SHARD, Shard};
@@ -52,7 +53,8 @@ impl NodeMonitor {
 
     /// The counters that the console plots; `None` unless all shards run and respond. Blocks.
     pub fn traffic_totals(&self) -> Option<super::NodeTrafficTotals> {
-        let task_of = |_| async |_: Rc<Shard>| ShardCountersSnapshot::take().await;
+        let task_of =
+            |_| async |_: Rc<Shard>| ShardCountersSnapshot::take(&mut ShardTurnBudget::new()).await;
         let shards = self.run_on_shards(task_of).ok()?;
         (!shards.is_empty()).then(|| super::NodeTrafficTotals::of(&shards))
     }
@@ -82,8 +84,9 @@ impl NodeMonitor {
         let copies = self.run_on_shards(|number| {
             let keys = take(&mut keys[number]);
             async move |shard: Rc<Shard>| {
-                let state = ShardStateSnapshot::take(&shard, &keys).await;
-                (state, ShardCountersSnapshot::take().await)
+                let mut budget = ShardTurnBudget::new();
+                let state = ShardStateSnapshot::take(&shard, &keys, &mut budget).await;
+                (state, ShardCountersSnapshot::take(&mut budget).await)
             }
         })?;
         if copies.is_empty() {

@@ -7,12 +7,12 @@ use std::time::Duration;
 use coordinator::group::summary::GroupSummaries;
 use coordinator::transaction::OpenTransactionSummary;
 
-use super::turn_budget::ShardTurnBudget;
 use crate::config::metrics_collection::ConsumerLagDetailLevel;
 use crate::coordination::HostedCoordinatorStateMachine;
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::transactions::Transactions;
 use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
+use crate::metrics::turn_budget::ShardTurnBudget;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
 use crate::shard::Shard;
@@ -42,7 +42,11 @@ pub(super) struct ShardStateSnapshot {
 }
 
 impl ShardStateSnapshot {
-    pub async fn take(shard: &Rc<Shard>, keys: &[TopicIdAndPartitionIndex]) -> ShardStateSnapshot {
+    pub async fn take(
+        shard: &Rc<Shard>,
+        keys: &[TopicIdAndPartitionIndex],
+        budget: &mut ShardTurnBudget,
+    ) -> ShardStateSnapshot {
         let fetchers = shard.service::<ReplicaFetcherManager>();
         let mut snapshot = ShardStateSnapshot {
             replicas: Vec::with_capacity(keys.len()),
@@ -54,10 +58,9 @@ impl ShardStateSnapshot {
             transaction_loads: Vec::new(),
             zookeeper: zk::client_statistics(shard),
         };
-        let mut budget = ShardTurnBudget::new();
         // Offsets come first. A consumer commits what is below the high watermark, which only grows afterwards.
-        snapshot.copy_groups(shard, &mut budget).await;
-        snapshot.count_transactions(shard, &mut budget).await;
+        snapshot.copy_groups(shard, budget).await;
+        snapshot.count_transactions(shard, budget).await;
         for key in keys {
             let replica = shard.partition(key).and_then(|it| it.metrics_snapshot());
             if replica.is_some_and(|it| it.leader.is_none()) {

@@ -9,7 +9,7 @@ const STEPS_PER_LOOK_AT_CLOCK: usize = 16;
 
 /// The time that a task has used since it last let the shard do other work. Steps differ in their cost: the size
 /// of a log is a sum over its segments.
-pub(super) struct ShardTurnBudget {
+pub struct ShardTurnBudget {
     steps: usize,
     slice_began: Instant,
 }
