@@ -195,12 +195,13 @@ fn parse_address(text: &str) -> Result<(bool, &str, u16), &'static str> {
 fn bare_host(text: &str) -> Option<&str> {
     let in_brackets = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     let address = in_brackets.unwrap_or(text);
-    let without_zone = address.split_once('%').map_or(address, |(ip, _)| ip);
-    if without_zone.parse::<Ipv6Addr>().is_ok() {
-        return Some(address);
-    }
     let is_of_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_');
-    (!text.is_empty() && text.bytes().all(is_of_name)).then_some(text)
+    let is_name = |name: &str| !name.is_empty() && name.bytes().all(is_of_name);
+    let is_ipv6 = |ip: &str| ip.parse::<Ipv6Addr>().is_ok();
+    match address.split_once('%') {
+        Some((ip, zone)) => (is_ipv6(ip) && is_name(zone)).then_some(address),
+        None => (is_ipv6(address) || is_name(text)).then_some(address),
+    }
 }
 
 fn metrics_collection(values: &ValidatedConfigValues) -> MetricsCollectionSettings {
@@ -323,6 +324,22 @@ mod tests {
             let error = listener(text).unwrap_err();
             assert!(error.starts_with(HTTP_LISTENER_KEY), "{error}");
             assert!(error.contains(cause), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn mutated_addresses_are_rejected_or_keep_their_meaning() {
+        for valid in ["https://[fe80::1%a]:9404/", "node-1.a:80"] {
+            for at in 0..valid.len() {
+                for other in ["", ":", "/", "[", "]", "%", ",", " ", "é", "9", "://"] {
+                    let text = format!("{}{other}{}", &valid[..at], &valid[at + 1..]);
+                    let Ok((_, host, port)) = parse_address(&text) else {
+                        continue;
+                    };
+                    let again = format!("{host}:{port}");
+                    assert_eq!(parse_address(&again), Ok((false, host, port)), "{text}");
+                }
+            }
         }
     }
 

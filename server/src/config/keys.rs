@@ -191,7 +191,7 @@ mod tests {
     /// Appends the code of a folder that may read settings, without tests, comments, and files that
     /// only list or describe keys.
     fn add_readers(folder: &Path, code: &mut String) {
-        const LISTS: [&str; 7] = [
+        const LISTS: [&str; 8] = [
             "keys",
             "keys.rs",
             "dynamic.rs",
