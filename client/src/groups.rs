@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use controller::topic_name;
 use protocol::error::ErrorCode;
 use protocol::messages::delete_groups::DeleteGroupsRequest;
 use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -17,6 +18,9 @@ use super::{
     ClientResult, ClientTopicPartition, CoordinatorType, ResultsByPartition, ToolClientError,
     ToolClientRequest, ToolClusterClient,
 };
+
+/// The decoded arrays of one assignment, which is enough for about a million partitions.
+const ASSIGNMENT_BYTES_MAX: usize = 4 << 20;
 
 /// A consumer group as its coordinator describes it.
 #[derive(Clone, Debug)]
@@ -183,16 +187,49 @@ impl ConsumerGroupDescription {
 
 /// Decodes the partitions of an assignment. Returns none if the assignment is malformed.
 pub fn assigned_partitions(assignment: &[u8]) -> Vec<ClientTopicPartition> {
-    let mut decoder = WireDecoder::from_peer(assignment);
+    assigned_partitions_of(assignment, |_| true).collect()
+}
+
+/// Like [`assigned_partitions`], for some topics and one partition at a time. Any member of a group can write an
+/// assignment, and each of its partitions takes 4 bytes there but a copy of the topic's name here.
+pub fn assigned_partitions_of(
+    assignment: &[u8],
+    is_wanted: impl Fn(&str) -> bool,
+) -> impl Iterator<Item = ClientTopicPartition> {
+    let mut decoder = WireDecoder::with_budget(assignment, ASSIGNMENT_BYTES_MAX);
     let version = decoder
         .i16()
         .clamp(0, ConsumerProtocolAssignment::VERSION_MAX);
     let read = ConsumerProtocolAssignment::decode(&mut decoder, version).unwrap_or_default();
-    let mut partitions = Vec::new();
-    for topic in read.assigned_partitions {
-        for partition in topic.partitions {
-            partitions.push(ClientTopicPartition::new(topic.topic.as_ref(), partition));
-        }
+    let mut topics = read.assigned_partitions;
+    topics.retain(|it| it.topic.len() <= topic_name::LENGTH_MAX && is_wanted(&it.topic));
+    topics.into_iter().flat_map(|of_topic| {
+        let (name, indexes) = (of_topic.topic, of_topic.partitions.into_iter());
+        indexes.map(move |index| ClientTopicPartition::new(&*name, index))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::wire::WireEncoder;
+
+    use super::*;
+
+    #[test]
+    fn an_assignment_has_limits_for_names_and_partitions() {
+        let count_of = |name_bytes: usize, partitions: usize| {
+            let mut encoder = WireEncoder::with_capacity(0);
+            encoder.i16(0);
+            encoder.i32(1);
+            encoder.string(&"t".repeat(name_bytes));
+            encoder.i32(partitions as i32);
+            let mut bytes = encoder.finish().bytes;
+            // The partitions, and the length of the user data.
+            bytes.resize(bytes.len() + 4 * partitions + 4, 0);
+            assigned_partitions(&bytes).len()
+        };
+        assert_eq!(count_of(topic_name::LENGTH_MAX, 3), 3);
+        assert_eq!(count_of(topic_name::LENGTH_MAX + 1, 3), 0);
+        assert_eq!(count_of(1, ASSIGNMENT_BYTES_MAX / 4), 0);
     }
-    partitions
 }

@@ -43,7 +43,9 @@ pub use config::{ToolClientSettings, unknown};
 pub use connection::{ToolBrokerConnection, ToolResponseTimeouts};
 pub use coordinators::PartialResultsByBroker;
 pub use error::{ClientResult, ToolClientError};
-pub use groups::{ConsumerGroupDescription, GroupMemberDescription, assigned_partitions};
+pub use groups::{
+    ConsumerGroupDescription, GroupMemberDescription, assigned_partitions, assigned_partitions_of,
+};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
 pub use request_versions::{MultiGroupOffsetFetchRequest, ToolClientRequest};
@@ -308,7 +310,7 @@ impl ToolClusterClient {
                 ..Default::default()
             })?;
             ToolClientError::check(response.error_code, response.error_message)?;
-            let address = format!("{}:{}", response.host, response.port);
+            let address = host_and_port(&response.host, response.port);
             client.brokers.insert(response.node_id, address);
             Ok(response.node_id)
         })

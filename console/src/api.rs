@@ -108,6 +108,12 @@ pub fn respond(
     let (_, access, handler) = found.ok_or_else(unknown)?;
     check_method(request, *access)?;
     let listener = listener_of(console, settings)?;
+    if let Some(session) = &caller.session
+        && (console.sessions).end_unless_of_listener(session, &listener.name)
+    {
+        let text = "The node's listeners have changed. Log in again.";
+        return Err(ConsoleApiErrorKind::LoginRequired.because(text));
+    }
     let client = match (&caller.session, listener.mechanisms.is_empty()) {
         (_, true) => &console.anonymous,
         (Some(session), false) => &session.client,

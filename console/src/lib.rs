@@ -86,7 +86,7 @@ impl Console {
     pub fn handle(&self, request: ConsoleHttpRequest, peer: &ConsolePeer) -> ConsoleHttpResponse {
         let response = self.respond(&request, peer, &self.monitor.config());
         response::with_security_headers(response.unwrap_or_else(|error| {
-            log_refusal(&request, peer, &error);
+            log_refusal(request.uri().path(), peer, &error);
             response::of_error(&error)
         }))
     }
@@ -115,9 +115,7 @@ impl Console {
             let text = "The console is turned off by chiplog.console.enable=false.";
             return Err(ConsoleApiErrorKind::NotFound.because(text));
         };
-        let is_known = |host: &str| {
-            settings.hosts.iter().any(|it| it == host) || self.monitor.is_own_host_name(host)
-        };
+        let is_known = |host: &str| is_known_host(&self.monitor, host);
         let origin = ConsoleRequestOrigin::check(request, peer, is_known)?;
         match request.uri().path().strip_prefix("/api/") {
             None => assets::respond(request),
@@ -129,7 +127,27 @@ impl Console {
     }
 }
 
-fn log_refusal(request: &ConsoleHttpRequest, peer: &ConsolePeer, error: &ConsoleApiError) {
+/// Rejects a browser's request for metrics or a probe under an unknown host name, as the console does. Otherwise
+/// any page could read the names of topics and groups by DNS rebinding. Does not block.
+pub fn check_host_of_browser<B>(
+    request: &http::Request<B>,
+    peer: &ConsolePeer,
+    monitor: &NodeMonitor,
+) -> Result<(), String> {
+    let is_known = |host: &str| is_known_host(monitor, host);
+    request_origin::check_host_of_browser(request.headers(), is_known).map_err(|error| {
+        log_refusal(request.uri().path(), peer, &error);
+        error.message
+    })
+}
+
+fn is_known_host(monitor: &NodeMonitor, host: &str) -> bool {
+    let config = monitor.config();
+    let mut configured = config.http.console.iter().flat_map(|it| &it.hosts);
+    configured.any(|it| it == host) || monitor.is_own_host_name(host)
+}
+
+fn log_refusal(path: &str, peer: &ConsolePeer, error: &ConsoleApiError) {
     static LIMIT: LoggingRateLimiter = LoggingRateLimiter::new(20, 1);
     let client = peer.address.ip().to_canonical();
     if error.kind.is_logged()
@@ -137,7 +155,7 @@ fn log_refusal(request: &ConsoleHttpRequest, peer: &ConsolePeer, error: &Console
     {
         tracing::warn!(
             %client,
-            path = %QuotedTextForLogging(request.uri().path()),
+            path = %QuotedTextForLogging(path),
             reason = %QuotedTextForLogging(&error.message),
             "the console could not serve a request{more}"
         );

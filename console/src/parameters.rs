@@ -1,12 +1,11 @@
 //! The parameters of a call: those of its query, or the members of a JSON object in its body.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 use server::logging::text::QuotedTextForLogging;
 
 use crate::error::{ConsoleApiError, ConsoleApiResult, bad_request};
@@ -17,6 +16,10 @@ const SEARCH_BYTES_MAX: usize = 1024;
 /// The values by name. An empty value counts as none, except in [`Self::required`].
 #[derive(Debug, Default)]
 pub struct ConsoleApiParameters(BTreeMap<String, String>);
+
+/// A text, a whole number, a boolean or null, which is empty. Parsed objects would take a hundred times their size.
+#[derive(Default)]
+struct ConsoleJsonScalarText(String);
 
 impl ConsoleApiParameters {
     /// Parses a query whose names must be among `known`.
@@ -30,12 +33,8 @@ impl ConsoleApiParameters {
 
     /// Parses a JSON object whose names must be among `known`.
     pub fn of_body(body: &[u8], known: &[&str]) -> ConsoleApiResult<Self> {
-        let members: BTreeMap<String, Value> = parse_body(body)?;
-        let pairs = members.into_iter().map(|(name, value)| match value {
-            Value::Null => (name, String::new()),
-            Value::String(text) => (name, text),
-            other => (name, other.to_string()),
-        });
+        let members: BTreeMap<String, ConsoleJsonScalarText> = parse_body(body)?;
+        let pairs = members.into_iter().map(|(name, value)| (name, value.0));
         Self::of(pairs, known)
     }
 
@@ -105,6 +104,40 @@ impl ConsoleApiParameters {
     }
 }
 
+impl<'de> Deserialize<'de> for ConsoleJsonScalarText {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(Self::default())
+    }
+}
+
+impl Visitor<'_> for ConsoleJsonScalarText {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a text, a whole number, a boolean or null")
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Self, E> {
+        Ok(Self(value.to_owned()))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Self, E> {
+        Ok(Self(value.to_string()))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Self, E> {
+        Ok(Self(value.to_string()))
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Self, E> {
+        Ok(Self(value.to_string()))
+    }
+
+    fn visit_unit<E>(self) -> Result<Self, E> {
+        Ok(self)
+    }
+}
+
 pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> ConsoleApiResult<T> {
     let parsed = serde_json::from_slice(body);
     parsed.map_err(|error| bad_request(format!("The request's JSON is invalid: {error}.")))
@@ -125,4 +158,28 @@ where
 
 fn missing(name: &str) -> ConsoleApiError {
     bad_request(format!("The parameter {name} is missing."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_has_only_scalars() {
+        let of = |value: &str| {
+            let body = format!(r#"{{"a":{value}}}"#);
+            let given = ConsoleApiParameters::of_body(body.as_bytes(), &["a"]);
+            given.ok().map(|it| it.0["a"].clone())
+        };
+        for (value, text) in [
+            ("null", ""),
+            (r#""\u0041""#, "A"),
+            ("-1", "-1"),
+            ("2", "2"),
+            ("true", "true"),
+        ] {
+            assert_eq!(of(value).as_deref(), Some(text));
+        }
+        assert_eq!(["[]", "{}", "0.5"].map(of), [None, None, None]);
+    }
 }

@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use http::uri::Authority;
-use http::{Method, header};
+use http::{HeaderMap, Method, Version, header};
 use server::logging::text::QuotedTextForLogging;
 
 use crate::error::{ConsoleApiErrorKind, ConsoleApiResult, bad_request};
@@ -13,12 +13,14 @@ use crate::{ConsoleHttpRequest, ConsolePeer};
 
 /// Browsers let other sites send a header like this only after a preflight, which always fails.
 const CSRF_HEADER: &str = "x-chiplog-console";
-/// With one of these, the peer is a proxy and the browser may be anywhere.
-const PROXY_HEADERS: [&str; 5] = [
+/// With a header whose name begins like this, the peer is a proxy and the browser may be anywhere.
+const PROXY_HEADERS: [&str; 7] = [
+    "cf-connecting-ip",
     "forwarded",
+    "true-client-ip",
     "via",
-    "x-forwarded-for",
-    "x-forwarded-host",
+    "x-envoy-",
+    "x-forwarded-",
     "x-real-ip",
 ];
 
@@ -26,8 +28,8 @@ const PROXY_HEADERS: [&str; 5] = [
 #[derive(Clone, Copy, Debug)]
 pub struct ConsoleRequestOrigin {
     pub address: IpAddr,
-    /// The port of the node that has received it.
-    pub local_port: u16,
+    /// The port in `Host`, or else the node's.
+    pub port: u16,
     /// Whether the browser runs on the node's machine, or at the end of a tunnel to it.
     pub is_loopback: bool,
     /// Whether the browser's connection is encrypted, up to the node or to a proxy.
@@ -41,27 +43,17 @@ impl ConsoleRequestOrigin {
         peer: &ConsolePeer,
         is_known: impl Fn(&str) -> bool,
     ) -> ConsoleApiResult<ConsoleRequestOrigin> {
-        let mut hosts = request.headers().get_all(header::HOST).iter();
-        let host = hosts.next().filter(|_| hosts.next().is_none());
-        let host = host.and_then(|value| host_of(value.to_str().ok()?));
-        let host = host.ok_or_else(|| bad_request("The request needs one valid Host header."))?;
-        let ip = host.parse::<IpAddr>().ok();
-        let is_loopback_host = host == "localhost" || ip.is_some_and(|ip| ip.is_loopback());
-        if ip.is_none() && !is_loopback_host && !is_known(&host) {
-            return Err(ConsoleApiErrorKind::UnknownHost.because(format!(
-                "The console does not know the host name {}. Add it to chiplog.console.hosts.",
-                QuotedTextForLogging(&host)
-            )));
-        }
-        let has = |name: &&str| request.headers().contains_key(*name);
+        let (host, port) = accepted_host(request.headers(), is_known)?;
         let address = peer.address.ip().to_canonical();
         let origin = text_of(request, "origin").unwrap_or_default();
         Ok(ConsoleRequestOrigin {
             address,
-            local_port: peer.local_address.port(),
+            port: port.unwrap_or(peer.local_address.port()),
+            // The proxies of service meshes connect from a loopback address to that of the pod.
             is_loopback: address.is_loopback()
-                && is_loopback_host
-                && !PROXY_HEADERS.iter().any(has),
+                && peer.local_address.ip().to_canonical().is_loopback()
+                && is_loopback_host(&host)
+                && !is_proxied(request),
             is_https: peer.is_tls
                 || origin.starts_with("https://")
                 || text_of(request, "x-forwarded-proto") == Some("https"),
@@ -85,7 +77,7 @@ impl ConsoleRequestOrigin {
         if let Some(origin) = text_of(request, "origin") {
             let is_own = |authority: &str| {
                 text_of(request, "host").is_some_and(|it| it.eq_ignore_ascii_case(authority))
-                    || host_of(authority).is_some_and(|it| configured_hosts.contains(&it))
+                    || host_of(authority).is_some_and(|it| configured_hosts.contains(&it.0))
             };
             let plain = || origin.strip_prefix("http://").filter(|_| !self.is_https);
             if !origin
@@ -107,20 +99,73 @@ impl ConsoleRequestOrigin {
     }
 }
 
+/// Checks `Host` only for browsers, since scrapers and probes use names that the node cannot know. A page can
+/// replace one of the headers that tell its browser, but in no common browser all of them.
+pub fn check_host_of_browser(
+    headers: &HeaderMap,
+    is_known: impl Fn(&str) -> bool,
+) -> ConsoleApiResult<()> {
+    let agent = headers.get(header::USER_AGENT);
+    let is_browser = agent.is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
+        || headers.contains_key(header::ACCEPT_LANGUAGE);
+    match is_browser {
+        true => accepted_host(headers, is_known).map(drop),
+        false => Ok(()),
+    }
+}
+
+/// The host and the port in `Host`.
+fn accepted_host(
+    headers: &HeaderMap,
+    is_known: impl Fn(&str) -> bool,
+) -> ConsoleApiResult<(String, Option<u16>)> {
+    let mut hosts = headers.get_all(header::HOST).iter();
+    let host = hosts.next().filter(|_| hosts.next().is_none());
+    let host = host.and_then(|value| host_of(value.to_str().ok()?));
+    let (host, port) =
+        host.ok_or_else(|| bad_request("The request needs one valid Host header."))?;
+    if host != "localhost" && host.parse::<IpAddr>().is_err() && !is_known(&host) {
+        return Err(ConsoleApiErrorKind::UnknownHost.because(format!(
+            "The node does not know the host name {}. Use its address, or add the name to \
+             chiplog.console.hosts.",
+            QuotedTextForLogging(&host)
+        )));
+    }
+    Ok((host, port))
+}
+
+/// By default nginx replaces `Host` and adds no header. It uses HTTP/1.0 though, as no browser does, and passes on
+/// the address of the page.
+fn is_proxied(request: &ConsoleHttpRequest) -> bool {
+    let is_of_proxy = |name: &str| PROXY_HEADERS.iter().any(|it| name.starts_with(it));
+    let is_local_url = |url: &str| {
+        let authority = url.split('/').nth(2).and_then(host_of);
+        authority.is_some_and(|(host, _)| is_loopback_host(&host))
+    };
+    let pages = ["origin", "referer"].map(|name| text_of(request, name));
+    request.version() < Version::HTTP_11
+        || request.headers().keys().any(|it| is_of_proxy(it.as_str()))
+        || !pages.into_iter().flatten().all(is_local_url)
+}
+
+fn is_loopback_host(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 /// A header's value, which is empty unless it is ASCII.
 fn text_of<'r>(request: &'r ConsoleHttpRequest, name: &str) -> Option<&'r str> {
     let value = request.headers().get(name)?;
     Some(value.to_str().unwrap_or_default())
 }
 
-/// The host of `host[:port]` in lower case, without brackets.
-fn host_of(authority: &str) -> Option<String> {
+/// Splits `host[:port]`. The host is in lower case, without brackets.
+fn host_of(authority: &str) -> Option<(String, Option<u16>)> {
     if authority.contains('@') {
         return None;
     }
     let authority: Authority = authority.parse().ok()?;
     let host = authority.host().trim_matches(['[', ']']);
-    Some(host.to_ascii_lowercase()).filter(|host| !host.is_empty())
+    (!host.is_empty()).then(|| (host.to_ascii_lowercase(), authority.port_u16()))
 }
 
 #[cfg(test)]
@@ -176,9 +221,34 @@ mod tests {
         assert!(is_loopback("::ffff:127.0.0.1", &[host]));
         assert!(!is_loopback("192.0.2.1", &[host]));
         assert!(!is_loopback("127.0.0.1", &[("host", "proxy.test")]));
-        for name in PROXY_HEADERS {
-            assert!(!is_loopback("127.0.0.1", &[host, (name, "192.0.2.1")]));
+        assert!(is_loopback("::1", &[host, ("referer", "http://[::1]:1/")]));
+        for more in [
+            ("via", "1.1 a"),
+            ("x-forwarded-for", "192.0.2.1"),
+            ("x-forwarded-proto", "http"),
+            ("origin", "https://proxy.test"),
+            ("referer", "https://proxy.test/localhost/"),
+        ] {
+            assert!(!is_loopback("127.0.0.1", &[host, more]), "{more:?}");
         }
+    }
+
+    #[test]
+    fn version_and_local_address_tell_a_proxy_and_the_host_tells_a_tunnel() {
+        let of = |version, local: [u8; 4]| {
+            let request = http::Request::builder().version(version);
+            let request = request.header("host", "localhost:9405").body(Vec::new());
+            let peer = ConsolePeer {
+                address: ([127, 0, 0, 6], 50_000).into(),
+                local_address: (local, 9404).into(),
+                is_tls: false,
+            };
+            ConsoleRequestOrigin::check(&request.unwrap(), &peer, |_| false).unwrap()
+        };
+        let tunnel = of(Version::HTTP_11, [127, 0, 0, 1]);
+        assert_eq!((tunnel.is_loopback, tunnel.port), (true, 9405));
+        assert!(!of(Version::HTTP_10, [127, 0, 0, 1]).is_loopback);
+        assert!(!of(Version::HTTP_11, [192, 0, 2, 1]).is_loopback);
     }
 
     #[test]

@@ -25,6 +25,8 @@ const TOKEN_BYTES: usize = 32;
 pub struct ConsoleLoginSession {
     pub user: String,
     pub client: Arc<ConsoleUserClient>,
+    /// The name of the listener that has accepted the login.
+    listener: String,
     token: String,
     begun_at: Instant,
     used_at: Instant,
@@ -47,6 +49,7 @@ impl ConsoleLoginSessionTable {
     pub fn begin(
         &self,
         user: &str,
+        listener: &str,
         client: Arc<ConsoleUserClient>,
         now: Instant,
     ) -> ConsoleApiResult<ConsoleLoginSession> {
@@ -76,6 +79,7 @@ impl ConsoleLoginSessionTable {
         let session = ConsoleLoginSession {
             user: user.to_owned(),
             client,
+            listener: listener.to_owned(),
             token,
             begun_at: now,
             used_at: now,
@@ -101,6 +105,16 @@ impl ConsoleLoginSessionTable {
     pub fn end(&self, session: &ConsoleLoginSession) {
         self.lock()
             .retain(|it| !Arc::ptr_eq(&it.client, &session.client));
+    }
+
+    /// Ends a session if the console now has another listener, and returns whether it has. That one may lack TLS,
+    /// or have other users under the same names.
+    pub fn end_unless_of_listener(&self, session: &ConsoleLoginSession, listener: &str) -> bool {
+        let is_other = session.listener != listener;
+        if is_other {
+            self.end(session);
+        }
+        is_other
     }
 
     pub fn end_expired(&self, now: Instant, idle_max: Duration) {
@@ -139,9 +153,9 @@ pub fn cookie(session: Option<&ConsoleLoginSession>, origin: &ConsoleRequestOrig
     HeaderValue::try_from(text).expect("it is ASCII")
 }
 
-/// Browsers share cookies among all ports of a host, which may be those of several nodes.
+/// Browsers share cookies among all ports of a host, which may be those of several nodes, or of tunnels to them.
 fn cookie_name(origin: &ConsoleRequestOrigin) -> String {
-    format!("chiplog_session_{}", origin.local_port)
+    format!("chiplog_session_{}", origin.port)
 }
 
 #[cfg(test)]
@@ -152,7 +166,10 @@ mod tests {
 
     fn begin(table: &ConsoleLoginSessionTable, user: &str, now: Instant) -> Option<String> {
         let client = Arc::new(ConsoleUserClient::new(None));
-        table.begin(user, client, now).ok().map(|it| it.token)
+        table
+            .begin(user, "SASL_SSL", client, now)
+            .ok()
+            .map(|it| it.token)
     }
 
     #[test]
@@ -165,6 +182,17 @@ mod tests {
         assert!(!exists(&busy, SESSION_AGE_MAX));
         table.end_expired(start + SESSION_AGE_MAX, IDLE_MAX);
         assert!(table.clients().is_empty());
+    }
+
+    #[test]
+    fn a_session_is_for_one_listener() {
+        let (table, now) = (ConsoleLoginSessionTable::default(), Instant::now());
+        let token = begin(&table, "a", now).unwrap();
+        for (listener, ends) in [("SASL_SSL", false), ("SASL_PLAINTEXT", true)] {
+            let session = table.find(&token, now, IDLE_MAX).unwrap();
+            assert_eq!(table.end_unless_of_listener(&session, listener), ends);
+        }
+        assert!(table.find(&token, now, IDLE_MAX).is_none());
     }
 
     #[test]

@@ -12,6 +12,8 @@ pub(crate) mod published_metadata;
 pub(crate) mod recent_durations;
 pub(crate) mod rejected_first_batches;
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -53,6 +55,8 @@ pub struct SharedNodeState {
     pub offline: OfflinePartitions,
     pub first_batches: RejectedFirstProducerBatchTracker,
     pub listener_names: ListenerNames,
+    /// The addresses that the open listeners are bound to, by name.
+    pub listener_addresses: Mutex<BTreeMap<String, SocketAddr>>,
     /// The certificates and logins of the open listeners.
     pub listener_security: Arc<ListenerSecurityRegistry>,
     /// The rate of moves between log directories.
@@ -101,6 +105,7 @@ impl SharedNodeState {
             offline: OfflinePartitions::default(),
             first_batches: RejectedFirstProducerBatchTracker::default(),
             listener_names: ListenerNames::new(&config),
+            listener_addresses: Mutex::default(),
             listener_security: ListenerSecurityRegistry::new(&config).into(),
             move_rate: Mutex::default(),
             leader_throttle: Mutex::default(),

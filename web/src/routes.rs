@@ -21,6 +21,7 @@ const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /in-sync an
 
 /// Everything that the port serves.
 pub struct HttpRequestRouter {
+    monitor: Arc<NodeMonitor>,
     probes: HealthProbeEndpoints,
     scrape: MetricsScrapeEndpoint,
     console: Option<Arc<ConsoleRequestForwarder>>,
@@ -30,6 +31,7 @@ impl HttpRequestRouter {
     pub fn new(settings: &HttpPortSettings, monitor: &Arc<NodeMonitor>) -> HttpRequestRouter {
         let console = settings.console.as_ref();
         HttpRequestRouter {
+            monitor: monitor.clone(),
             probes: HealthProbeEndpoints::new(monitor.clone(), settings.liveness_timeout),
             scrape: MetricsScrapeEndpoint::new(monitor.clone(), &settings.metric_names),
             console: console.map(|_| Arc::new(ConsoleRequestForwarder::new(monitor.clone()))),
@@ -68,6 +70,12 @@ impl HttpRequestRouter {
             let allowed = HeaderValue::from_static("GET, HEAD");
             response.headers_mut().insert(ALLOW, allowed);
             return response;
+        }
+        // `/livez` and `/readyz` name no topic, and must not fail for a checker that looks like a browser.
+        if !matches!(probe, Some(HealthProbeKind::Live | HealthProbeKind::Ready))
+            && let Err(reason) = console::check_host_of_browser(&request, peer, &self.monitor)
+        {
+            return response::text(StatusCode::MISDIRECTED_REQUEST, reason);
         }
         connection.begin_handling();
         match probe {

@@ -74,11 +74,19 @@ struct ConsoleEnteredHeader {
     value: Option<ConsoleEnteredBytes>,
 }
 
+/// Not a tagged enum, for which serde would first parse any JSON that comes before the tag.
 #[derive(Deserialize)]
-#[serde(tag = "encoding", content = "data", rename_all = "lowercase")]
-enum ConsoleEnteredBytes {
-    Text(String),
-    Base64(String),
+#[serde(deny_unknown_fields)]
+struct ConsoleEnteredBytes {
+    encoding: ConsoleEnteredBytesEncoding,
+    data: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum ConsoleEnteredBytesEncoding {
+    Text,
+    Base64,
 }
 
 pub(super) fn create_topic(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
@@ -334,10 +342,10 @@ fn offsets_to_commit(
 }
 
 fn decode(entered: &Option<ConsoleEnteredBytes>) -> ConsoleApiResult<Option<Cow<'_, [u8]>>> {
-    Ok(match entered {
+    Ok(match entered.as_ref().map(|it| (&it.encoding, &it.data)) {
         None => None,
-        Some(ConsoleEnteredBytes::Text(text)) => Some(text.as_bytes().into()),
-        Some(ConsoleEnteredBytes::Base64(text)) => {
+        Some((ConsoleEnteredBytesEncoding::Text, text)) => Some(text.as_bytes().into()),
+        Some((ConsoleEnteredBytesEncoding::Base64, text)) => {
             // Encoders such as the command `base64` break their lines.
             let text: String = text.split_ascii_whitespace().collect();
             let invalid = || bad_request("A key, a value or a header is not valid Base64.");

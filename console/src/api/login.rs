@@ -98,7 +98,9 @@ fn log_in(
     let (address, now) = (caller.origin.address, Instant::now());
     let attempt = || first_accepted(console, &listener, &user, candidates);
     let client = console.login_attempts.run(address, now, attempt)?;
-    let session = console.sessions.begin(&user, Arc::new(client), now)?;
+    let session = console
+        .sessions
+        .begin(&user, &listener.name, Arc::new(client), now)?;
     if let Some(more) = LINES.due(&user) {
         let user = QuotedTextForLogging(&user);
         tracing::info!(%user, client = %address, "a user has logged in to the console{more}");

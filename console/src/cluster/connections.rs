@@ -221,12 +221,11 @@ impl ConsoleClusterCall<'_> {
     }
 
     fn address_of(&self, broker: i32) -> ClientResult<String> {
-        let (host, port) = match broker == self.listener.node_id {
-            true => &self.listener.local_address,
-            false => {
-                (self.listener.brokers.get(&broker)).ok_or(ToolClientError::NoSuchBroker(broker))?
-            }
-        };
+        if broker == self.listener.node_id {
+            return Ok(self.listener.local_address.to_string());
+        }
+        let advertised = self.listener.brokers.get(&broker);
+        let (host, port) = advertised.ok_or(ToolClientError::NoSuchBroker(broker))?;
         Ok(host_and_port(host, (*port).into()))
     }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use client::{
     ClientIsolationLevel, ClientResult, GroupMemberDescription, MultiGroupOffsetFetchRequest,
-    ToolClientError, assigned_partitions,
+    ToolClientError, assigned_partitions_of,
 };
 use protocol::error::ErrorCode;
 use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -26,8 +26,12 @@ use super::{ConsoleClusterCall, ConsolePartitionMap, sum_of_known, value_at};
 use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
 
 const GROUPS_IN_REQUEST_MAX: usize = 200;
-/// The groups, members, assigned partitions and committed offsets that are loaded for the list of groups.
-const LOADED_ITEMS_MAX: usize = 1_000_000;
+/// The memory of the groups that are loaded for the list of groups. Clients choose their number and their texts.
+const LOADED_BYTES_MAX: usize = 64 << 20;
+/// What a partition, a topic, a member or a group counts beside its texts.
+const ITEM_BYTES: usize = 48;
+/// The assigned partitions of one group, which then cannot displace all others.
+const ASSIGNED_OF_GROUP_MAX: usize = 100_000;
 
 /// A group with all that its coordinator knows.
 pub struct ConsoleGroupDetails {
@@ -97,7 +101,18 @@ impl ConsoleClusterCall<'_> {
                 "Partitions of __consumer_offsets have no leader, so their groups are missing.";
             self.warn(text.to_owned());
         }
-        let loaded_items = AtomicUsize::new(0);
+        let loaded_bytes = AtomicUsize::new(0);
+        let has_room = || {
+            let has_room = loaded_bytes.load(Ordering::Relaxed) < LOADED_BYTES_MAX;
+            if !has_room {
+                self.warn(format!(
+                    "Some groups are missing: the console loads up to {} MiB of members, assigned \
+                     partitions and offsets.",
+                    LOADED_BYTES_MAX >> 20
+                ));
+            }
+            has_room
+        };
         let brokers = self.listener.brokers.keys().map(|id| (*id, ()));
         let results = self.ask_each(brokers, |broker, ()| {
             let listed = self.send(broker, &ListGroupsRequest::default())?;
@@ -109,17 +124,15 @@ impl ConsoleClusterCall<'_> {
             let names = names.filter(|name| only_named.is_none_or(|only| only == name));
             let mut groups = Vec::new();
             for names in names.collect::<Vec<_>>().chunks(GROUPS_IN_REQUEST_MAX) {
-                if loaded_items.load(Ordering::Relaxed) > LOADED_ITEMS_MAX {
-                    self.warn(format!(
-                        "Some groups are missing: the console loads up to {LOADED_ITEMS_MAX} members, \
-                         assigned partitions and offsets."
-                    ));
+                if !has_room() {
                     break;
                 }
-                let described = self.describe_groups(broker, names)?;
-                let items = described.iter().map(ConsoleGroupDetails::item_count);
-                loaded_items.fetch_add(items.sum(), Ordering::Relaxed);
-                groups.extend(described);
+                let described = self.describe_groups(broker, names)?.into_iter();
+                for (group, committed) in described.take_while(|_| has_room()) {
+                    let group = self.details_of(group, broker, committed, metadata);
+                    loaded_bytes.fetch_add(group.memory_bytes(), Ordering::Relaxed);
+                    groups.push(group);
+                }
             }
             Ok(groups)
         });
@@ -133,11 +146,12 @@ impl ConsoleClusterCall<'_> {
         all
     }
 
+    /// Each group with its committed offsets.
     fn describe_groups(
         &self,
         broker: i32,
         names: &[Cow<'_, str>],
-    ) -> ClientResult<Vec<ConsoleGroupDetails>> {
+    ) -> ClientResult<Vec<(DescribedGroup<'static>, ConsolePartitionMap<i64>)>> {
         let is_usable = |code: i16| match ToolClientError::check(code, None) {
             Ok(()) => true,
             // A user who may describe the cluster is given the names of all groups.
@@ -170,9 +184,52 @@ impl ConsoleClusterCall<'_> {
         let mut committed: BTreeMap<_, _> = fetched.map(committed_offsets).collect();
         let details = groups.into_iter().map(|group| {
             let committed = committed.remove(&*group.group_id).unwrap_or_default();
-            ConsoleGroupDetails::of(group, broker, committed)
+            (group, committed)
         });
         Ok(details.collect())
+    }
+
+    /// Keeps the assigned partitions of the topics that the user may describe.
+    fn details_of(
+        &self,
+        group: DescribedGroup<'_>,
+        coordinator: i32,
+        committed: ConsolePartitionMap<i64>,
+        metadata: &ConsoleClusterMetadata,
+    ) -> ConsoleGroupDetails {
+        // The assignments of other protocols, such as Kafka Connect's, have another format.
+        let is_of_consumers = group.protocol_type == "consumer";
+        let is_shown = |topic: &str| is_of_consumers && metadata.topics.contains_key(topic);
+        let (mut members, mut left, mut is_cut) = (Vec::new(), ASSIGNED_OF_GROUP_MAX, false);
+        for member in &group.members {
+            let mut assigned = assigned_partitions_of(&member.member_assignment, is_shown);
+            let assignment: Vec<_> = assigned.by_ref().take(left).collect();
+            left -= assignment.len();
+            is_cut |= assigned.next().is_some();
+            members.push(GroupMemberDescription {
+                id: member.member_id.to_string(),
+                instance_id: member.group_instance_id.as_deref().map(str::to_owned),
+                client_id: member.client_id.to_string(),
+                host: member.client_host.to_string(),
+                assignment,
+            });
+        }
+        if is_cut {
+            self.warn(format!(
+                "The group {} has more than {ASSIGNED_OF_GROUP_MAX} assigned partitions. The others \
+                 are left out.",
+                QuotedTextForLogging(&group.group_id)
+            ));
+        }
+        ConsoleGroupDetails {
+            name: group.group_id.into_owned(),
+            state: group.group_state.into_owned(),
+            protocol_type: group.protocol_type.into_owned(),
+            assignor: group.protocol_data.into_owned(),
+            coordinator,
+            members,
+            committed,
+        }
     }
 
     /// They are looked up after the committed offsets, which therefore are not beyond them.
@@ -202,35 +259,6 @@ fn committed_offsets(group: OffsetFetchResponseGroup<'_>) -> (String, ConsolePar
 }
 
 impl ConsoleGroupDetails {
-    fn of(
-        group: DescribedGroup<'_>,
-        coordinator: i32,
-        committed: ConsolePartitionMap<i64>,
-    ) -> Self {
-        // The assignments of other protocols, such as Kafka Connect's, have another format.
-        let is_of_consumers = group.protocol_type == "consumer";
-        let members = group.members.into_iter();
-        let members = members.map(|member| GroupMemberDescription {
-            id: member.member_id.into_owned(),
-            instance_id: member.group_instance_id.map(Cow::into_owned),
-            client_id: member.client_id.into_owned(),
-            host: member.client_host.into_owned(),
-            assignment: match is_of_consumers {
-                true => assigned_partitions(&member.member_assignment),
-                false => Vec::new(),
-            },
-        });
-        ConsoleGroupDetails {
-            name: group.group_id.into_owned(),
-            state: group.group_state.into_owned(),
-            protocol_type: group.protocol_type.into_owned(),
-            assignor: group.protocol_data.into_owned(),
-            coordinator,
-            members: members.collect(),
-            committed,
-        }
-    }
-
     /// The high watermark minus the committed offset, if both are known.
     pub fn lag(&self, ends: &ConsolePartitionMap<i64>, topic: &str, index: i32) -> Option<i64> {
         let committed = value_at(&self.committed, topic, index)?;
@@ -273,10 +301,18 @@ impl ConsoleGroupDetails {
         all.map(String::as_str).collect()
     }
 
-    fn item_count(&self) -> usize {
-        let of_members = self.members.iter().map(|it| 1 + it.assignment.len());
-        let of_topics = self.committed.values().map(BTreeMap::len);
-        1 + of_members.chain(of_topics).sum::<usize>()
+    /// An estimate.
+    fn memory_bytes(&self) -> usize {
+        let of_members = self.members.iter().map(|it| {
+            let texts = [&it.id, &it.client_id, &it.host].into_iter();
+            let texts = texts.chain(&it.instance_id);
+            let texts = texts.chain(it.assignment.iter().map(|at| &at.topic));
+            texts.map(|text| ITEM_BYTES + text.len()).sum()
+        });
+        let of_topics = self.committed.iter();
+        let of_topics = of_topics.map(|(name, it)| name.len() + ITEM_BYTES * (1 + it.len()));
+        let texts = self.name.len() + self.protocol_type.len() + self.assignor.len();
+        ITEM_BYTES + texts + of_members.chain(of_topics).sum::<usize>()
     }
 }
 

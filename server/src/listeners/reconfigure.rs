@@ -48,6 +48,8 @@ fn accept(shard: &Rc<Shard>, bound: BoundListener) -> OpenListener {
     let (name, port) = bound.port();
     if let Ok(address) = bound.socket.local_addr() {
         tracing::info!("listening on {name}://{address}");
+        let addresses = &shard.node.listener_addresses;
+        (addresses.lock().expect("lock poisoned")).insert(name.clone(), address);
     }
     let number = shard.node.listener_names.number(&name);
     OpenListener {
@@ -133,6 +135,8 @@ async fn load_and_bind(
 
 fn close(shard: &Rc<Shard>, closed: &OpenListener) {
     tracing::info!(listener = closed.name, "closed a listener");
+    let addresses = &shard.node.listener_addresses;
+    (addresses.lock().expect("lock poisoned")).remove(&closed.name);
     closed.accepting.end();
     shard.node.listener_security.remove(&closed.name);
     let number = closed.number;

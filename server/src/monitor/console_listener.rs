@@ -5,7 +5,7 @@
 //! console, unless the operator names a listener for anonymous users.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use security::sasl::SaslMechanism;
 use security::tls::{SslClientAuth, TlsServerContext};
@@ -22,8 +22,9 @@ pub struct ConsoleKafkaListener {
     pub node_id: i32,
     /// Whether this node runs without ZooKeeper.
     pub is_standalone: bool,
-    /// The host and port at which this node listens. In a container the advertised ones may lead nowhere.
-    pub local_address: (String, u16),
+    /// The address of this node's socket. The configured or the advertised one may be that of another program,
+    /// which would get the users' passwords.
+    pub local_address: SocketAddr,
     /// The advertised host and port of each broker that is alive, and of this node.
     pub brokers: BTreeMap<i32, (String, u16)>,
     /// Empty without SASL.
@@ -74,16 +75,16 @@ impl NodeMonitor {
             Some((broker.id.0, (endpoint.host.clone(), endpoint.port)))
         });
         let brokers: BTreeMap<_, _> = brokers.collect();
-        let (_, advertised_port) = brokers.get(&node.broker_id.0).ok_or_else(not_open)?;
-        let port = match listener.port {
-            0 => *advertised_port,
-            port => port,
-        };
+        let addresses = node.listener_addresses.lock().expect("lock poisoned");
+        let bound = addresses.get(name).copied();
+        drop(addresses);
+        let is_advertised = brokers.contains_key(&node.broker_id.0);
+        let bound = bound.filter(|_| is_advertised).ok_or_else(not_open)?;
         Ok(ConsoleKafkaListener {
             name: name.clone(),
             node_id: node.broker_id.0,
             is_standalone: node.zk_broker().is_none(),
-            local_address: (local_host(&listener.host), port),
+            local_address: local_address_of(bound, &listener.host),
             brokers,
             mechanisms: mechanisms_of(settings),
             tls: security.tls.clone(),
@@ -163,14 +164,16 @@ fn mechanisms_of(settings: &ListenerSecuritySettings) -> Vec<SaslMechanism> {
     sasl.flat_map(|sasl| sasl.mechanisms()).collect()
 }
 
-/// A host that reaches a listener which is bound to `bound`.
-fn local_host(bound: &str) -> String {
-    match bound.parse::<IpAddr>() {
-        Ok(IpAddr::V6(address)) if address.is_unspecified() => "::1".to_owned(),
-        Ok(address) if address.is_unspecified() => Ipv4Addr::LOCALHOST.to_string(),
-        _ if bound.is_empty() => Ipv4Addr::LOCALHOST.to_string(),
-        _ => bound.to_owned(),
+/// An address that reaches the socket `bound` of a listener with this configured host. An empty host and 0.0.0.0
+/// are bound as `::` too, also on a machine without the address `::1`.
+fn local_address_of(mut bound: SocketAddr, host: &str) -> SocketAddr {
+    if bound.ip().is_unspecified() {
+        bound.set_ip(match host.contains(':') {
+            true => Ipv6Addr::LOCALHOST.into(),
+            false => Ipv4Addr::LOCALHOST.into(),
+        });
     }
+    bound
 }
 
 #[cfg(test)]
@@ -216,7 +219,14 @@ mod tests {
 
     #[test]
     fn all_addresses_include_loopback() {
-        let hosts = ["", "0.0.0.0", "::", "192.0.2.1", "a"].map(local_host);
-        assert_eq!(hosts, ["127.0.0.1", "127.0.0.1", "::1", "192.0.2.1", "a"]);
+        for (bound, host, expected) in [
+            ("[::]:1", "", "127.0.0.1:1"),
+            ("0.0.0.0:1", "0.0.0.0", "127.0.0.1:1"),
+            ("[::]:1", "::", "[::1]:1"),
+            ("[::1]:1", "localhost", "[::1]:1"),
+        ] {
+            let address = local_address_of(bound.parse().unwrap(), host);
+            assert_eq!(address.to_string(), expected);
+        }
     }
 }

@@ -94,6 +94,39 @@ fn by_default_it_only_reads_and_shows_records_only_on_loopback() {
         "chiplog.console.hosts",
     );
     node.wait_for_line(&["the console could not serve a request", "other.test"]);
+    for (path, host, header, status) in [
+        ("/metrics", "other.test", ("User-Agent", "Prometheus"), 200),
+        ("/metrics", "other.test", ("User-Agent", "Mozilla/5.0"), 421),
+        ("/metrics", "proxy.test", ("User-Agent", "Mozilla/5.0"), 200),
+        ("/safe-to-stop", "other.test", ("Accept-Language", ""), 421),
+        ("/livez", "other.test", ("Accept-Language", "en"), 200),
+    ] {
+        let headers = [("Host", host), header];
+        let response = api.http.request("GET", path, &headers, b"");
+        assert_eq!(response.status, status, "{path} {headers:?}");
+    }
+}
+
+#[test]
+fn the_node_is_reached_at_its_socket_not_at_the_advertised_port() {
+    let other_program = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let advertised = other_program.local_addr().unwrap();
+    let plain = "PLAINTEXT://127.0.0.1:{port}";
+    let (_node, api) = start(&[
+        ("listeners", &format!("{plain},OWN://127.0.0.1:0")),
+        (
+            "advertised.listeners",
+            &format!("{plain},OWN://{advertised}"),
+        ),
+        (
+            "listener.security.protocol.map",
+            "PLAINTEXT:PLAINTEXT,OWN:PLAINTEXT",
+        ),
+        ("chiplog.console.listener.name", "OWN"),
+    ]);
+    api.get("topics");
+    other_program.set_nonblocking(true).unwrap();
+    assert!(other_program.accept().is_err());
 }
 
 #[test]

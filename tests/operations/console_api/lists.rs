@@ -189,6 +189,38 @@ fn groups_have_their_members_and_lag() {
     );
 }
 
+/// Brokers store an assignment as its group's leader has sent it.
+#[test]
+fn an_assignment_is_limited_and_has_only_topics_that_the_user_sees() {
+    const JOIN_GROUP: i16 = 11;
+    const SYNC_GROUP: i16 = 14;
+    let (node, api) = start(&[]);
+    node.create_topic("t", 1);
+    let mut client = node.connect();
+    commit(&mut client, "g", "t", &[0]);
+    let join = Body::new().string("g").i32(600_000).string("");
+    let join = join.string("consumer").i32(1).string("range").bytes(&[]);
+    let mut joined = client.ask(JOIN_GROUP, 0, &join);
+    assert_eq!(joined.i16(), 0);
+    let (generation, _assignor) = (joined.i32(), joined.string());
+    let member = joined.string().unwrap();
+    let mut assignment = Body::new().i16(0).i32(3);
+    for (topic, count) in [(&*"n".repeat(30_000), 1000), ("absent", 1), ("t", 100_001)] {
+        assignment = assignment
+            .string(topic)
+            .i32(count as i32)
+            .raw(&vec![0; 4 * count]);
+    }
+    let sync = Body::new().string("g").i32(generation).string(&member);
+    let sync = sync.i32(1).string(&member).bytes(&assignment.bytes(&[]).0);
+    assert_eq!(client.ask(SYNC_GROUP, 0, &sync).i16(), 0);
+
+    let members = api.get("group/members?group=g");
+    assert_eq!(members["items"][0]["partitions"], 100_000);
+    assert!(members["warnings"].to_string().contains("are left out"));
+    assert_eq!(api.column("groups", "topics"), json!([["t"]]));
+}
+
 #[test]
 fn plots_have_the_traffic_of_the_node_and_of_a_topic() {
     let (node, api) = start(&[]);
