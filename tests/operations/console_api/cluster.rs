@@ -118,6 +118,34 @@ mod long {
     use super::*;
 
     #[test]
+    fn a_silent_broker_is_left_out_with_a_warning() {
+        let cluster = Cluster::start(ClusterOptions {
+            brokers: BrokerKind::Chiplog.with_ids([1, 2]),
+            // The paused broker stays registered.
+            settings: &[("zookeeper.session.timeout.ms", "60000")],
+            adapt: &|_, setup| with_http_port(setup),
+            ..ClusterOptions::default()
+        });
+        for (id, topic) in [(1, "here"), (2, "there")] {
+            cluster.create_topic_on(topic, &[id], 1);
+            cluster.produce(id, topic, &[b"v"]);
+        }
+        let api = ConsoleApiTestClient::of(&cluster[1]);
+        let records_are = |expected: Value| {
+            api.get_when("topics", |it| column(&it["items"], "records") == expected)
+        };
+        records_are(json!(["1", "1"]));
+        cluster.pause(2, || {
+            let warnings = records_are(json!(["1", null]))["warnings"].to_string();
+            assert!(
+                warnings.contains("Broker 2 cannot be reached"),
+                "{warnings}"
+            );
+        });
+        records_are(json!(["1", "1"]));
+    }
+
+    #[test]
     fn a_kafka_broker_serves_the_console_with_the_login_of_its_user() {
         let adapt = |id, setup: Setup| {
             let listeners = format!(
@@ -141,7 +169,7 @@ mod long {
                 "kafka.security.authorizer.AclAuthorizer",
             )
             .set("super.users", "User:ANONYMOUS;User:alice")
-            .set("offsets.topic.replication.factor", "1");
+            .set("offsets.topic.num.partitions", "1");
             match id {
                 2 => with_http_port(setup).set(WRITES.0, WRITES.1),
                 _ => setup,
