@@ -99,6 +99,19 @@ impl ConsoleApiParameters {
         found.ok_or_else(|| bad_request(format!("{name} must be one of: {}.", choices.join(", "))))
     }
 
+    /// Like [`Self::choice`], where the choices `offset` and `time` have their value in a parameter of that
+    /// name. With another choice that parameter is an error, since it would have no effect.
+    pub fn position(&self, name: &str, choices: &[&'static str]) -> ConsoleApiResult<&'static str> {
+        let chosen = self.choice(name, choices)?;
+        let mut with_value = ["offset", "time"].into_iter();
+        match with_value.find(|it| *it != chosen && self.text(it).is_some()) {
+            Some(unused) => Err(bad_request(format!(
+                "The parameter {unused} needs {name}={unused}."
+            ))),
+            None => Ok(chosen),
+        }
+    }
+
     pub fn flag(&self, name: &str) -> ConsoleApiResult<bool> {
         Ok(self.choice(name, &["false", "true"])? == "true")
     }
@@ -138,7 +151,9 @@ impl Visitor<'_> for ConsoleJsonScalarText {
     }
 }
 
+/// The body may be a file that begins with a byte order mark.
 pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> ConsoleApiResult<T> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let parsed = serde_json::from_slice(body);
     parsed.map_err(|error| bad_request(format!("The request's JSON is invalid: {error}.")))
 }

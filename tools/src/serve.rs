@@ -68,8 +68,23 @@ pub fn run(options: ServeCommandOptions) -> ExitCode {
         }
     };
     log_lines::use_format(config.logging_format());
+    if config.http.listener.is_none() && asks_for_jmx() {
+        tracing::warn!(
+            "The environment asks for JMX or jmx_exporter, which need a JVM. Set chiplog.http.listener, \
+             and the node serves their series at /metrics."
+        );
+    }
     let monitor = NodeMonitor::new(&config);
     run_node(config, &credentials, &monitor)
+}
+
+/// Whether the variables of Kafka's start script would open a port for metrics.
+fn asks_for_jmx() -> bool {
+    let value = |name| std::env::var(name).unwrap_or_default();
+    let jvm_options = ["KAFKA_OPTS", "KAFKA_JMX_OPTS", "EXTRA_ARGS"].map(value);
+    !value("JMX_PORT").is_empty()
+        || (jvm_options.iter())
+            .any(|it| it.contains("jmx_prometheus") || it.contains("jmxremote.port"))
 }
 
 /// Runs the node of `monitor`, and returns the exit code for its end.

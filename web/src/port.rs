@@ -45,7 +45,9 @@ pub enum HttpPortOpenError {
         source: io::Error,
     },
     /// The key store or the trust store cannot be used.
-    #[error("{HTTP_LISTENER_KEY} has https: {0}")]
+    #[error(
+        "{HTTP_LISTENER_KEY} has https, with the settings ssl.* or listener.name.http.ssl.*: {0}"
+    )]
     Tls(#[from] TlsConfigError),
     /// Threads or descriptors are not available.
     #[error("could not start the thread of the HTTP port: {0}")]

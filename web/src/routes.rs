@@ -53,7 +53,8 @@ impl HttpRequestRouter {
         let path = path.strip_suffix('/').unwrap_or(path);
         let probe = match path {
             "/metrics" => None,
-            "/livez" => Some(HealthProbeKind::Live),
+            // The second is the path of jmx_exporter, which existing checks may have.
+            "/livez" | "/-/healthy" => Some(HealthProbeKind::Live),
             "/readyz" => Some(HealthProbeKind::Ready),
             "/in-sync" => Some(HealthProbeKind::InSync),
             "/safe-to-stop" => Some(HealthProbeKind::SafeToStop),
@@ -76,6 +77,18 @@ impl HttpRequestRouter {
             && let Err(reason) = console::check_host_of_browser(&request, peer, &self.monitor)
         {
             return response::text(StatusCode::MISDIRECTED_REQUEST, reason);
+        }
+        // A yes to `?broker=2` would be taken for a yes about that broker.
+        if matches!(
+            probe,
+            Some(HealthProbeKind::InSync | HealthProbeKind::SafeToStop)
+        ) && request.uri().query().is_some_and(|it| !it.is_empty())
+        {
+            let text = format_args!(
+                "{path} takes no parameters, and judges only this node. For another broker use \
+                 chiplog health with --bootstrap-server and --broker."
+            );
+            return response::text(StatusCode::BAD_REQUEST, text);
         }
         connection.begin_handling();
         match probe {

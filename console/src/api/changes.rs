@@ -41,7 +41,7 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[serde(deny_unknown_fields, rename_all = "camelCase", expecting = "an object")]
 struct ConsoleCreateTopicForm {
     topic: String,
     partitions: Option<i32>,
@@ -50,7 +50,7 @@ struct ConsoleCreateTopicForm {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object")]
 struct ConsoleAlterConfigsForm {
     topic: String,
     /// `None` returns a setting to its default.
@@ -58,7 +58,7 @@ struct ConsoleAlterConfigsForm {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object")]
 struct ConsoleProduceForm {
     topic: String,
     partition: Option<i32>,
@@ -68,7 +68,7 @@ struct ConsoleProduceForm {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object with key and value")]
 struct ConsoleEnteredHeader {
     key: String,
     value: Option<ConsoleEnteredBytes>,
@@ -76,7 +76,7 @@ struct ConsoleEnteredHeader {
 
 /// Not a tagged enum, for which serde would first parse any JSON that comes before the tag.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object with encoding and data")]
 struct ConsoleEnteredBytes {
     encoding: ConsoleEnteredBytesEncoding,
     data: String,
@@ -315,7 +315,7 @@ fn offsets_to_commit(
             .topic_offsets(topic, timestamp, ReadUncommitted)
     };
     let (starts, ends) = (at_time(EARLIEST), at_time(LATEST));
-    let wanted = match given.choice("to", &choices)? {
+    let wanted = match given.position("to", &choices)? {
         "earliest" => starts.clone(),
         "latest" => ends.clone(),
         "time" => at_time(given.required_number("time", 0..=i64::MAX)?),

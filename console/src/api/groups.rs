@@ -6,18 +6,32 @@ use serde_json::{Value, json};
 use super::{ConsoleApiCall, merged};
 use crate::cluster::groups::ConsoleGroupSummary;
 use crate::cluster::{sum_of_known, value_at};
-use crate::error::ConsoleApiResult;
+use crate::error::{ConsoleApiResult, bad_request};
 use crate::paging::ConsoleSortKey::{self, Number, Position, Text};
 use crate::response::long_as_text;
 
 const TOPICS_IN_ROW_MAX: usize = 5;
 const TOPICS_OF_GROUP_MAX: usize = 500;
 const PARTITIONS_OF_MEMBER_MAX: usize = 200;
+/// With the two of the newer protocol, whose groups a Kafka broker may coordinate.
+const GROUP_STATES: [&str; 7] = [
+    "Stable",
+    "Empty",
+    "PreparingRebalance",
+    "CompletingRebalance",
+    "Dead",
+    "Assigning",
+    "Reconciling",
+];
 
 pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     let columns = ["name", "state", "members", "topics", "lag"];
     let (given, query) = call.list_parameters(&["topic", "state"], &columns)?;
     let (topic, state) = (given.text("topic"), given.text("state"));
+    if state.is_some_and(|state| !GROUP_STATES.iter().any(|it| it.eq_ignore_ascii_case(state))) {
+        let states = GROUP_STATES.join(", ");
+        return Err(bad_request(format!("state must be one of: {states}.")));
+    }
     let groups = call.cluster.groups()?;
     let rows = groups.iter().filter_map(|group| {
         let lag = match topic {

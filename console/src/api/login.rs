@@ -18,6 +18,7 @@ use super::ConsoleRouteAccess::{Metadata, Write};
 use super::{ConsoleCaller, check_method, listener_of};
 use crate::cluster::{ConsoleClusterCall, ConsoleUserClient};
 use crate::error::{ConsoleApiErrorKind, ConsoleApiResult, bad_request};
+use crate::parameters::parse_body;
 use crate::sessions::{ConsoleLoginSession, cookie};
 use crate::{Console, ConsoleHttpRequest, ConsoleHttpResponse, response};
 
@@ -90,7 +91,7 @@ fn log_in(
 ) -> ConsoleApiResult<ConsoleLoginSession> {
     static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 10);
     // The parser's message could quote a password.
-    let form: ConsoleLoginForm = serde_json::from_slice(request.body()).map_err(|_| {
+    let form: ConsoleLoginForm = parse_body(request.body()).map_err(|_| {
         bad_request("A login is a JSON object with the texts username and password, or token.")
     })?;
     let listener = listener_of(console, caller.settings)?;

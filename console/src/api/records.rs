@@ -139,7 +139,7 @@ fn first_cursor(
     let ends = at_end.positions.clone();
     let all_at = |offset| ends.keys().map(|index| (*index, Some(offset))).collect();
     let starts = ["newest", "oldest", "offset", "time", "end"];
-    let (direction, positions) = match given.choice("from", &starts)? {
+    let (direction, positions) = match given.position("from", &starts)? {
         "newest" => (Backward, ends),
         "oldest" => (Forward, all_at(0)),
         "offset" => (

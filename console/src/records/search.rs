@@ -15,7 +15,9 @@ impl ConsoleRecordSearch {
     /// `text` is in lower case, and `parts` a list such as `key,value`. Returns `None` if the text is empty.
     pub fn new(text: String, parts: Option<&str>) -> ConsoleApiResult<Option<Self>> {
         const ALL: [&str; 3] = ["key", "value", "headers"];
-        let parts: Vec<&str> = parts.map_or(ALL.to_vec(), |parts| parts.split(',').collect());
+        let parts: Vec<&str> = parts.map_or(ALL.to_vec(), |parts| {
+            parts.split(',').map(str::trim).collect()
+        });
         if !parts.iter().all(|part| ALL.contains(part)) {
             return Err(bad_request("in must be a list of: key, value, headers."));
         }

@@ -35,6 +35,12 @@ pub enum FrameError {
     /// The first bytes are those of a TLS client hello.
     #[error("a TLS client hello arrived on a PLAINTEXT listener")]
     Tls,
+    /// The size is above the limit, and is the beginning of an HTTP method.
+    #[error(
+        "Invalid receive (size = {0}): an HTTP request arrived on a listener for Kafka's clients. \
+         Metrics, probes and the console are at chiplog.http.listener"
+    )]
+    Http(i32),
 }
 
 /// Splits the bytes of one connection into frames.
@@ -191,7 +197,10 @@ impl FrameReader {
             None => ("socket.request.max.bytes", self.size_max),
         };
         if size as usize > max {
-            return Err(FrameError::TooLarge { size, key, max });
+            return Err(match prefix {
+                b"GET " | b"HEAD" | b"POST" | b"OPTI" if !self.seen_any => FrameError::Http(size),
+                _ => FrameError::TooLarge { size, key, max },
+            });
         }
         Ok(Some(size as usize))
     }
@@ -331,5 +340,6 @@ mod tests {
             }
         );
         assert_eq!(rejected(&[0x16, 0x03, 0x01, 0x02]), FrameError::Tls);
+        assert_eq!(rejected(b"GET "), FrameError::Http(1_195_725_856));
     }
 }

@@ -86,6 +86,11 @@ fn topics_are_created_changed_written_and_deleted() {
         ),
         (
             "topic/produce",
+            json!({ "topic": "t", "value": "v" }),
+            "expected an object with encoding and data",
+        ),
+        (
+            "topic/produce",
             json!({ "topic": "t", "key": text(&"k".repeat(1_100_000)) }),
             "large",
         ),
@@ -131,6 +136,9 @@ fn offsets_are_reset_within_their_logs() {
     );
     let without_target = api.try_post("group/reset-offsets", json!({ "group": "g", "topic": "t" }));
     assert_refused(without_target, 400, "bad_request", "to must be");
+    let two_targets = json!({ "group": "g", "topic": "t", "to": "latest", "offset": 1 });
+    let two_targets = api.try_post("group/reset-offsets", two_targets);
+    assert_refused(two_targets, 400, "bad_request", "offset needs to=offset");
 
     let internal = api.try_post("topic/delete", json!({ "topic": "__consumer_offsets" }));
     assert_refused(internal, 400, "bad_request", "internal");

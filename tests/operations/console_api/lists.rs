@@ -279,6 +279,9 @@ fn bad_parameters_are_named() {
         ("records?topic=t&from=time&time=-2", "time must be"),
         ("records?topic=t&cursor=f_0.-1", "cursor"),
         ("records?topic=t&in=all", "in must be"),
+        ("records?topic=t&offset=1", "offset needs from=offset"),
+        ("records?topic=t&from=end&time=1", "time needs from=time"),
+        ("groups?state=stabel", "state must be one of: Stable,"),
         (
             "record?topic=t&partition=0&offset=9223372036854775807",
             "offset must be",
@@ -296,6 +299,8 @@ fn bad_parameters_are_named() {
         "bad_request",
         "JSON",
     );
+    let as_saved = "\u{feff}{\"topic\": \"t\", \"in\": \"key, value\"}\r\n";
+    assert_eq!(api.send("POST", "records", as_saved.as_bytes()).status, 200);
     let long_name = json!({ "topic": "t".repeat(100_000) });
     assert!([400, 404].contains(&api.try_post("records", long_name).status));
     assert_refused(

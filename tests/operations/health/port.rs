@@ -75,6 +75,9 @@ fn a_connection_serves_several_requests_and_only_get_and_head() {
     wait_for_probe(port, "/readyz", 200, "ready");
     let requests = [
         ("GET", "/livez?verbose", 200, "live\n"),
+        ("GET", "/-/healthy", 200, "live\n"),
+        ("GET", "/safe-to-stop?broker=2", 400, "and --broker.\n"),
+        ("GET", "/in-sync?id=2", 400, "and --broker.\n"),
         ("HEAD", "/readyz", 200, ""),
         ("POST", "/metrics", 405, "only GET and HEAD.\n"),
         ("GET", "/", 404, "chiplog.console.enable=false.\n"),
@@ -115,7 +118,10 @@ fn a_node_with_other_settings_has_no_port_and_a_chosen_one_is_printed() {
         let name = |it: fs::DirEntry| fs::read_to_string(it.path().join("comm"));
         threads.any(|it| name(it.unwrap()).is_ok_and(|name| name.starts_with("http")))
     };
-    assert!(!has_thread(&Node::start_with(chiplog())));
+    let agent = "-javaagent:/jmx_prometheus_javaagent.jar=7071:/rules.yml";
+    let without_port = Node::start_with(chiplog().variable("KAFKA_OPTS", agent));
+    without_port.wait_for_line(&["WARN", "jmx_exporter", LISTENER]);
+    assert!(!has_thread(&without_port));
     let node = Node::start_with(chiplog().set(LISTENER, "127.0.0.1:0"));
     let line = node.wait_for_line(&["the console is at "]);
     let url = line.split(' ').find(|it| it.starts_with("http://"));
