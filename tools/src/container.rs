@@ -59,14 +59,21 @@ pub fn run(options: &ContainerEntryPointOptions) -> ExitCode {
 
 fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
     let variables = ContainerEnvironmentVariables::new(std::env::vars_os())?;
-    let settings = ContainerNodeSettings::read(variables, Path::new("/"))?;
+    let quotes = variables.warning_about_quotes();
+    let with_quotes = |error: String| match &quotes {
+        Some(quotes) => format!("{}. {quotes}", error.trim_end_matches('.')),
+        None => error,
+    };
+    let mut settings =
+        ContainerNodeSettings::read(variables, Path::new("/")).map_err(with_quotes)?;
+    settings.warnings.extend(quotes.clone());
     if let Some(source) = &settings.jaas {
         let error = restart_with_jaas_file(source);
         return Err(format!("cannot pass the JAAS file to the node: {error}"));
     }
     log_lines::begin_with(&settings.log_levels);
     let config = ServerConfig::load_with_origins(settings.file.as_deref(), settings.overrides());
-    let config = config.map_err(|error| error.to_string())?;
+    let config = config.map_err(|error| with_quotes(settings.with_variables(error.to_string())))?;
     let credentials = BootstrapScramCredentials::parse(&settings.scram_credentials)?;
     if options.check {
         return Ok(run_tool(list_origins, &settings));

@@ -6,6 +6,7 @@ use std::io::Write;
 use chrono::{DateTime, Local};
 use clap::Args;
 use protocol::base64;
+use protocol::error::ErrorCode;
 use protocol::messages::create_delegation_token::{
     CreatableRenewers, CreateDelegationTokenRequest,
 };
@@ -93,7 +94,17 @@ pub fn run(options: &DelegationTokenCommandOptions, out: &mut dyn Write) -> Tool
         Ok(json) => writeln!(out, "{json}")?,
         Err(_) => {}
     }
-    result.map(drop)
+    match result {
+        Err(ToolError::Client(error))
+            if error.code() == Some(ErrorCode::DelegationTokenRequestNotAllowed) =>
+        {
+            Err(ToolError::Message(format!(
+                "{error} They need a login by SASL or with a certificate, not with a token: see \
+                 --command-config."
+            )))
+        }
+        result => result.map(drop),
+    }
 }
 
 /// Like the other actions, writes the lines of Kafka's tool and returns the result as JSON.
@@ -197,7 +208,7 @@ fn change_expiry(
     options: &DelegationTokenCommandOptions,
     text: &mut dyn Write,
 ) -> ToolResult<Value> {
-    let hmac = base64::decode(required(options.hmac.as_deref(), "hmac")?);
+    let hmac = base64::decode(required(options.hmac.as_deref(), "hmac")?.trim());
     let hmac = hmac.ok_or_else(|| ToolError::usage("The value of --hmac is not Base64"))?;
     let (action, period, option) = match options.renew {
         true => ("renew", &options.renew_time_period, "renew-time-period"),
@@ -288,11 +299,22 @@ fn principal(kind: &str, name: &str) -> String {
 /// Splits principals into their types and names.
 fn principals(texts: &[String]) -> ToolResult<Vec<(&str, &str)>> {
     let parts = texts.iter().map(|text| {
-        text.trim().split_once(':').ok_or_else(|| {
+        let (kind, name) = text.trim().split_once(':').ok_or_else(|| {
             ToolError::usage(format!(
                 "expected a string in format principalType:principalName but got {text}"
             ))
-        })
+        })?;
+        // Other commas belong to the name, as in that of a certificate.
+        let is_list = name
+            .split(',')
+            .skip(1)
+            .any(|it| it.trim().starts_with("User:"));
+        match is_list || (kind != "User" && kind.eq_ignore_ascii_case("User")) {
+            true => Err(ToolError::usage(format!(
+                "{text} is not of the form User:NAME. Repeat the option for each user."
+            ))),
+            false => Ok((kind, name)),
+        }
     });
     parts.collect()
 }
@@ -326,5 +348,19 @@ fn check(options: &DelegationTokenCommandOptions) -> ToolResult {
     match inapplicable.next() {
         Some(option) => Err(ToolError::conflict(action, option)),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_of_users_is_no_principal_but_the_name_of_a_certificate_is() {
+        let is_accepted = |text: &str| principals(&[text.to_owned()]).is_ok();
+        assert!(is_accepted("User:CN=a,OU=b"));
+        for text in ["bob", "user:bob", "User:bob,User:eve", "User:bob, User:eve"] {
+            assert!(!is_accepted(text), "{text}");
+        }
     }
 }

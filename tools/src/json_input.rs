@@ -12,6 +12,9 @@ const SHOWN_CHARS_MAX: usize = 200;
 
 /// Parses a file, which must be an object.
 pub fn object(text: &str) -> ToolResult<Value> {
+    if text.trim().is_empty() {
+        return Err(ToolError::message("The JSON file is empty"));
+    }
     let json: Value = serde_json::from_str(text).map_err(|error| {
         ToolError::message(format!("The input string is not a valid JSON: {error}"))
     })?;

@@ -79,8 +79,12 @@ pub fn begin() {
 pub fn begin_with(default_levels: &str) {
     let given = std::env::var(EnvFilter::DEFAULT_ENV).unwrap_or_default();
     let given = match EnvFilter::try_new(&given) {
-        Ok(_) if !given.is_empty() => given,
-        _ => default_levels.to_owned(),
+        _ if given.is_empty() => default_levels.to_owned(),
+        Ok(_) => given,
+        Err(error) => {
+            client::note!("WARN RUST_LOG is ignored: {error}");
+            default_levels.to_owned()
+        }
     };
     let filter = EnvFilter::new(levels::with_modules(&given));
     let lines = tracing_subscriber::fmt()

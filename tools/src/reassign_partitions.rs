@@ -138,6 +138,14 @@ fn act(options: &ReassignPartitionsCommandOptions, out: &mut ReassignmentToolOut
         let path = options.reassignment_json_file.as_deref();
         let text = input_file::text(required(path, "reassignment-json-file")?)?;
         let plan = ReassignmentJsonFile::parse(&text)?;
+        for name in &plan.ignored_fields {
+            note!("WARN The field {name:?} of the plan is not known, and is ignored.");
+        }
+        // --generate proposes such a plan for a cluster that is balanced or drained already.
+        if options.execute && options.wait && plan.replicas.is_empty() {
+            out.json(json_files::format(&plan.replicas))?;
+            return Ok(out.line("The plan has no partitions: there is nothing to move.")?);
+        }
         if options.execute {
             execute::execute(client, &plan, options, out)?;
         }

@@ -36,6 +36,7 @@ fn the_command_waits_for_a_node_and_rejects_wrong_options() {
     assert_health(&format!("in-sync {cluster}"), 1, "--broker");
     assert_health("in-sync --broker 0", 1, "--bootstrap-server");
     assert_health(&format!("in-sync {broker} {url}"), 1, "cannot be used with");
+    assert_health(&format!("live {url}livez"), 0, "live");
     assert_health("live --url 9404", 2, "is not an address such as");
     assert_health(
         &format!("live {url}metrics"),
@@ -55,6 +56,7 @@ fn another_program_on_the_port_is_no_yes_and_cannot_control_the_terminal() {
             "status 200: # HELP jvm",
         ),
         ("HTTP/1.0 503 No\r\n\r\n\u{1b}[2J", 1, r"\u{1b}[2J"),
+        ("HTTP/1.0 502 No\r\n\r\n", 1, "/readyz returns status 502"),
         ("SSH-2.0\r\n", 2, "it does not respond in HTTP"),
     ] {
         thread::scope(|scope| {

@@ -139,7 +139,16 @@ fn balancing_keeps_to_racks_and_leaves_the_large_partition() {
     );
     assert!(summary.contains("copies 0 B in 7 replicas"), "{summary}");
     let again = cluster.run(1, "reassign-partitions --generate --balance --output json");
-    assert_eq!(again.succeeded(), "{\"version\":1,\"partitions\":[]}\n");
+    let empty = again.succeeded();
+    assert_eq!(empty, "{\"version\":1,\"partitions\":[]}\n");
+    let (_file, path) = file(&empty);
+    let execute = format!("reassign-partitions --execute --wait --reassignment-json-file {path}");
+    assert!(
+        cluster
+            .run(1, &execute)
+            .succeeded()
+            .contains("nothing to move")
+    );
 }
 
 #[test]
@@ -206,6 +215,19 @@ fn a_wait_shows_its_progress_and_removes_the_throttle() {
         refused.output.contains("ships-0 is being reassigned"),
         "{refused:?}"
     );
+    let (_topics, topics) = file(r#"{"topics":[{"topic":"ships"}]}"#);
+    let generate = "reassign-partitions --generate --broker-list 1 --topics-to-move-json-file";
+    for line in [
+        format!("{generate} {topics}"),
+        with_plan("--execute --additional --throttle 50"),
+    ] {
+        let ended = cluster.run(1, &line);
+        assert_eq!(
+            ended.errors.contains("bytes a second"),
+            line.contains("--throttle")
+        );
+        assert!(ended.succeeded().contains(r#""replicas":[1],"#), "{line}");
+    }
     let resumed = on_terminal("--verify --wait");
     resumed.wait_for(&["Moving 1 partition ["]);
     cluster

@@ -1,7 +1,7 @@
 //! Decides the settings of a node in a container. Variables take precedence over a mounted
 //! `server.properties`, and that over the defaults of the image.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use security::properties_file::PropertiesFile;
@@ -12,6 +12,8 @@ use text::jvm_options::JvmOptions;
 use super::logins::{self, ContainerJaasSource};
 use super::variables::{CLUSTER_ID, ContainerEnvironmentVariables, JVM_OPTIONS};
 use super::{log_levels, tls};
+
+const IMAGE_DEFAULT: &str = "the image's default";
 
 /// Paths are relative to the container's root directory.
 const APACHE_CONFIG: &str = "mnt/shared/config";
@@ -94,6 +96,20 @@ impl ContainerNodeSettings {
     /// The settings that take precedence over the file.
     pub fn overrides(&self) -> Vec<SettingWithOrigin> {
         self.overrides.values().cloned().collect()
+    }
+
+    /// Appends to an error of the configuration the variables that set the keys which it names.
+    pub fn with_variables(&self, mut error: String) -> String {
+        let words = error.split(|it: char| !it.is_alphanumeric() && !"._-".contains(it));
+        let keys = BTreeSet::from_iter(words.map(|it| it.trim_end_matches('.').to_owned()));
+        for setting in keys.iter().filter_map(|key| self.overrides.get(key)) {
+            let SettingWithOrigin { key, origin, .. } = setting;
+            // `listeners` is also a word of the errors about other keys.
+            if key != "listeners" && origin != IMAGE_DEFAULT && !error.contains(origin.as_str()) {
+                error.push_str(&format!(" ({key} comes from {origin})"));
+            }
+        }
+        error
     }
 
     /// The value of a key, unless it is empty.
@@ -201,7 +217,7 @@ impl ContainerNodeSettings {
     }
 
     fn set_default(&mut self, key: &str, value: &str) {
-        self.set(key, value, "the image's default");
+        self.set(key, value, IMAGE_DEFAULT);
     }
 
     fn given(&self, key: &str) -> Option<&str> {

@@ -60,6 +60,7 @@ fn names_become_keys() {
             "listener.name.sasl_plaintext.plain.sasl.jaas.config",
         ),
         ("KAFKA_CREATE_TOPICS", "create.topics"),
+        ("CHIPLOG_LOGGING_FORMAT", "chiplog.logging.format"),
     ] {
         assert_eq!(read(&[(name, " 7 ")]).value(key), Some("7"), "{name}");
     }
@@ -79,6 +80,7 @@ fn variables_of_jvms_and_kubernetes_are_no_settings() {
         ("KAFKA_SERVICE_PORT_SSL", "9093"),
         ("KAFKA_TLS_SERVICE_HOST", "10.0.0.2"),
         ("KAFKA_TLS_PORT", "tcp://10.0.0.2:9093"),
+        ("CHIPLOG_PORT", "tcp://10.0.0.3:9092"),
         ("PATH", "/bin"),
     ]);
     assert_eq!(keys(&settings), keys(&read(&[])));
@@ -225,6 +227,25 @@ fn refusals_name_the_variable_and_no_value() {
     let not_text = [("KAFKA_BROKER_RACK".into(), OsString::from_vec(vec![0xff]))];
     let refusal = ContainerEnvironmentVariables::new(not_text).err().unwrap();
     assert_eq!(refusal, "the value of KAFKA_BROKER_RACK is not UTF-8");
+}
+
+#[test]
+fn quotes_and_wrong_values_are_traced_to_their_variables() {
+    let given = [
+        ("KAFKA_SUPER_USERS", "\"User:a\"\r"),
+        ("KAFKA_BROKER_RACK", "\""),
+        ("KAFKA_CFG_NUM_PARTITIONS", ""),
+    ];
+    let variables = ContainerEnvironmentVariables::new(given.map(|(a, b)| (a.into(), b.into())));
+    let warning = variables.unwrap().warning_about_quotes().unwrap();
+    assert!(
+        warning.contains("value of KAFKA_SUPER_USERS. "),
+        "{warning}"
+    );
+    assert_eq!(
+        read(&given).with_variables("num.partitions: log.dirs.".to_owned()),
+        "num.partitions: log.dirs. (num.partitions comes from KAFKA_CFG_NUM_PARTITIONS)"
+    );
 }
 
 #[test]

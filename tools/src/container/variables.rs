@@ -12,7 +12,7 @@ use server::config::{SettingWithOrigin, is_known_key};
 
 /// The options of Kafka's JVM. The node reads the name of its JAAS file there.
 pub const JVM_OPTIONS: &str = "KAFKA_OPTS";
-/// The only variable that is read although it lacks [`PREFIX`].
+/// It is read although it lacks [`PREFIX`], like the variables of chiplog's own settings.
 pub const CLUSTER_ID: &str = "CLUSTER_ID";
 
 const PREFIX: &str = "KAFKA_";
@@ -70,7 +70,8 @@ impl ContainerEnvironmentVariables {
         let mut variables = BTreeMap::new();
         for (name, value) in all {
             let name = name.to_string_lossy().into_owned();
-            if name.starts_with(PREFIX) || name == CLUSTER_ID {
+            let is_own_setting = name.starts_with("CHIPLOG_") && is_known_key(&key_of(&name));
+            if name.starts_with(PREFIX) || name == CLUSTER_ID || is_own_setting {
                 let value = value.into_string();
                 let value = value.map_err(|_| format!("the value of {name} is not UTF-8"))?;
                 if !is_kubernetes_service_link(&name, &value) {
@@ -79,6 +80,26 @@ impl ContainerEnvironmentVariables {
             }
         }
         Ok(Self(variables))
+    }
+
+    /// Names the variables whose values are enclosed in quotes, if there are any.
+    pub fn warning_about_quotes(&self) -> Option<String> {
+        let is_quoted = |value: &str| {
+            let encloses = |quote| {
+                value
+                    .strip_prefix(quote)
+                    .is_some_and(|it| it.ends_with(quote))
+            };
+            encloses('"') || encloses('\'')
+        };
+        let quoted = self.0.iter().filter(|(_, value)| is_quoted(value.trim()));
+        let names = Vec::from_iter(quoted.map(|(name, _)| name.as_str())).join(", ");
+        (!names.is_empty()).then(|| {
+            format!(
+                "Quotes are part of the value of {names}. An --env-file and a list in a compose file \
+                 do not remove them."
+            )
+        })
     }
 
     /// Whether a setting has the prefix of Bitnami's image.

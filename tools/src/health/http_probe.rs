@@ -62,6 +62,8 @@ impl HttpHealthProbeClient {
             address,
             prefix,
         } = &self.url;
+        // The address of the probe itself, as curl takes it.
+        let prefix = prefix.strip_suffix(path).unwrap_or(prefix);
         let url = format!("{scheme}://{address}{prefix}{path}");
         let response = match self.get(&format!("{prefix}{path}")) {
             Ok(response) => response,
@@ -79,10 +81,18 @@ impl HttpHealthProbeClient {
             Some((200, body)) if body.starts_with(yes) => {
                 return Ok(BrokerHealthAnswer::Yes(body.to_owned()));
             }
-            Some((502..=504, body)) => return Ok(BrokerHealthAnswer::No(body.to_owned())),
+            Some((503, body)) if body.starts_with(&format!("not {yes}")) => {
+                return Ok(BrokerHealthAnswer::No(body.to_owned()));
+            }
             Some((status, body)) => {
                 let line = body.lines().next().unwrap_or_default();
-                format!("status {status}: {line:.200}")
+                let what = format!("status {status}: {line:.200}");
+                // A proxy in front of a node that is down.
+                if (502..=504).contains(&status) {
+                    let text = format!("not {yes}: {url} returns {what}");
+                    return Ok(BrokerHealthAnswer::No(text));
+                }
+                what
             }
             None => "it does not respond in HTTP".to_owned(),
         };
@@ -106,7 +116,9 @@ impl HttpHealthProbeClient {
         while response.len() < RESPONSE_BYTES_MAX {
             match stream.read(&mut buffer) {
                 Ok(0) if response.is_empty() => {
-                    return Err(io::Error::other("the connection was closed"));
+                    return Err(io::Error::other(
+                        "the connection was closed. Is this the port and the scheme of chiplog.http.listener?",
+                    ));
                 }
                 Ok(0) => break,
                 Ok(_) if Instant::now() > deadline => return Err(timed_out()),

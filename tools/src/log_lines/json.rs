@@ -51,6 +51,32 @@ fn escape_for_terminals(line: String) -> String {
     escaped
 }
 
+/// The text that a value in Rust's quotes stands for. JSON has quotes of its own, and a reader searches for the text.
+fn unquoted(value: &str) -> Option<String> {
+    let mut letters = value.strip_prefix('"')?.strip_suffix('"')?.chars();
+    let mut text = String::new();
+    while let Some(letter) = letters.next() {
+        text.push(match letter {
+            '"' => return None,
+            '\\' => match letters.next()? {
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                '0' => '\0',
+                'u' => {
+                    let (digits, rest) = letters.as_str().strip_prefix('{')?.split_once('}')?;
+                    letters = rest.chars();
+                    char::from_u32(u32::from_str_radix(digits, 16).ok()?)?
+                }
+                escaped @ ('"' | '\\') => escaped,
+                _ => return None,
+            },
+            letter => letter,
+        });
+    }
+    Some(text)
+}
+
 impl JsonLogFieldCollector {
     fn add(&mut self, field: &Field, value: impl Into<Value>) {
         self.0.insert(field.name().to_owned(), value.into());
@@ -59,7 +85,9 @@ impl JsonLogFieldCollector {
 
 impl Visit for JsonLogFieldCollector {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.add(field, format!("{value:?}"));
+        let text = format!("{value:?}");
+        let plain = unquoted(&text).filter(|_| field.name() != "message");
+        self.add(field, plain.unwrap_or(text));
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
@@ -91,7 +119,27 @@ impl Visit for JsonLogFieldCollector {
 
 #[cfg(test)]
 mod tests {
+    use test_rng::Rng;
+
     use super::*;
+
+    #[test]
+    fn a_quoted_text_is_restored_and_other_values_stay() {
+        let letters = [
+            '"', '\'', '\\', 'u', '{', '}', '0', '\0', '\n', '\r', '\t', '\u{1b}', 'ä',
+        ];
+        for seed in 0..2000 {
+            let rng = &mut Rng::scrambled(seed);
+            let text = String::from_iter((0..seed % 9).map(|_| rng.one_of(&letters)));
+            assert_eq!(unquoted(&format!("{text:?}")), Some(text.clone()));
+            if let Some(plain) = unquoted(&format!("\"{text}\"")) {
+                assert!(plain.len() <= text.len(), "seed {seed}");
+            }
+        }
+        for value in ["a", "\"", r#""a"..."#, r#""a", "b""#] {
+            assert_eq!(unquoted(value), None);
+        }
+    }
 
     #[test]
     fn controls_are_escaped_and_keep_their_meaning() {

@@ -17,6 +17,8 @@ const OTHERS_IN_PROGRESS: &str = "Cannot execute because there is an existing pa
     --additional flag can also be used to change the throttle by resubmitting the current reassignment.";
 const VERIFY_PERIODICALLY: &str = "Warning: You must run --verify periodically, until the reassignment \
     completes, to ensure the throttle is removed.";
+/// A smaller throttle was probably meant as megabytes, or as no limit.
+const PLAUSIBLE_THROTTLE_MIN: i64 = 1000;
 
 /// Prints the plan that undoes the reassignment, sets the throttles, and starts it.
 pub fn execute(
@@ -32,9 +34,11 @@ pub fn execute(
     }
     let current = CurrentReplicaAssignment::describe(client, Some(&plan.topics()))?;
     if let Some(id) = plan.brokers().iter().find(|id| !current.is_running(**id)) {
+        let running = join(current.racks.keys(), ",");
+        note!("All brokers of a plan must be running. These are: {running}");
         return Err(ToolError::message(format!("Unknown broker id {id}")));
     }
-    let current = current.with_all_topics()?;
+    let current = current.with_all_topics()?.without_added_replicas(&ongoing);
     let rollback = json_files::format(&replicas_before(plan, &current)?);
     out.json(&rollback)?;
     out.line(format_args!(
@@ -45,6 +49,13 @@ pub fn execute(
     let between_log_dirs = options
         .replica_alter_log_dirs_throttle
         .filter(|rate| *rate >= 0);
+    let rates = between_brokers.into_iter().chain(between_log_dirs);
+    if let Some(rate) = rates.min().filter(|rate| *rate < PLAUSIBLE_THROTTLE_MIN) {
+        note!(
+            "WARN A throttle is in bytes a second, so at {rate} the copying hardly advances. To change \
+             it, execute the plan again with --additional."
+        );
+    }
     if options.wait {
         note!(
             "If this command is interrupted, the reassignment continues and its throttle stays. \

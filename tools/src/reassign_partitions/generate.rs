@@ -48,6 +48,13 @@ pub fn generate(
         .as_ref()
         .map(|it| it.iter().map(String::as_str).collect());
     let current = CurrentReplicaAssignment::describe(client, topics.as_ref())?.with_all_topics()?;
+    let ongoing = requests::ongoing(client)?;
+    let current = current.without_added_replicas(&ongoing);
+    if is_minimal && let Some(at) = ongoing.keys().find(|at| current.replicas.contains_key(at)) {
+        return Err(ToolError::message(format!(
+            "Partition {at} is being reassigned. Wait for the end of that reassignment, or cancel it."
+        )));
+    }
     let (mut before, proposed) = (
         current.replicas.clone(),
         match is_minimal {
@@ -98,13 +105,6 @@ fn with_fewest_bytes(
     options: &ReassignPartitionsCommandOptions,
 ) -> ToolResult<ReplicasByPartition> {
     let remaining = running_brokers(current, &remaining_ids(current, listed, options)?, options)?;
-    // Such a partition lists both its old and its new replicas.
-    let ongoing = requests::ongoing(client)?;
-    if let Some(at) = ongoing.keys().find(|at| current.replicas.contains_key(at)) {
-        return Err(ToolError::message(format!(
-            "Partition {at} is being reassigned. Wait for the end of that reassignment, or cancel it."
-        )));
-    }
     let partitions = with_sizes(client, current)?;
     let scope = match options.balance {
         true => ReassignmentPlanScope::Balance,
@@ -258,7 +258,10 @@ fn print_summary(
 fn broker_ids(list: &str) -> ToolResult<BTreeSet<i32>> {
     // Java drops empty entries at the end.
     let ids = list.trim_end_matches(',').split(',').map(|word| {
-        let wrong = |_| ToolError::message(format!("For input string: \"{word}\""));
+        let wrong = |_| {
+            note!("A list of brokers has their ids, such as 0,1,2.");
+            ToolError::message(format!("For input string: \"{word}\""))
+        };
         word.trim().parse().map_err(wrong)
     });
     let ids = ids.collect::<ToolResult<Vec<i32>>>()?;

@@ -13,6 +13,7 @@ use client::join::join;
 
 /// In `log_dirs`: the broker chooses the directory.
 const ANY_LOG_DIR: &str = "any";
+const PARTITION_FIELDS: [&str; 4] = ["topic", "partition", "replicas", "log_dirs"];
 
 /// The content of `--reassignment-json-file`.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,18 +21,31 @@ pub struct ReassignmentJsonFile {
     pub replicas: ReplicasByPartition,
     /// The replicas that name a log directory.
     pub log_dirs: LogDirsByReplica,
+    /// Fields of its entries that have no meaning, such as a misspelt `log_dirs`.
+    pub ignored_fields: BTreeSet<String>,
     /// The partitions with several entries, of which the last one counts.
     repeated: BTreeSet<ClientTopicPartition>,
 }
 
 impl ReassignmentJsonFile {
     pub fn parse(text: &str) -> ToolResult<ReassignmentJsonFile> {
+        if text.trim_start().starts_with(char::is_alphabetic) && text.contains(r#""partitions""#) {
+            return Err(ToolError::message(
+                "The file has text before its JSON. It must have one plan and nothing else, as \
+                 --output json prints it.",
+            ));
+        }
         let mut file = ReassignmentJsonFile {
+            ignored_fields: BTreeSet::new(),
             replicas: BTreeMap::new(),
             log_dirs: BTreeMap::new(),
             repeated: BTreeSet::new(),
         };
-        for (at, replicas, log_dirs) in entries(text, "partitions", partition_entry)? {
+        for entry in entries(text, "partitions")? {
+            let (at, replicas, log_dirs) = partition_entry(&entry)?;
+            let fields = entry.as_object().into_iter().flat_map(|it| it.keys());
+            let ignored = fields.filter(|it| !PARTITION_FIELDS.contains(&it.as_str()));
+            file.ignored_fields.extend(ignored.cloned());
             let named = replicas.iter().zip(log_dirs);
             for (&broker, path) in named.filter(|(_, path)| path != ANY_LOG_DIR) {
                 let at = at.clone();
@@ -77,7 +91,9 @@ impl ReassignmentJsonFile {
 
 /// Parses the content of `--topics-to-move-json-file`.
 pub fn parse_topics(text: &str) -> ToolResult<Vec<String>> {
-    let topics = entries(text, "topics", |entry| string(field(entry, "topic")?))?;
+    let entries = entries(text, "topics")?;
+    let topics = entries.iter().map(|entry| string(field(entry, "topic")?));
+    let topics = topics.collect::<ToolResult<Vec<String>>>()?;
     let twice = join(duplicates(&topics), ", ");
     match twice.is_empty() {
         true => Ok(topics),
@@ -101,10 +117,11 @@ pub fn format(replicas: &ReplicasByPartition) -> String {
     format!(r#"{{"version":1,"partitions":[{}]}}"#, join(entries, ","))
 }
 
-fn entries<T>(text: &str, name: &str, entry: fn(&Value) -> ToolResult<T>) -> ToolResult<Vec<T>> {
+/// The list `name`. Kafka's tool takes a missing one as empty, and so reports success for a wrong file.
+fn entries(text: &str, name: &str) -> ToolResult<Vec<Value>> {
     let json = json_input::object(text)?;
     match json.get("version").map_or(Ok(1), integer)? {
-        1 => json.get(name).map_or(Ok(Vec::new()), |it| list(it, entry)),
+        1 => list(field(&json, name)?, |it| Ok(it.clone())),
         version => Err(ToolError::message(format!(
             "Not supported version field value {version}"
         ))),
@@ -154,10 +171,20 @@ mod tests {
                 "not a valid JSON: trailing comma at line 2",
             ),
             (PLAN, "[]", "Expected JSON object, received []"),
+            (PLAN, "\r\n", "The JSON file is empty"),
+            ("partitions", "topics", "No such field exists: `partitions`"),
+            (r#"{"version"#, "Current\n{\"version", "--output json"),
         ] {
             let error = ReassignmentJsonFile::parse(&PLAN.replace(from, to)).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn a_misspelt_field_is_noted_and_a_plan_is_no_list_of_topics() {
+        let file = ReassignmentJsonFile::parse(&PLAN.replace("log_dirs", "logdirs")).unwrap();
+        assert_eq!(Vec::from_iter(file.ignored_fields), ["logdirs"]);
+        assert!(parse_topics(PLAN).is_err());
     }
 
     #[test]

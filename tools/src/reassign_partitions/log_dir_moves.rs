@@ -187,7 +187,8 @@ fn request_moves(
                 Ok(()) => drop(accepted.insert(replica)),
                 Err(error) if error.code() == Some(ErrorCode::ReplicaNotAvailable) => {}
                 Err(error) => {
-                    let text = format!("Failed to alter dir for {replica}: {error}");
+                    let path = targets.get(&replica).map_or("", String::as_str);
+                    let text = format!("Failed to alter dir for {replica} to {path}: {error}");
                     return Err(ToolError::Message(text));
                 }
             }

@@ -77,6 +77,18 @@ impl CurrentReplicaAssignment {
         }
     }
 
+    /// A partition that is being reassigned lists its old and its new replicas. This keeps the old ones, since a
+    /// plan with both would raise the replication factor.
+    pub fn without_added_replicas(mut self, ongoing: &OngoingReassignments) -> Self {
+        for (at, it) in ongoing {
+            if let Some(replicas) = self.replicas.get_mut(at) {
+                replicas.clone_from(&it.replicas);
+                replicas.retain(|id| !it.adding_replicas.contains(id));
+            }
+        }
+        self
+    }
+
     pub fn is_running(&self, broker: i32) -> bool {
         self.racks.contains_key(&broker)
     }
