@@ -24,7 +24,7 @@ fn main() -> io::Result<()> {
         let etag = format!("W/\"{:016x}\"", hasher.finish());
         writeln!(
             table,
-            "EmbeddedConsoleFile {{ path: {path:?}, content_type: {content_type:?}, etag: {etag:?}, \
+            "EmbeddedWebConsoleAsset {{ path: {path:?}, content_type: {content_type:?}, etag: {etag:?}, \
              bytes: include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/assets/\", {path:?})) }},"
         )
         .expect("a string takes any text");

@@ -15,21 +15,21 @@ use std::time::Instant;
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use server::config::http::{ConsoleRecordAccessSetting, WebConsoleSettings};
-use server::monitor::ConsoleKafkaListener;
+use server::config::http::{WebConsoleRecordReadPolicy, WebConsoleSettings};
+use server::monitor::WebConsoleKafkaListener;
 
-use crate::cluster::ConsoleClusterCall;
-use crate::error::{ConsoleApiError, ConsoleApiErrorKind, ConsoleApiResult};
-use crate::paging::{ConsoleListQuery, LIST_PARAMETERS};
-use crate::parameters::{ConsoleApiParameters, parse_body};
-use crate::request_origin::ConsoleRequestOrigin;
-use crate::sessions::{ConsoleLoginSession, tokens_of};
-use crate::{Console, ConsoleHttpRequest, ConsoleHttpResponse, response};
-use ConsoleRouteAccess::{Metadata, Records, Write};
+use crate::cluster::WebConsoleClusterAccessContext;
+use crate::error::{WebConsoleApiError, WebConsoleApiErrorKind, WebConsoleApiResult};
+use crate::paging::{LIST_PARAMETERS, WebConsoleListPageQuery};
+use crate::parameters::{WebConsoleApiParameters, parse_body};
+use crate::request_origin::WebConsoleBrowserAddress;
+use crate::sessions::{WebConsoleLoginSession, tokens_of};
+use crate::{WebConsole, WebConsoleHttpRequest, WebConsoleHttpResponse, response};
+use WebConsoleRouteAccessLevel::{Metadata, Records, Write};
 
 /// What the settings must allow for a route. The brokers check the ACLs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum ConsoleRouteAccess {
+enum WebConsoleRouteAccessLevel {
     /// By GET.
     Metadata,
     /// By GET, or by POST with the parameters in the body, since a cursor can be long.
@@ -38,10 +38,10 @@ enum ConsoleRouteAccess {
     Write,
 }
 
-type ConsoleRouteHandler = fn(&ConsoleApiCall<'_>) -> ConsoleApiResult<Value>;
+type WebConsoleRouteHandler = fn(&WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value>;
 
 /// The routes below `/api/`, except those of `login`.
-const ROUTES: &[(&str, ConsoleRouteAccess, ConsoleRouteHandler)] = &[
+const ROUTES: &[(&str, WebConsoleRouteAccessLevel, WebConsoleRouteHandler)] = &[
     ("cluster", Metadata, brokers::cluster),
     ("brokers", Metadata, brokers::list),
     ("broker", Metadata, brokers::describe),
@@ -70,32 +70,32 @@ const ROUTES: &[(&str, ConsoleRouteAccess, ConsoleRouteHandler)] = &[
 ];
 
 /// Who calls, and what the settings allow them.
-struct ConsoleCaller<'a> {
-    origin: ConsoleRequestOrigin,
+struct WebConsoleCaller<'a> {
+    origin: WebConsoleBrowserAddress,
     settings: &'a WebConsoleSettings,
-    session: Option<ConsoleLoginSession>,
+    session: Option<WebConsoleLoginSession>,
 }
 
 /// A call that may be served.
-struct ConsoleApiCall<'a> {
-    console: &'a Console,
-    request: &'a ConsoleHttpRequest,
-    caller: &'a ConsoleCaller<'a>,
-    cluster: ConsoleClusterCall<'a>,
+struct WebConsoleApiCall<'a> {
+    console: &'a WebConsole,
+    request: &'a WebConsoleHttpRequest,
+    caller: &'a WebConsoleCaller<'a>,
+    cluster: WebConsoleClusterAccessContext<'a>,
 }
 
 /// Serves `/api/` and `route`.
 pub fn respond(
-    console: &Console,
+    console: &WebConsole,
     route: &str,
-    request: &ConsoleHttpRequest,
-    origin: ConsoleRequestOrigin,
+    request: &WebConsoleHttpRequest,
+    origin: WebConsoleBrowserAddress,
     settings: &WebConsoleSettings,
-) -> ConsoleApiResult<ConsoleHttpResponse> {
+) -> WebConsoleApiResult<WebConsoleHttpResponse> {
     let (now, idle_max) = (Instant::now(), settings.session_timeout);
     let session =
         tokens_of(request, &origin).find_map(|it| console.sessions.find(it, now, idle_max));
-    let caller = ConsoleCaller {
+    let caller = WebConsoleCaller {
         origin,
         settings,
         session,
@@ -104,7 +104,7 @@ pub fn respond(
         return response;
     }
     let found = ROUTES.iter().find(|row| row.0 == route);
-    let unknown = || ConsoleApiErrorKind::NotFound.because("The API has no such route.");
+    let unknown = || WebConsoleApiErrorKind::NotFound.because("The API has no such route.");
     let (_, access, handler) = found.ok_or_else(unknown)?;
     check_method(request, *access)?;
     let listener = listener_of(console, settings)?;
@@ -112,35 +112,38 @@ pub fn respond(
         && (console.sessions).end_unless_of_listener(session, &listener.name)
     {
         let text = "The node's listeners have changed. Log in again.";
-        return Err(ConsoleApiErrorKind::LoginRequired.because(text));
+        return Err(WebConsoleApiErrorKind::LoginRequired.because(text));
     }
     let client = match (&caller.session, listener.mechanisms.is_empty()) {
         (_, true) => &console.anonymous,
         (Some(session), false) => &session.client,
-        (None, false) => return Err(ConsoleApiErrorKind::LoginRequired.because("Log in first.")),
+        (None, false) => return Err(WebConsoleApiErrorKind::LoginRequired.because("Log in first.")),
     };
     match access {
         Metadata => {}
         Records => caller.check_records()?,
         Write => caller.check_writes()?,
     }
-    let call = ConsoleApiCall {
+    let call = WebConsoleApiCall {
         console,
         request,
         caller: &caller,
-        cluster: ConsoleClusterCall::new(&listener, &console.tls, client),
+        cluster: WebConsoleClusterAccessContext::new(&listener, &console.tls, client),
     };
     let result = handler(&call);
     if client.is_login_rejected() {
         let text = "The broker no longer accepts your login. Log in again.";
-        return Err(ConsoleApiErrorKind::LoginRequired.because(text));
+        return Err(WebConsoleApiErrorKind::LoginRequired.because(text));
     }
     let mut body = result?;
     body["warnings"] = call.cluster.take_warnings().into();
     Ok(response::of_json(&body))
 }
 
-fn check_method(request: &ConsoleHttpRequest, access: ConsoleRouteAccess) -> ConsoleApiResult<()> {
+fn check_method(
+    request: &WebConsoleHttpRequest,
+    access: WebConsoleRouteAccessLevel,
+) -> WebConsoleApiResult<()> {
     let allowed = match access {
         Metadata => "GET, HEAD",
         Records => "GET, HEAD, POST",
@@ -151,25 +154,25 @@ fn check_method(request: &ConsoleHttpRequest, access: ConsoleRouteAccess) -> Con
         .any(|it| it == request.method().as_str())
     {
         true => Ok(()),
-        false => Err(ConsoleApiErrorKind::WrongMethod(allowed)
+        false => Err(WebConsoleApiErrorKind::WrongMethod(allowed)
             .because(format!("The methods of this route are: {allowed}."))),
     }
 }
 
 fn listener_of(
-    console: &Console,
+    console: &WebConsole,
     settings: &WebConsoleSettings,
-) -> ConsoleApiResult<ConsoleKafkaListener> {
+) -> WebConsoleApiResult<WebConsoleKafkaListener> {
     let monitor = &console.monitor;
     if let Err(reason) = monitor.readiness() {
         let text = format!("The node is not ready: {reason}");
-        return Err(ConsoleApiErrorKind::Starting.because(text));
+        return Err(WebConsoleApiErrorKind::Starting.because(text));
     }
     let listener = monitor.console_listener(settings.listener_name.as_deref());
-    listener.map_err(|error| ConsoleApiErrorKind::Unavailable.because(error.to_string()))
+    listener.map_err(|error| WebConsoleApiErrorKind::Unavailable.because(error.to_string()))
 }
 
-fn history(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+fn history(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["topic", "since"])?;
     let since_ms = given.number("since", 0..=i64::MAX)?.unwrap_or(0);
     let history = &call.console.history;
@@ -179,10 +182,10 @@ fn history(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     })
 }
 
-impl ConsoleCaller<'_> {
-    fn check_records(&self) -> ConsoleApiResult<()> {
+impl WebConsoleCaller<'_> {
+    fn check_records(&self) -> WebConsoleApiResult<()> {
         let text = match self.settings.records {
-            ConsoleRecordAccessSetting::None => {
+            WebConsoleRecordReadPolicy::None => {
                 "Records are not shown, since chiplog.console.records is none."
             }
             _ if self.is_trusted() => return Ok(()),
@@ -191,10 +194,10 @@ impl ConsoleCaller<'_> {
                  localhost. Use an SSH tunnel, or set chiplog.console.records=all."
             }
         };
-        Err(ConsoleApiErrorKind::RecordsDisabled.because(text))
+        Err(WebConsoleApiErrorKind::RecordsDisabled.because(text))
     }
 
-    fn check_writes(&self) -> ConsoleApiResult<()> {
+    fn check_writes(&self) -> WebConsoleApiResult<()> {
         let text = match self.settings.allows_writes {
             false => "The console only reads. chiplog.console.write.enable=true allows changes.",
             true if self.is_trusted() => return Ok(()),
@@ -203,14 +206,14 @@ impl ConsoleCaller<'_> {
                  changes. Use an SSH tunnel, or set chiplog.console.records=all."
             }
         };
-        Err(ConsoleApiErrorKind::WritesDisabled.because(text))
+        Err(WebConsoleApiErrorKind::WritesDisabled.because(text))
     }
 
     /// The port may be open to a network only for Prometheus, so reaching it is not enough.
     fn is_trusted(&self) -> bool {
         self.session.is_some()
             || self.origin.is_loopback
-            || self.settings.records == ConsoleRecordAccessSetting::All
+            || self.settings.records == WebConsoleRecordReadPolicy::All
     }
 
     fn user(&self) -> &str {
@@ -218,13 +221,13 @@ impl ConsoleCaller<'_> {
     }
 }
 
-impl ConsoleApiCall<'_> {
+impl WebConsoleApiCall<'_> {
     /// The parameters, whose names must be among `known`.
-    fn parameters(&self, known: &[&str]) -> ConsoleApiResult<ConsoleApiParameters> {
+    fn parameters(&self, known: &[&str]) -> WebConsoleApiResult<WebConsoleApiParameters> {
         let query = self.request.uri().query().unwrap_or_default();
         match self.request.method() == Method::POST {
-            true => ConsoleApiParameters::of_body(self.request.body(), known),
-            false => ConsoleApiParameters::of_query(query, known),
+            true => WebConsoleApiParameters::of_body(self.request.body(), known),
+            false => WebConsoleApiParameters::of_query(query, known),
         }
     }
 
@@ -233,13 +236,13 @@ impl ConsoleApiCall<'_> {
         &self,
         more: &[&str],
         columns: &[&'static str],
-    ) -> ConsoleApiResult<(ConsoleApiParameters, ConsoleListQuery)> {
+    ) -> WebConsoleApiResult<(WebConsoleApiParameters, WebConsoleListPageQuery)> {
         let given = self.parameters(&[more, &LIST_PARAMETERS].concat())?;
-        let query = ConsoleListQuery::parse(&given, columns)?;
+        let query = WebConsoleListPageQuery::parse(&given, columns)?;
         Ok((given, query))
     }
 
-    fn body<T: DeserializeOwned>(&self) -> ConsoleApiResult<T> {
+    fn body<T: DeserializeOwned>(&self) -> WebConsoleApiResult<T> {
         parse_body(self.request.body())
     }
 }
@@ -253,9 +256,9 @@ fn merged(mut base: Value, more: Value) -> Value {
 }
 
 /// Replaces a broker's refusal, which does not name the ACL that is missing.
-fn needing(right: &'static str) -> impl Fn(client::ToolClientError) -> ConsoleApiError {
-    move |error| match ConsoleApiError::from(error) {
-        error if error.kind == ConsoleApiErrorKind::Forbidden => {
+fn needing(right: &'static str) -> impl Fn(client::ToolClientError) -> WebConsoleApiError {
+    move |error| match WebConsoleApiError::from(error) {
+        error if error.kind == WebConsoleApiErrorKind::Forbidden => {
             (error.kind).because(format!("This needs an ACL that allows you {right}."))
         }
         error => error,

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use http::{Method, StatusCode, header};
 
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
 use crate::response::set_header;
-use crate::{ConsoleHttpRequest, ConsoleHttpResponse};
+use crate::{WebConsoleHttpRequest, WebConsoleHttpResponse};
 
-struct EmbeddedConsoleFile {
+struct EmbeddedWebConsoleAsset {
     /// Below `assets/`.
     path: &'static str,
     content_type: &'static str,
@@ -16,9 +16,9 @@ struct EmbeddedConsoleFile {
     bytes: &'static [u8],
 }
 
-static FILES: &[EmbeddedConsoleFile] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
+static FILES: &[EmbeddedWebConsoleAsset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
-pub fn respond(request: &ConsoleHttpRequest) -> ConsoleApiResult<ConsoleHttpResponse> {
+pub fn respond(request: &WebConsoleHttpRequest) -> WebConsoleApiResult<WebConsoleHttpResponse> {
     let path = match request.uri().path() {
         "/" => Some("index.html"),
         path => path.strip_prefix("/assets/"),
@@ -26,14 +26,14 @@ pub fn respond(request: &ConsoleHttpRequest) -> ConsoleApiResult<ConsoleHttpResp
     let Some(file) = FILES.iter().find(|file| Some(file.path) == path) else {
         let text = "There is no such page. This port serves /, /metrics, /livez, /readyz, /in-sync and \
                     /safe-to-stop.";
-        return Err(ConsoleApiErrorKind::NotFound.because(text));
+        return Err(WebConsoleApiErrorKind::NotFound.because(text));
     };
     if ![Method::GET, Method::HEAD].contains(request.method()) {
-        return Err(ConsoleApiErrorKind::WrongMethod("GET, HEAD").because("Use GET."));
+        return Err(WebConsoleApiErrorKind::WrongMethod("GET, HEAD").because("Use GET."));
     }
     let known = request.headers().get(header::IF_NONE_MATCH);
     let known = known.and_then(|tags| tags.to_str().ok());
-    let mut response = ConsoleHttpResponse::new(Cow::Borrowed(file.bytes));
+    let mut response = WebConsoleHttpResponse::new(Cow::Borrowed(file.bytes));
     if known.is_some_and(|tags| tags.split(',').any(|tag| tag.trim() == file.etag)) {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         *response.body_mut() = Cow::Borrowed(&[]);

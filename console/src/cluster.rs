@@ -19,9 +19,9 @@ use std::time::{Duration, Instant};
 
 use client::{ClientResult, ToolClientError, ToolClientRequest};
 use security::tls::TlsClientContext;
-use server::monitor::ConsoleKafkaListener;
+use server::monitor::WebConsoleKafkaListener;
 
-pub use connections::{ConsoleTlsClientCache, ConsoleUserClient};
+pub use connections::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};
 
 /// The time for all requests of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,24 +33,24 @@ pub const BROKER_TIMEOUT_MS: i32 = 4000;
 pub const WARNINGS_MAX: usize = 10;
 
 /// Values by topic and partition.
-pub type ConsolePartitionMap<T> = BTreeMap<String, BTreeMap<i32, T>>;
+pub type WebConsolePartitionMap<T> = BTreeMap<String, BTreeMap<i32, T>>;
 
 /// The access to the cluster for one call of the API.
-pub struct ConsoleClusterCall<'a> {
-    pub listener: &'a ConsoleKafkaListener,
+pub struct WebConsoleClusterAccessContext<'a> {
+    pub listener: &'a WebConsoleKafkaListener,
     tls: Option<TlsClientContext>,
-    client: &'a ConsoleUserClient,
+    client: &'a WebConsoleSessionKafkaClient,
     deadline: Instant,
     warnings: Mutex<Vec<String>>,
 }
 
-impl<'a> ConsoleClusterCall<'a> {
+impl<'a> WebConsoleClusterAccessContext<'a> {
     pub fn new(
-        listener: &'a ConsoleKafkaListener,
-        tls: &ConsoleTlsClientCache,
-        client: &'a ConsoleUserClient,
+        listener: &'a WebConsoleKafkaListener,
+        tls: &WebConsoleTlsContextCache,
+        client: &'a WebConsoleSessionKafkaClient,
     ) -> Self {
-        ConsoleClusterCall {
+        WebConsoleClusterAccessContext {
             listener,
             tls: listener.tls.as_ref().map(|server| tls.client_of(server)),
             client,
@@ -116,7 +116,11 @@ impl<'a> ConsoleClusterCall<'a> {
 }
 
 /// The value of one partition.
-pub fn value_at<'m, T>(map: &'m ConsolePartitionMap<T>, topic: &str, index: i32) -> Option<&'m T> {
+pub fn value_at<'m, T>(
+    map: &'m WebConsolePartitionMap<T>,
+    topic: &str,
+    index: i32,
+) -> Option<&'m T> {
     map.get(topic)?.get(&index)
 }
 

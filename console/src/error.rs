@@ -4,17 +4,17 @@ use client::ToolClientError;
 use http::StatusCode;
 use protocol::error::ErrorCode;
 
-pub type ConsoleApiResult<T> = Result<T, ConsoleApiError>;
+pub type WebConsoleApiResult<T> = Result<T, WebConsoleApiError>;
 
 /// The message is for the user, and has no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConsoleApiError {
-    pub kind: ConsoleApiErrorKind,
+pub struct WebConsoleApiError {
+    pub kind: WebConsoleApiErrorKind,
     pub message: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ConsoleApiErrorKind {
+pub enum WebConsoleApiErrorKind {
     BadRequest,
     LoginRequired,
     LoginFailed,
@@ -34,9 +34,9 @@ pub enum ConsoleApiErrorKind {
     Unavailable,
 }
 
-impl ConsoleApiErrorKind {
-    pub fn because(self, message: impl Into<String>) -> ConsoleApiError {
-        ConsoleApiError {
+impl WebConsoleApiErrorKind {
+    pub fn because(self, message: impl Into<String>) -> WebConsoleApiError {
+        WebConsoleApiError {
             kind: self,
             message: message.into(),
         }
@@ -78,14 +78,14 @@ impl ConsoleApiErrorKind {
     }
 }
 
-pub fn bad_request(message: impl Into<String>) -> ConsoleApiError {
-    ConsoleApiErrorKind::BadRequest.because(message)
+pub fn bad_request(message: impl Into<String>) -> WebConsoleApiError {
+    WebConsoleApiErrorKind::BadRequest.because(message)
 }
 
-impl From<ToolClientError> for ConsoleApiError {
-    fn from(error: ToolClientError) -> ConsoleApiError {
-        use ConsoleApiErrorKind as Kind;
+impl From<ToolClientError> for WebConsoleApiError {
+    fn from(error: ToolClientError) -> WebConsoleApiError {
         use ErrorCode as E;
+        use WebConsoleApiErrorKind as Kind;
         let kind = match error.code() {
             Some(
                 E::TopicAuthorizationFailed

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Instant, SystemTime};
 
 use serde_json::{Map, Value, json};
-use server::monitor::{NodeMonitor, NodeTrafficTotals, TopicTrafficTotals};
+use server::monitor::{NodeHealthAndMetricsSource, NodeTrafficTotals, TopicTrafficTotals};
 
 use crate::TICK_INTERVAL;
 
@@ -37,10 +37,10 @@ type TopicPlotPoint = [f32; 3];
 type NodePlotPoint = [f32; 11];
 
 #[derive(Default)]
-pub struct ConsoleTrafficHistory(Mutex<ConsolePlotPoints>);
+pub struct WebConsoleTrafficHistory(Mutex<WebConsoleTrafficPlotPoints>);
 
 #[derive(Default)]
-struct ConsolePlotPoints {
+struct WebConsoleTrafficPlotPoints {
     previous: Option<(Instant, NodeTrafficTotals)>,
     /// With milliseconds since the epoch, which increase.
     node: VecDeque<(i64, NodePlotPoint)>,
@@ -50,9 +50,9 @@ struct ConsolePlotPoints {
     newest: BTreeMap<String, TopicPlotPoint>,
 }
 
-impl ConsoleTrafficHistory {
+impl WebConsoleTrafficHistory {
     /// Adds a point. If a shard does not respond, the next point covers this interval too.
-    pub fn sample(&self, monitor: &NodeMonitor) {
+    pub fn sample(&self, monitor: &NodeHealthAndMetricsSource) {
         if let Some(totals) = monitor.traffic_totals() {
             self.lock().add(Instant::now(), now_ms(), totals);
         }
@@ -87,12 +87,12 @@ impl ConsoleTrafficHistory {
         to_json(TOPIC_SERIES, &later)
     }
 
-    fn lock(&self) -> MutexGuard<'_, ConsolePlotPoints> {
+    fn lock(&self) -> MutexGuard<'_, WebConsoleTrafficPlotPoints> {
         self.0.lock().expect("lock poisoned")
     }
 }
 
-impl ConsolePlotPoints {
+impl WebConsoleTrafficPlotPoints {
     fn add(&mut self, now: Instant, time_ms: i64, totals: NodeTrafficTotals) {
         if let Some((then, before)) = self.previous.take()
             && now > then
@@ -201,8 +201,8 @@ mod tests {
     use super::*;
 
     /// Adds a sample every 5 s, each with these total bytes of the topics `t0`, `t1` and so on.
-    fn history_of(samples: impl IntoIterator<Item = Vec<u64>>) -> ConsoleTrafficHistory {
-        let (history, start) = (ConsoleTrafficHistory::default(), Instant::now());
+    fn history_of(samples: impl IntoIterator<Item = Vec<u64>>) -> WebConsoleTrafficHistory {
+        let (history, start) = (WebConsoleTrafficHistory::default(), Instant::now());
         for (step, topics) in (0..).zip(samples) {
             let mut totals = NodeTrafficTotals::default();
             for (number, bytes_in) in topics.into_iter().enumerate() {

@@ -28,28 +28,28 @@ use std::time::{Duration, Instant};
 use server::config::ServerConfig;
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::logging::text::QuotedTextForLogging;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 
-use cluster::{ConsoleTlsClientCache, ConsoleUserClient};
-use error::{ConsoleApiError, ConsoleApiErrorKind, ConsoleApiResult};
-use history::ConsoleTrafficHistory;
-use login_attempts::ConsoleLoginRateLimiter;
-use request_origin::ConsoleRequestOrigin;
-use sessions::ConsoleLoginSessionTable;
+use cluster::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};
+use error::{WebConsoleApiError, WebConsoleApiErrorKind, WebConsoleApiResult};
+use history::WebConsoleTrafficHistory;
+use login_attempts::WebConsoleLoginRateLimiter;
+use request_origin::WebConsoleBrowserAddress;
+use sessions::WebConsoleLoginSessionTable;
 
 /// The largest body of a request: a record of 1 MiB in Base64, with its JSON.
 pub const REQUEST_BODY_BYTES_MAX: usize = 2 << 20;
-/// How often [`Console::tick`] is to be called.
+/// How often [`WebConsole::tick`] is to be called.
 pub const TICK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A request with its complete body.
-pub type ConsoleHttpRequest = http::Request<Vec<u8>>;
+pub type WebConsoleHttpRequest = http::Request<Vec<u8>>;
 /// A response, whose body may be an embedded file.
-pub type ConsoleHttpResponse = http::Response<Cow<'static, [u8]>>;
+pub type WebConsoleHttpResponse = http::Response<Cow<'static, [u8]>>;
 
 /// The connection on which a request has arrived.
 #[derive(Clone, Copy, Debug)]
-pub struct ConsolePeer {
+pub struct WebConsoleConnectionAddresses {
     /// The browser's end, or that of a proxy.
     pub address: SocketAddr,
     /// The node's end.
@@ -59,31 +59,35 @@ pub struct ConsolePeer {
 }
 
 /// The console of one node. Any number of threads may call it.
-pub struct Console {
-    monitor: Arc<NodeMonitor>,
+pub struct WebConsole {
+    monitor: Arc<NodeHealthAndMetricsSource>,
     /// Serves all browsers if the console's listener has no logins.
-    anonymous: Arc<ConsoleUserClient>,
-    sessions: ConsoleLoginSessionTable,
-    login_attempts: ConsoleLoginRateLimiter,
-    tls: ConsoleTlsClientCache,
-    history: ConsoleTrafficHistory,
+    anonymous: Arc<WebConsoleSessionKafkaClient>,
+    sessions: WebConsoleLoginSessionTable,
+    login_attempts: WebConsoleLoginRateLimiter,
+    tls: WebConsoleTlsContextCache,
+    history: WebConsoleTrafficHistory,
 }
 
-impl Console {
+impl WebConsole {
     /// Starts no thread and opens no connection.
-    pub fn new(monitor: Arc<NodeMonitor>) -> Console {
-        Console {
+    pub fn new(monitor: Arc<NodeHealthAndMetricsSource>) -> WebConsole {
+        WebConsole {
             monitor,
-            anonymous: Arc::new(ConsoleUserClient::new(None)),
-            sessions: ConsoleLoginSessionTable::default(),
-            login_attempts: ConsoleLoginRateLimiter::default(),
-            tls: ConsoleTlsClientCache::default(),
-            history: ConsoleTrafficHistory::default(),
+            anonymous: Arc::new(WebConsoleSessionKafkaClient::new(None)),
+            sessions: WebConsoleLoginSessionTable::default(),
+            login_attempts: WebConsoleLoginRateLimiter::default(),
+            tls: WebConsoleTlsContextCache::default(),
+            history: WebConsoleTrafficHistory::default(),
         }
     }
 
     /// Responds to a request. Blocks while brokers respond, for about 10 s at most.
-    pub fn handle(&self, request: ConsoleHttpRequest, peer: &ConsolePeer) -> ConsoleHttpResponse {
+    pub fn handle(
+        &self,
+        request: WebConsoleHttpRequest,
+        peer: &WebConsoleConnectionAddresses,
+    ) -> WebConsoleHttpResponse {
         let response = self.respond(&request, peer, &self.monitor.config());
         response::with_security_headers(response.unwrap_or_else(|error| {
             log_refusal(request.uri().path(), peer, &error);
@@ -107,16 +111,16 @@ impl Console {
 
     fn respond(
         &self,
-        request: &ConsoleHttpRequest,
-        peer: &ConsolePeer,
+        request: &WebConsoleHttpRequest,
+        peer: &WebConsoleConnectionAddresses,
         config: &ServerConfig,
-    ) -> ConsoleApiResult<ConsoleHttpResponse> {
+    ) -> WebConsoleApiResult<WebConsoleHttpResponse> {
         let Some(settings) = &config.http.console else {
             let text = "The console is turned off by chiplog.console.enable=false.";
-            return Err(ConsoleApiErrorKind::NotFound.because(text));
+            return Err(WebConsoleApiErrorKind::NotFound.because(text));
         };
         let is_known = |host: &str| is_known_host(&self.monitor, host);
-        let origin = ConsoleRequestOrigin::check(request, peer, is_known)?;
+        let origin = WebConsoleBrowserAddress::check(request, peer, is_known)?;
         match request.uri().path().strip_prefix("/api/") {
             None => assets::respond(request),
             Some(route) => {
@@ -131,8 +135,8 @@ impl Console {
 /// any page could read the names of topics and groups by DNS rebinding. Does not block.
 pub fn check_host_of_browser<B>(
     request: &http::Request<B>,
-    peer: &ConsolePeer,
-    monitor: &NodeMonitor,
+    peer: &WebConsoleConnectionAddresses,
+    monitor: &NodeHealthAndMetricsSource,
 ) -> Result<(), String> {
     let is_known = |host: &str| is_known_host(monitor, host);
     request_origin::check_host_of_browser(request.headers(), is_known).map_err(|error| {
@@ -141,13 +145,13 @@ pub fn check_host_of_browser<B>(
     })
 }
 
-fn is_known_host(monitor: &NodeMonitor, host: &str) -> bool {
+fn is_known_host(monitor: &NodeHealthAndMetricsSource, host: &str) -> bool {
     let config = monitor.config();
     let mut configured = config.http.console.iter().flat_map(|it| &it.hosts);
     configured.any(|it| it == host) || monitor.is_own_host_name(host)
 }
 
-fn log_refusal(path: &str, peer: &ConsolePeer, error: &ConsoleApiError) {
+fn log_refusal(path: &str, peer: &WebConsoleConnectionAddresses, error: &WebConsoleApiError) {
     static LIMIT: LoggingRateLimiter = LoggingRateLimiter::new(20, 1);
     let client = peer.address.ip().to_canonical();
     if error.kind.is_logged()

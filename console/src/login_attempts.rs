@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
 
 const WINDOW: Duration = Duration::from_secs(60);
 const FAILURES_OF_ADDRESS_MAX: u32 = 10;
@@ -15,23 +15,23 @@ const ADDRESSES_MAX: usize = 1024;
 const CONCURRENT_MAX: usize = 4;
 
 #[derive(Default)]
-pub struct ConsoleLoginRateLimiter(Mutex<ConsoleLoginAttemptCounts>);
+pub struct WebConsoleLoginRateLimiter(Mutex<WebConsoleLoginAttemptCounts>);
 
 #[derive(Default)]
-struct ConsoleLoginAttemptCounts {
+struct WebConsoleLoginAttemptCounts {
     /// For each network the start of its window, and its attempts that have not succeeded.
     failures: BTreeMap<IpAddr, (Instant, u32)>,
     in_progress: usize,
 }
 
-impl ConsoleLoginRateLimiter {
+impl WebConsoleLoginRateLimiter {
     /// Runs `attempt` unless a limit is reached.
     pub fn run<T>(
         &self,
         address: IpAddr,
         now: Instant,
-        attempt: impl FnOnce() -> ConsoleApiResult<T>,
-    ) -> ConsoleApiResult<T> {
+        attempt: impl FnOnce() -> WebConsoleApiResult<T>,
+    ) -> WebConsoleApiResult<T> {
         let network = network_of(address);
         self.lock().admit(network, now)?;
         let result = attempt();
@@ -45,15 +45,15 @@ impl ConsoleLoginRateLimiter {
         result
     }
 
-    fn lock(&self) -> MutexGuard<'_, ConsoleLoginAttemptCounts> {
+    fn lock(&self) -> MutexGuard<'_, WebConsoleLoginAttemptCounts> {
         self.0.lock().expect("lock poisoned")
     }
 }
 
-impl ConsoleLoginAttemptCounts {
+impl WebConsoleLoginAttemptCounts {
     /// Counts an attempt as failed before it begins, so that concurrent ones cannot pass the limit.
-    fn admit(&mut self, network: IpAddr, now: Instant) -> ConsoleApiResult<()> {
-        let reject = |text: &str| Err(ConsoleApiErrorKind::TooManyRequests.because(text));
+    fn admit(&mut self, network: IpAddr, now: Instant) -> WebConsoleApiResult<()> {
+        let reject = |text: &str| Err(WebConsoleApiErrorKind::TooManyRequests.because(text));
         self.failures
             .retain(|_, (since, count)| *count > 0 && now.duration_since(*since) < WINDOW);
         let is_full = self.failures.len() >= ADDRESSES_MAX && !self.failures.contains_key(&network);
@@ -84,11 +84,11 @@ fn network_of(address: IpAddr) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ConsoleApiErrorKind::{LoginFailed, TooManyRequests};
+    use WebConsoleApiErrorKind::{LoginFailed, TooManyRequests};
 
     #[test]
     fn failures_are_limited_for_each_network_and_window() {
-        let (limiter, start) = (ConsoleLoginRateLimiter::default(), Instant::now());
+        let (limiter, start) = (WebConsoleLoginRateLimiter::default(), Instant::now());
         let fail = |address: &str, now| {
             let failure = || Err::<(), _>(LoginFailed.because(""));
             let result = limiter.run(address.parse().unwrap(), now, failure);
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn concurrent_attempts_are_limited() {
-        let (mut counts, now) = (ConsoleLoginAttemptCounts::default(), Instant::now());
+        let (mut counts, now) = (WebConsoleLoginAttemptCounts::default(), Instant::now());
         let admitted = (0..9).filter(|host| counts.admit([192, 0, 2, *host].into(), now).is_ok());
         assert_eq!(admitted.count(), CONCURRENT_MAX);
     }

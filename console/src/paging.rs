@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use serde_json::{Value, json};
 
-use crate::error::ConsoleApiResult;
-use crate::parameters::ConsoleApiParameters;
+use crate::error::WebConsoleApiResult;
+use crate::parameters::WebConsoleApiParameters;
 
 /// The parameters that every list has.
 pub const LIST_PARAMETERS: [&str; 5] = ["q", "sort", "order", "page", "size"];
@@ -14,7 +14,7 @@ const PAGE_ROWS_DEFAULT: usize = 50;
 const PAGE_ROWS_MAX: usize = 500;
 
 /// Which part of a list is requested.
-pub struct ConsoleListQuery {
+pub struct WebConsoleListPageQuery {
     /// The column to sort by.
     pub sort: &'static str,
     /// In lower case.
@@ -27,7 +27,7 @@ pub struct ConsoleListQuery {
 
 /// A row's value in the column to sort by.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub enum ConsoleSortKey<'a> {
+pub enum WebConsoleSortKey<'a> {
     /// The rows are in the order of this column already.
     Position,
     /// Rows without a value come last in both directions.
@@ -36,24 +36,27 @@ pub enum ConsoleSortKey<'a> {
 }
 
 /// The rows of one page.
-pub struct ConsoleListPage<T> {
+pub struct WebConsoleListPage<T> {
     pub rows: Vec<T>,
     total: usize,
     page: usize,
     size: usize,
 }
 
-impl ConsoleSortKey<'_> {
+impl WebConsoleSortKey<'_> {
     pub fn count(count: usize) -> Self {
         Self::Number(i64::try_from(count).ok())
     }
 }
 
-impl ConsoleListQuery {
+impl WebConsoleListPageQuery {
     /// The first of `columns` is the default.
-    pub fn parse(given: &ConsoleApiParameters, columns: &[&'static str]) -> ConsoleApiResult<Self> {
+    pub fn parse(
+        given: &WebConsoleApiParameters,
+        columns: &[&'static str],
+    ) -> WebConsoleApiResult<Self> {
         let size = given.number("size", 1..=PAGE_ROWS_MAX)?;
-        Ok(ConsoleListQuery {
+        Ok(WebConsoleListPageQuery {
             sort: given.choice("sort", columns)?,
             search: given.search()?,
             is_descending: given.choice("order", &["asc", "desc"])? == "desc",
@@ -72,9 +75,9 @@ impl ConsoleListQuery {
     pub fn select<T>(
         &self,
         rows: impl IntoIterator<Item = T>,
-        key: impl for<'r> Fn(&'r T) -> ConsoleSortKey<'r>,
-    ) -> ConsoleListPage<T> {
-        use ConsoleSortKey::{Number, Position};
+        key: impl for<'r> Fn(&'r T) -> WebConsoleSortKey<'r>,
+    ) -> WebConsoleListPage<T> {
+        use WebConsoleSortKey::{Number, Position};
         let mut rows: Vec<(usize, T)> = rows.into_iter().enumerate().collect();
         let directed = |order: Ordering| match self.is_descending {
             true => order.reverse(),
@@ -88,7 +91,7 @@ impl ConsoleListQuery {
         let total = rows.len();
         let page = self.page.min(total.div_ceil(self.size)).max(1);
         let rows = rows.into_iter().skip((page - 1) * self.size);
-        ConsoleListPage {
+        WebConsoleListPage {
             rows: rows.take(self.size).map(|(_, row)| row).collect(),
             total,
             page,
@@ -97,7 +100,7 @@ impl ConsoleListQuery {
     }
 }
 
-impl<T> ConsoleListPage<T> {
+impl<T> WebConsoleListPage<T> {
     pub fn into_json(self, row: impl FnMut(T) -> Value) -> Value {
         let mut page = json!({ "total": self.total, "page": self.page, "size": self.size });
         page["items"] = self.rows.into_iter().map(row).collect();
@@ -110,13 +113,13 @@ mod tests {
     use super::*;
 
     fn select(query: &str) -> (usize, String) {
-        let given = ConsoleApiParameters::of_query(query, &LIST_PARAMETERS).unwrap();
-        let query = ConsoleListQuery::parse(&given, &["name", "lag"]).unwrap();
+        let given = WebConsoleApiParameters::of_query(query, &LIST_PARAMETERS).unwrap();
+        let query = WebConsoleListPageQuery::parse(&given, &["name", "lag"]).unwrap();
         let rows = [("a", Some(2)), ("B", None), ("c", Some(1)), ("É", Some(2))];
         let rows = rows.into_iter().filter(|row| query.matches([row.0]));
         let page = query.select(rows, |row| match query.sort {
-            "lag" => ConsoleSortKey::Number(row.1),
-            _ => ConsoleSortKey::Position,
+            "lag" => WebConsoleSortKey::Number(row.1),
+            _ => WebConsoleSortKey::Position,
         });
         (page.page, page.rows.iter().map(|row| row.0).collect())
     }

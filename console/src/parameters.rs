@@ -8,22 +8,22 @@ use std::str::FromStr;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
 use server::logging::text::QuotedTextForLogging;
 
-use crate::error::{ConsoleApiError, ConsoleApiResult, bad_request};
+use crate::error::{WebConsoleApiError, WebConsoleApiResult, bad_request};
 
 /// The length of a text that is searched for.
 const SEARCH_BYTES_MAX: usize = 1024;
 
 /// The values by name. An empty value counts as none, except in [`Self::required`].
 #[derive(Debug, Default)]
-pub struct ConsoleApiParameters(BTreeMap<String, String>);
+pub struct WebConsoleApiParameters(BTreeMap<String, String>);
 
 /// A text, a whole number, a boolean or null, which is empty. Parsed objects would take a hundred times their size.
 #[derive(Default)]
-struct ConsoleJsonScalarText(String);
+struct WebConsoleJsonScalarText(String);
 
-impl ConsoleApiParameters {
+impl WebConsoleApiParameters {
     /// Parses a query whose names must be among `known`.
-    pub fn of_query(query: &str, known: &[&str]) -> ConsoleApiResult<Self> {
+    pub fn of_query(query: &str, known: &[&str]) -> WebConsoleApiResult<Self> {
         let pairs = form_urlencoded::parse(query.as_bytes());
         Self::of(
             pairs.map(|(name, value)| (name.into_owned(), value.into_owned())),
@@ -32,13 +32,16 @@ impl ConsoleApiParameters {
     }
 
     /// Parses a JSON object whose names must be among `known`.
-    pub fn of_body(body: &[u8], known: &[&str]) -> ConsoleApiResult<Self> {
-        let members: BTreeMap<String, ConsoleJsonScalarText> = parse_body(body)?;
+    pub fn of_body(body: &[u8], known: &[&str]) -> WebConsoleApiResult<Self> {
+        let members: BTreeMap<String, WebConsoleJsonScalarText> = parse_body(body)?;
         let pairs = members.into_iter().map(|(name, value)| (name, value.0));
         Self::of(pairs, known)
     }
 
-    fn of(pairs: impl Iterator<Item = (String, String)>, known: &[&str]) -> ConsoleApiResult<Self> {
+    fn of(
+        pairs: impl Iterator<Item = (String, String)>,
+        known: &[&str],
+    ) -> WebConsoleApiResult<Self> {
         let mut values = BTreeMap::new();
         for (name, value) in pairs {
             if !known.contains(&name.as_str()) {
@@ -60,13 +63,13 @@ impl ConsoleApiParameters {
     }
 
     /// The value may be empty, as the id of a group may.
-    pub fn required(&self, name: &str) -> ConsoleApiResult<&str> {
+    pub fn required(&self, name: &str) -> WebConsoleApiResult<&str> {
         let value = self.0.get(name).map(String::as_str);
         value.ok_or_else(|| missing(name))
     }
 
     /// The parameter `q` in lower case; empty if it is not given.
-    pub fn search(&self) -> ConsoleApiResult<String> {
+    pub fn search(&self) -> WebConsoleApiResult<String> {
         let text = self.text("q").unwrap_or_default();
         match text.len() <= SEARCH_BYTES_MAX {
             true => Ok(text.to_lowercase()),
@@ -76,7 +79,7 @@ impl ConsoleApiParameters {
         }
     }
 
-    pub fn number<T>(&self, name: &str, range: RangeInclusive<T>) -> ConsoleApiResult<Option<T>>
+    pub fn number<T>(&self, name: &str, range: RangeInclusive<T>) -> WebConsoleApiResult<Option<T>>
     where
         T: FromStr + PartialOrd + Display,
     {
@@ -84,7 +87,7 @@ impl ConsoleApiParameters {
         text.map(|text| parse_number(name, text, range)).transpose()
     }
 
-    pub fn required_number<T>(&self, name: &str, range: RangeInclusive<T>) -> ConsoleApiResult<T>
+    pub fn required_number<T>(&self, name: &str, range: RangeInclusive<T>) -> WebConsoleApiResult<T>
     where
         T: FromStr + PartialOrd + Display,
     {
@@ -92,7 +95,11 @@ impl ConsoleApiParameters {
     }
 
     /// One of `choices`, by default the first.
-    pub fn choice(&self, name: &str, choices: &[&'static str]) -> ConsoleApiResult<&'static str> {
+    pub fn choice(
+        &self,
+        name: &str,
+        choices: &[&'static str],
+    ) -> WebConsoleApiResult<&'static str> {
         let given = self.text(name);
         let mut all = choices.iter().copied();
         let found = all.find(|choice| given.is_none_or(|given| given == *choice));
@@ -101,7 +108,11 @@ impl ConsoleApiParameters {
 
     /// Like [`Self::choice`], where the choices `offset` and `time` have their value in a parameter of that
     /// name. With another choice that parameter is an error, since it would have no effect.
-    pub fn position(&self, name: &str, choices: &[&'static str]) -> ConsoleApiResult<&'static str> {
+    pub fn position(
+        &self,
+        name: &str,
+        choices: &[&'static str],
+    ) -> WebConsoleApiResult<&'static str> {
         let chosen = self.choice(name, choices)?;
         let mut with_value = ["offset", "time"].into_iter();
         match with_value.find(|it| *it != chosen && self.text(it).is_some()) {
@@ -112,18 +123,18 @@ impl ConsoleApiParameters {
         }
     }
 
-    pub fn flag(&self, name: &str) -> ConsoleApiResult<bool> {
+    pub fn flag(&self, name: &str) -> WebConsoleApiResult<bool> {
         Ok(self.choice(name, &["false", "true"])? == "true")
     }
 }
 
-impl<'de> Deserialize<'de> for ConsoleJsonScalarText {
+impl<'de> Deserialize<'de> for WebConsoleJsonScalarText {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         from.deserialize_any(Self::default())
     }
 }
 
-impl Visitor<'_> for ConsoleJsonScalarText {
+impl Visitor<'_> for WebConsoleJsonScalarText {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -152,13 +163,13 @@ impl Visitor<'_> for ConsoleJsonScalarText {
 }
 
 /// The body may be a file that begins with a byte order mark.
-pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> ConsoleApiResult<T> {
+pub fn parse_body<T: DeserializeOwned>(body: &[u8]) -> WebConsoleApiResult<T> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let parsed = serde_json::from_slice(body);
     parsed.map_err(|error| bad_request(format!("The request's JSON is invalid: {error}.")))
 }
 
-fn parse_number<T>(name: &str, text: &str, range: RangeInclusive<T>) -> ConsoleApiResult<T>
+fn parse_number<T>(name: &str, text: &str, range: RangeInclusive<T>) -> WebConsoleApiResult<T>
 where
     T: FromStr + PartialOrd + Display,
 {
@@ -171,7 +182,7 @@ where
     })
 }
 
-fn missing(name: &str) -> ConsoleApiError {
+fn missing(name: &str) -> WebConsoleApiError {
     bad_request(format!("The parameter {name} is missing."))
 }
 
@@ -183,7 +194,7 @@ mod tests {
     fn a_body_has_only_scalars() {
         let of = |value: &str| {
             let body = format!(r#"{{"a":{value}}}"#);
-            let given = ConsoleApiParameters::of_body(body.as_bytes(), &["a"]);
+            let given = WebConsoleApiParameters::of_body(body.as_bytes(), &["a"]);
             given.ok().map(|it| it.0["a"].clone())
         };
         for (value, text) in [

@@ -23,14 +23,14 @@ use client::{ClientIsolationLevel, ClientResult, ToolClientError};
 use protocol::error::ErrorCode;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 
-use crate::cluster::metadata::{ConsoleTopicMetadata, leader_of};
-use crate::cluster::{ConsoleClusterCall, WARNINGS_MAX};
-use crate::error::ConsoleApiResult;
-pub use cursor::{ConsoleRecordCursor, ConsoleScanDirection};
-use partition_scan::ConsolePartitionScan;
-pub use search::ConsoleRecordSearch;
-use shown_record::{ConsoleShownBytesLimits, ConsoleShownRecord};
+use crate::cluster::metadata::{WebConsoleTopicMetadata, leader_of};
+use crate::cluster::{WARNINGS_MAX, WebConsoleClusterAccessContext};
+use crate::error::WebConsoleApiResult;
+pub use cursor::{WebConsoleRecordCursor, WebConsoleRecordScanDirection};
+use partition_scan::WebConsolePartitionRecordScan;
+pub use search::WebConsoleRecordTextFilter;
 pub use shown_record::{IN_FULL, IN_LISTS};
+use shown_record::{WebConsoleRecordTruncationLimits, WebConsoleShownRecord};
 
 /// What one call reads, after decompression. It goes beyond this only until its cursor has moved.
 const SCAN_BYTES_MAX: usize = 32 << 20;
@@ -41,16 +41,16 @@ const ROUND_BYTES_MAX: usize = 8 << 20;
 const KEPT_RECORDS_MAX: usize = 20_000;
 
 /// Which records are wanted.
-pub struct ConsoleRecordQuery {
+pub struct WebConsoleRecordQuery {
     pub isolation: ClientIsolationLevel,
     pub limit: usize,
-    pub search: Option<ConsoleRecordSearch>,
-    pub shown: ConsoleShownBytesLimits,
+    pub search: Option<WebConsoleRecordTextFilter>,
+    pub shown: WebConsoleRecordTruncationLimits,
 }
 
-pub struct ConsoleRecordPage {
-    pub records: Vec<ConsoleShownRecord>,
-    pub next: ConsoleRecordCursor,
+pub struct WebConsoleRecordPage {
+    pub records: Vec<WebConsoleShownRecord>,
+    pub next: WebConsoleRecordCursor,
     pub is_at_end: bool,
     /// `limit`, `end`, `bytes` or `time`.
     pub stopped_by: &'static str,
@@ -62,7 +62,7 @@ pub struct ConsoleRecordPage {
 
 /// What one call has scanned so far.
 #[derive(Default)]
-struct ConsoleScanUsage {
+struct WebConsoleRecordScanTotals {
     records: usize,
     bytes: usize,
     /// Whether the cursor has moved.
@@ -76,15 +76,15 @@ type FetchesByLeader = BTreeMap<i32, Vec<FetchPartition>>;
 type FetchResultsByLeader = Vec<(i32, ClientResult<Vec<PartitionData<'static>>>)>;
 
 /// One call's scan of a topic.
-struct ConsoleTopicScan<'a> {
-    query: &'a ConsoleRecordQuery,
-    partitions: BTreeMap<i32, ConsolePartitionScan>,
-    records: Vec<ConsoleShownRecord>,
-    usage: ConsoleScanUsage,
+struct WebConsoleTopicRecordScan<'a> {
+    query: &'a WebConsoleRecordQuery,
+    partitions: BTreeMap<i32, WebConsolePartitionRecordScan>,
+    records: Vec<WebConsoleShownRecord>,
+    usage: WebConsoleRecordScanTotals,
     bytes_max: usize,
 }
 
-impl ConsoleScanUsage {
+impl WebConsoleRecordScanTotals {
     fn warn(&mut self, text: String) {
         if self.warnings.len() < WARNINGS_MAX {
             self.warnings.push(text);
@@ -92,17 +92,17 @@ impl ConsoleScanUsage {
     }
 }
 
-impl ConsoleRecordPage {
+impl WebConsoleRecordPage {
     /// Reads the page at `cursor`. `ranges` has the readable offsets of the partitions that are available.
     pub fn read(
-        call: &ConsoleClusterCall<'_>,
-        topic: &ConsoleTopicMetadata,
+        call: &WebConsoleClusterAccessContext<'_>,
+        topic: &WebConsoleTopicMetadata,
         ranges: &BTreeMap<i32, Range<i64>>,
-        cursor: &ConsoleRecordCursor,
-        query: &ConsoleRecordQuery,
-    ) -> ConsoleApiResult<ConsoleRecordPage> {
+        cursor: &WebConsoleRecordCursor,
+        query: &WebConsoleRecordQuery,
+    ) -> WebConsoleApiResult<WebConsoleRecordPage> {
         let leader = |index| leader_of(topic.partition(index)?);
-        let mut scan = ConsoleTopicScan::new(query, ranges, cursor, leader);
+        let mut scan = WebConsoleTopicRecordScan::new(query, ranges, cursor, leader);
         let began = Instant::now();
         let is_late =
             |has_progress| call.is_overdue() || (has_progress && began.elapsed() > SCAN_TIME_MAX);
@@ -120,11 +120,11 @@ impl ConsoleRecordPage {
     }
 }
 
-impl<'a> ConsoleTopicScan<'a> {
+impl<'a> WebConsoleTopicRecordScan<'a> {
     fn new(
-        query: &'a ConsoleRecordQuery,
+        query: &'a WebConsoleRecordQuery,
         ranges: &BTreeMap<i32, Range<i64>>,
-        cursor: &ConsoleRecordCursor,
+        cursor: &WebConsoleRecordCursor,
         leader_of: impl Fn(i32) -> Option<i32>,
     ) -> Self {
         let unread = ranges.iter().filter_map(|(index, range)| {
@@ -134,14 +134,14 @@ impl<'a> ConsoleTopicScan<'a> {
         let unread: Vec<_> = unread.collect();
         let count = unread.len();
         let partitions = unread.into_iter().map(|(index, leader, unread)| {
-            let scan = ConsolePartitionScan::new(index, leader, unread, cursor.direction);
+            let scan = WebConsolePartitionRecordScan::new(index, leader, unread, cursor.direction);
             (index, scan.sharing(query, count))
         });
-        ConsoleTopicScan {
+        WebConsoleTopicRecordScan {
             query,
             partitions: partitions.collect(),
             records: Vec::new(),
-            usage: ConsoleScanUsage::default(),
+            usage: WebConsoleRecordScanTotals::default(),
             bytes_max: SCAN_BYTES_MAX,
         }
     }
@@ -151,9 +151,9 @@ impl<'a> ConsoleTopicScan<'a> {
         &mut self,
         is_late: &dyn Fn(bool) -> bool,
         fetch: &mut dyn FnMut(FetchesByLeader) -> FetchResultsByLeader,
-    ) -> ConsoleApiResult<&'static str> {
+    ) -> WebConsoleApiResult<&'static str> {
         let bytes_max = self.bytes_max;
-        let exceeded = |usage: &ConsoleScanUsage| match usage.has_progress {
+        let exceeded = |usage: &WebConsoleRecordScanTotals| match usage.has_progress {
             true if usage.bytes >= bytes_max => Some("bytes"),
             has_progress => is_late(has_progress).then_some("time"),
         };
@@ -171,7 +171,7 @@ impl<'a> ConsoleTopicScan<'a> {
                                 different partitions is approximate.";
                     self.usage.warn(text.to_owned());
                 }
-                self.merge(ConsolePartitionScan::has_match);
+                self.merge(WebConsolePartitionRecordScan::has_match);
                 return Ok(reason);
             }
             let wanted = self.next_fetches();
@@ -183,15 +183,15 @@ impl<'a> ConsoleTopicScan<'a> {
                 // Brokers return no partitions to a client that has exceeded its quota.
                 let text = "The brokers throttle this user's fetches.";
                 self.usage.warn(text.to_owned());
-                self.merge(ConsolePartitionScan::has_match);
+                self.merge(WebConsolePartitionRecordScan::has_match);
                 return Ok("time");
             }
         }
     }
 
     /// Moves matches to the page until a partition that `takes_part` might have one that comes earlier.
-    fn merge(&mut self, takes_part: fn(&ConsolePartitionScan) -> bool) {
-        let entry = |scan: &ConsolePartitionScan| {
+    fn merge(&mut self, takes_part: fn(&WebConsolePartitionRecordScan) -> bool) {
+        let entry = |scan: &WebConsolePartitionRecordScan| {
             // Of equal times, those that are known come first.
             takes_part(scan).then(|| Reverse((scan.rank(), !scan.has_match(), scan.index)))
         };
@@ -234,8 +234,8 @@ impl<'a> ConsoleTopicScan<'a> {
         &mut self,
         leader: i32,
         result: ClientResult<Vec<PartitionData<'static>>>,
-        must_stop: &dyn Fn(&ConsoleScanUsage) -> bool,
-    ) -> ConsoleApiResult<bool> {
+        must_stop: &dyn Fn(&WebConsoleRecordScanTotals) -> bool,
+    ) -> WebConsoleApiResult<bool> {
         let partitions = match result {
             Ok(partitions) => partitions,
             Err(error) => {
@@ -245,7 +245,7 @@ impl<'a> ConsoleTopicScan<'a> {
                     .partitions
                     .values_mut()
                     .filter(|it| it.leader == leader);
-                led.for_each(ConsolePartitionScan::fail);
+                led.for_each(WebConsolePartitionRecordScan::fail);
                 return Ok(true);
             }
         };
@@ -279,41 +279,42 @@ impl<'a> ConsoleTopicScan<'a> {
     fn into_page(
         mut self,
         ranges: &BTreeMap<i32, Range<i64>>,
-        cursor: &ConsoleRecordCursor,
+        cursor: &WebConsoleRecordCursor,
         stopped_by: &'static str,
-    ) -> ConsoleRecordPage {
+    ) -> WebConsoleRecordPage {
         let (mut next, mut skipped_offsets, mut is_at_end) = (cursor.clone(), 0_i64, true);
         for (index, range) in ranges {
             let scan = self.partitions.get(index);
-            let unread = scan.map(ConsolePartitionScan::not_returned);
+            let unread = scan.map(WebConsolePartitionRecordScan::not_returned);
             let unread = unread.filter(|unread| !unread.is_empty());
             let has_failed = scan.is_some_and(|it| it.has_failed && it.is_finished());
             let position = match (cursor.direction, unread) {
                 // It is read again by the next call, unless that would repeat records.
-                (ConsoleScanDirection::Tail, Some(unread))
+                (WebConsoleRecordScanDirection::Tail, Some(unread))
                     if has_failed && unread.end == range.end =>
                 {
                     Some(unread.start)
                 }
-                (ConsoleScanDirection::Tail, unread) => {
+                (WebConsoleRecordScanDirection::Tail, unread) => {
                     let offsets = unread.map_or(0, |it| it.end.saturating_sub(it.start));
                     skipped_offsets = skipped_offsets.saturating_add(offsets);
                     Some(range.end)
                 }
-                (ConsoleScanDirection::Forward, unread) => unread.map(|it| it.start),
-                (ConsoleScanDirection::Backward, unread) => unread.map(|it| it.end),
+                (WebConsoleRecordScanDirection::Forward, unread) => unread.map(|it| it.start),
+                (WebConsoleRecordScanDirection::Backward, unread) => unread.map(|it| it.end),
             };
             match position {
                 Some(_) => _ = next.positions.insert(*index, position),
                 None => _ = next.positions.remove(index),
             }
-            is_at_end &=
-                position.is_none() || has_failed || cursor.direction == ConsoleScanDirection::Tail;
+            is_at_end &= position.is_none()
+                || has_failed
+                || cursor.direction == WebConsoleRecordScanDirection::Tail;
         }
-        if cursor.direction == ConsoleScanDirection::Tail {
+        if cursor.direction == WebConsoleRecordScanDirection::Tail {
             self.records.reverse();
         }
-        ConsoleRecordPage {
+        WebConsoleRecordPage {
             records: self.records,
             next,
             is_at_end,
@@ -326,7 +327,7 @@ impl<'a> ConsoleTopicScan<'a> {
 }
 
 fn fetch(
-    call: &ConsoleClusterCall<'_>,
+    call: &WebConsoleClusterAccessContext<'_>,
     leader: i32,
     topic: &str,
     partitions: Vec<FetchPartition>,

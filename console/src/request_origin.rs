@@ -8,8 +8,8 @@ use http::uri::Authority;
 use http::{HeaderMap, Method, Version, header};
 use server::logging::text::QuotedTextForLogging;
 
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult, bad_request};
-use crate::{ConsoleHttpRequest, ConsolePeer};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult, bad_request};
+use crate::{WebConsoleConnectionAddresses, WebConsoleHttpRequest};
 
 /// Browsers let other sites send a header like this only after a preflight, which always fails.
 const CSRF_HEADER: &str = "x-chiplog-console";
@@ -26,7 +26,7 @@ const PROXY_HEADERS: [&str; 7] = [
 
 /// Where a request with an accepted `Host` comes from.
 #[derive(Clone, Copy, Debug)]
-pub struct ConsoleRequestOrigin {
+pub struct WebConsoleBrowserAddress {
     pub address: IpAddr,
     /// The port in `Host`, or else the node's.
     pub port: u16,
@@ -36,17 +36,17 @@ pub struct ConsoleRequestOrigin {
     pub is_https: bool,
 }
 
-impl ConsoleRequestOrigin {
+impl WebConsoleBrowserAddress {
     /// Accepts addresses, `localhost`, and the names in lower case for which `is_known` is true.
     pub fn check(
-        request: &ConsoleHttpRequest,
-        peer: &ConsolePeer,
+        request: &WebConsoleHttpRequest,
+        peer: &WebConsoleConnectionAddresses,
         is_known: impl Fn(&str) -> bool,
-    ) -> ConsoleApiResult<ConsoleRequestOrigin> {
+    ) -> WebConsoleApiResult<WebConsoleBrowserAddress> {
         let (host, port) = accepted_host(request.headers(), is_known)?;
         let address = peer.address.ip().to_canonical();
         let origin = text_of(request, "origin").unwrap_or_default();
-        Ok(ConsoleRequestOrigin {
+        Ok(WebConsoleBrowserAddress {
             address,
             port: port.unwrap_or(peer.local_address.port()),
             // The proxies of service meshes connect from a loopback address to that of the pod.
@@ -64,10 +64,10 @@ impl ConsoleRequestOrigin {
     /// one of `configured_hosts`.
     pub fn check_api_call(
         &self,
-        request: &ConsoleHttpRequest,
+        request: &WebConsoleHttpRequest,
         configured_hosts: &[String],
-    ) -> ConsoleApiResult<()> {
-        let reject = |text: &str| Err(ConsoleApiErrorKind::CrossSite.because(text));
+    ) -> WebConsoleApiResult<()> {
+        let reject = |text: &str| Err(WebConsoleApiErrorKind::CrossSite.because(text));
         if !matches!(
             text_of(request, "sec-fetch-site"),
             None | Some("same-origin" | "none")
@@ -104,7 +104,7 @@ impl ConsoleRequestOrigin {
 pub fn check_host_of_browser(
     headers: &HeaderMap,
     is_known: impl Fn(&str) -> bool,
-) -> ConsoleApiResult<()> {
+) -> WebConsoleApiResult<()> {
     let agent = headers.get(header::USER_AGENT);
     let is_browser = agent.is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
         || headers.contains_key(header::ACCEPT_LANGUAGE);
@@ -118,14 +118,14 @@ pub fn check_host_of_browser(
 fn accepted_host(
     headers: &HeaderMap,
     is_known: impl Fn(&str) -> bool,
-) -> ConsoleApiResult<(String, Option<u16>)> {
+) -> WebConsoleApiResult<(String, Option<u16>)> {
     let mut hosts = headers.get_all(header::HOST).iter();
     let host = hosts.next().filter(|_| hosts.next().is_none());
     let host = host.and_then(|value| host_of(value.to_str().ok()?));
     let (host, port) =
         host.ok_or_else(|| bad_request("The request needs one valid Host header."))?;
     if host != "localhost" && host.parse::<IpAddr>().is_err() && !is_known(&host) {
-        return Err(ConsoleApiErrorKind::UnknownHost.because(format!(
+        return Err(WebConsoleApiErrorKind::UnknownHost.because(format!(
             "The node does not know the host name {}. Use its address, or add the name to \
              chiplog.console.hosts.",
             QuotedTextForLogging(&host)
@@ -136,7 +136,7 @@ fn accepted_host(
 
 /// By default nginx replaces `Host` and adds no header. It uses HTTP/1.0 though, as no browser does, and passes on
 /// the address of the page.
-fn is_proxied(request: &ConsoleHttpRequest) -> bool {
+fn is_proxied(request: &WebConsoleHttpRequest) -> bool {
     let is_of_proxy = |name: &str| PROXY_HEADERS.iter().any(|it| name.starts_with(it));
     let is_local_url = |url: &str| {
         let authority = url.split('/').nth(2).and_then(host_of);
@@ -153,7 +153,7 @@ fn is_loopback_host(host: &str) -> bool {
 }
 
 /// A header's value, which is empty unless it is ASCII.
-fn text_of<'r>(request: &'r ConsoleHttpRequest, name: &str) -> Option<&'r str> {
+fn text_of<'r>(request: &'r WebConsoleHttpRequest, name: &str) -> Option<&'r str> {
     let value = request.headers().get(name)?;
     Some(value.to_str().unwrap_or_default())
 }
@@ -171,25 +171,25 @@ fn host_of(authority: &str) -> Option<(String, Option<u16>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ConsoleApiErrorKind::{BadRequest, CrossSite, UnknownHost};
+    use WebConsoleApiErrorKind::{BadRequest, CrossSite, UnknownHost};
 
     fn check(
         method: &str,
         from: &str,
         headers: &[(&str, &str)],
-    ) -> Result<ConsoleRequestOrigin, ConsoleApiErrorKind> {
+    ) -> Result<WebConsoleBrowserAddress, WebConsoleApiErrorKind> {
         let mut request = http::Request::builder().method(method);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
         let request = request.body(Vec::new()).unwrap();
-        let peer = ConsolePeer {
+        let peer = WebConsoleConnectionAddresses {
             address: (from.parse::<IpAddr>().unwrap(), 50_000).into(),
             local_address: ([127, 0, 0, 1], 9404).into(),
             is_tls: false,
         };
         let configured = ["proxy.test".to_owned()];
-        let origin = ConsoleRequestOrigin::check(&request, &peer, |it| it == configured[0]);
+        let origin = WebConsoleBrowserAddress::check(&request, &peer, |it| it == configured[0]);
         let origin = origin.map_err(|error| error.kind)?;
         let checked = origin.check_api_call(&request, &configured);
         checked.map(|()| origin).map_err(|error| error.kind)
@@ -238,12 +238,12 @@ mod tests {
         let of = |version, local: [u8; 4]| {
             let request = http::Request::builder().version(version);
             let request = request.header("host", "localhost:9405").body(Vec::new());
-            let peer = ConsolePeer {
+            let peer = WebConsoleConnectionAddresses {
                 address: ([127, 0, 0, 6], 50_000).into(),
                 local_address: (local, 9404).into(),
                 is_tls: false,
             };
-            ConsoleRequestOrigin::check(&request.unwrap(), &peer, |_| false).unwrap()
+            WebConsoleBrowserAddress::check(&request.unwrap(), &peer, |_| false).unwrap()
         };
         let tunnel = of(Version::HTTP_11, [127, 0, 0, 1]);
         assert_eq!((tunnel.is_loopback, tunnel.port), (true, 9405));

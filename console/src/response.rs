@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use http::header::{self, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-use crate::ConsoleHttpResponse;
-use crate::error::{ConsoleApiError, ConsoleApiErrorKind};
+use crate::WebConsoleHttpResponse;
+use crate::error::{WebConsoleApiError, WebConsoleApiErrorKind};
 
 /// Only the embedded files can be code, and no text can become markup.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
@@ -21,31 +21,31 @@ const SECURITY_HEADERS: [(&str, &str); 5] = [
     ("x-frame-options", "DENY"),
 ];
 
-pub fn of_json(body: &Value) -> ConsoleHttpResponse {
-    let mut response = ConsoleHttpResponse::new(Cow::Owned(body.to_string().into_bytes()));
+pub fn of_json(body: &Value) -> WebConsoleHttpResponse {
+    let mut response = WebConsoleHttpResponse::new(Cow::Owned(body.to_string().into_bytes()));
     set_header(&mut response, header::CONTENT_TYPE, "application/json");
     set_header(&mut response, header::CACHE_CONTROL, "no-store");
     response
 }
 
-pub fn of_error(error: &ConsoleApiError) -> ConsoleHttpResponse {
+pub fn of_error(error: &WebConsoleApiError) -> WebConsoleHttpResponse {
     let (status, code) = error.kind.status_and_code();
     let mut response = of_json(&json!({ "error": { "code": code, "message": error.message } }));
     *response.status_mut() = status;
-    if let ConsoleApiErrorKind::WrongMethod(allowed) = error.kind {
+    if let WebConsoleApiErrorKind::WrongMethod(allowed) = error.kind {
         set_header(&mut response, header::ALLOW, allowed);
     }
     response
 }
 
-pub fn with_security_headers(mut response: ConsoleHttpResponse) -> ConsoleHttpResponse {
+pub fn with_security_headers(mut response: WebConsoleHttpResponse) -> WebConsoleHttpResponse {
     for (name, value) in SECURITY_HEADERS {
         set_header(&mut response, HeaderName::from_static(name), value);
     }
     response
 }
 
-pub fn set_header(response: &mut ConsoleHttpResponse, name: HeaderName, value: &'static str) {
+pub fn set_header(response: &mut WebConsoleHttpResponse, name: HeaderName, value: &'static str) {
     let value = HeaderValue::from_static(value);
     response.headers_mut().insert(name, value);
 }

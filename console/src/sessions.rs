@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use http::{HeaderValue, header};
 use subtle::ConstantTimeEq;
 
-use crate::ConsoleHttpRequest;
-use crate::cluster::ConsoleUserClient;
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
-use crate::request_origin::ConsoleRequestOrigin;
+use crate::WebConsoleHttpRequest;
+use crate::cluster::WebConsoleSessionKafkaClient;
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
+use crate::request_origin::WebConsoleBrowserAddress;
 
 const SESSIONS_MAX: usize = 256;
 const SESSIONS_OF_USER_MAX: usize = 16;
@@ -22,9 +22,9 @@ const TOKEN_BYTES: usize = 32;
 
 /// One login of a user.
 #[derive(Clone)]
-pub struct ConsoleLoginSession {
+pub struct WebConsoleLoginSession {
     pub user: String,
-    pub client: Arc<ConsoleUserClient>,
+    pub client: Arc<WebConsoleSessionKafkaClient>,
     /// The name of the listener that has accepted the login.
     listener: String,
     token: String,
@@ -33,9 +33,9 @@ pub struct ConsoleLoginSession {
 }
 
 #[derive(Default)]
-pub struct ConsoleLoginSessionTable(Mutex<Vec<ConsoleLoginSession>>);
+pub struct WebConsoleLoginSessionTable(Mutex<Vec<WebConsoleLoginSession>>);
 
-impl ConsoleLoginSession {
+impl WebConsoleLoginSession {
     fn is_expired(&self, now: Instant, idle_max: Duration) -> bool {
         now.duration_since(self.used_at) >= idle_max
             || now.duration_since(self.begun_at) >= SESSION_AGE_MAX
@@ -43,20 +43,20 @@ impl ConsoleLoginSession {
     }
 }
 
-impl ConsoleLoginSessionTable {
+impl WebConsoleLoginSessionTable {
     /// Begins a session for a user whom the broker has accepted. If the user has too many, the one that
     /// was used least recently ends.
     pub fn begin(
         &self,
         user: &str,
         listener: &str,
-        client: Arc<ConsoleUserClient>,
+        client: Arc<WebConsoleSessionKafkaClient>,
         now: Instant,
-    ) -> ConsoleApiResult<ConsoleLoginSession> {
+    ) -> WebConsoleApiResult<WebConsoleLoginSession> {
         let mut random = [0; TOKEN_BYTES];
         getrandom::fill(&mut random).map_err(|error| {
             let text = format!("The system has no random numbers for a session: {error}.");
-            ConsoleApiErrorKind::Unavailable.because(text)
+            WebConsoleApiErrorKind::Unavailable.because(text)
         })?;
         let mut token = String::new();
         for byte in random {
@@ -69,14 +69,14 @@ impl ConsoleLoginSessionTable {
         match oldest.filter(|_| is_full || own().count() >= SESSIONS_OF_USER_MAX) {
             Some(oldest) => drop(all.swap_remove(oldest)),
             None if is_full => {
-                return Err(ConsoleApiErrorKind::TooManyRequests.because(format!(
+                return Err(WebConsoleApiErrorKind::TooManyRequests.because(format!(
                     "This node's console has {SESSIONS_MAX} sessions, which is its limit. Try again \
                      later, or use another node."
                 )));
             }
             None => {}
         }
-        let session = ConsoleLoginSession {
+        let session = WebConsoleLoginSession {
             user: user.to_owned(),
             client,
             listener: listener.to_owned(),
@@ -94,7 +94,7 @@ impl ConsoleLoginSessionTable {
         token: &str,
         now: Instant,
         idle_max: Duration,
-    ) -> Option<ConsoleLoginSession> {
+    ) -> Option<WebConsoleLoginSession> {
         let mut all = self.lock();
         let mut valid = all.iter_mut().filter(|it| !it.is_expired(now, idle_max));
         let session = valid.find(|it| it.token.as_bytes().ct_eq(token.as_bytes()).into())?;
@@ -102,14 +102,14 @@ impl ConsoleLoginSessionTable {
         Some(session.clone())
     }
 
-    pub fn end(&self, session: &ConsoleLoginSession) {
+    pub fn end(&self, session: &WebConsoleLoginSession) {
         self.lock()
             .retain(|it| !Arc::ptr_eq(&it.client, &session.client));
     }
 
     /// Ends a session if the console now has another listener, and returns whether it has. That one may lack TLS,
     /// or have other users under the same names.
-    pub fn end_unless_of_listener(&self, session: &ConsoleLoginSession, listener: &str) -> bool {
+    pub fn end_unless_of_listener(&self, session: &WebConsoleLoginSession, listener: &str) -> bool {
         let is_other = session.listener != listener;
         if is_other {
             self.end(session);
@@ -121,19 +121,19 @@ impl ConsoleLoginSessionTable {
         self.lock().retain(|it| !it.is_expired(now, idle_max));
     }
 
-    pub fn clients(&self) -> Vec<Arc<ConsoleUserClient>> {
+    pub fn clients(&self) -> Vec<Arc<WebConsoleSessionKafkaClient>> {
         self.lock().iter().map(|it| it.client.clone()).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<ConsoleLoginSession>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<WebConsoleLoginSession>> {
         self.0.lock().expect("lock poisoned")
     }
 }
 
 /// The tokens in a request's cookies. Consoles below different paths of a proxy may each have set one.
 pub fn tokens_of<'r>(
-    request: &'r ConsoleHttpRequest,
-    origin: &ConsoleRequestOrigin,
+    request: &'r WebConsoleHttpRequest,
+    origin: &WebConsoleBrowserAddress,
 ) -> impl Iterator<Item = &'r str> + use<'r> {
     let name = cookie_name(origin);
     let headers = request.headers().get_all(header::COOKIE).iter();
@@ -145,7 +145,10 @@ pub fn tokens_of<'r>(
 
 /// The value of `Set-Cookie` for a session, or for its end. Without `Path` it applies to the folder `api`,
 /// wherever a proxy has put that.
-pub fn cookie(session: Option<&ConsoleLoginSession>, origin: &ConsoleRequestOrigin) -> HeaderValue {
+pub fn cookie(
+    session: Option<&WebConsoleLoginSession>,
+    origin: &WebConsoleBrowserAddress,
+) -> HeaderValue {
     let token = session.map_or("; Max-Age=0", |session| &session.token);
     let secure = if origin.is_https { "; Secure" } else { "" };
     let name = cookie_name(origin);
@@ -154,7 +157,7 @@ pub fn cookie(session: Option<&ConsoleLoginSession>, origin: &ConsoleRequestOrig
 }
 
 /// Browsers share cookies among all ports of a host, which may be those of several nodes, or of tunnels to them.
-fn cookie_name(origin: &ConsoleRequestOrigin) -> String {
+fn cookie_name(origin: &WebConsoleBrowserAddress) -> String {
     format!("chiplog_session_{}", origin.port)
 }
 
@@ -164,8 +167,8 @@ mod tests {
 
     const IDLE_MAX: Duration = Duration::from_secs(3600);
 
-    fn begin(table: &ConsoleLoginSessionTable, user: &str, now: Instant) -> Option<String> {
-        let client = Arc::new(ConsoleUserClient::new(None));
+    fn begin(table: &WebConsoleLoginSessionTable, user: &str, now: Instant) -> Option<String> {
+        let client = Arc::new(WebConsoleSessionKafkaClient::new(None));
         table
             .begin(user, "SASL_SSL", client, now)
             .ok()
@@ -174,7 +177,7 @@ mod tests {
 
     #[test]
     fn sessions_end_when_idle_or_old() {
-        let (table, start) = (ConsoleLoginSessionTable::default(), Instant::now());
+        let (table, start) = (WebConsoleLoginSessionTable::default(), Instant::now());
         let [idle, busy] = ["a", "b"].map(|user| begin(&table, user, start).unwrap());
         let exists = |token: &str, after| table.find(token, start + after, IDLE_MAX).is_some();
         assert!(!exists(&idle, IDLE_MAX) && !exists("", Duration::ZERO));
@@ -186,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_session_is_for_one_listener() {
-        let (table, now) = (ConsoleLoginSessionTable::default(), Instant::now());
+        let (table, now) = (WebConsoleLoginSessionTable::default(), Instant::now());
         let token = begin(&table, "a", now).unwrap();
         for (listener, ends) in [("SASL_SSL", false), ("SASL_PLAINTEXT", true)] {
             let session = table.find(&token, now, IDLE_MAX).unwrap();
@@ -197,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_user_displaces_only_own_sessions() {
-        let (table, start) = (ConsoleLoginSessionTable::default(), Instant::now());
+        let (table, start) = (WebConsoleLoginSessionTable::default(), Instant::now());
         let at = |step: usize| start + Duration::from_secs(step as u64);
         let other = begin(&table, "other", start).unwrap();
         let own = (0..=SESSIONS_OF_USER_MAX).map(|step| begin(&table, "a", at(step)).unwrap());

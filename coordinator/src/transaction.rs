@@ -34,7 +34,7 @@ mod tests;
 
 pub use describe::ListTransactionsFilter;
 pub use state::TransactionState;
-pub use summary::OpenTransactionSummary;
+pub use summary::OpenTransactionCountAndAge;
 pub use transactional_ids::TransactionCoordinator;
 
 use std::collections::BTreeSet;

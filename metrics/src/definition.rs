@@ -1,6 +1,6 @@
 //! What a row of the table of series consists of, and the functions with which rows are written.
 
-use crate::naming::MetricNamingScheme;
+use crate::naming::PrometheusExporterNamingScheme;
 
 /// The most samples of a series whose labels only an administrator's topics and settings determine.
 const SAMPLES_MAX: usize = 1_000_000;
@@ -50,7 +50,7 @@ pub struct MetricDefinition {
     /// What the series means, in a line without backslashes.
     pub help: &'static str,
     pub(crate) name: MetricNameSource,
-    pub(crate) only_in: Option<MetricNamingScheme>,
+    pub(crate) only_in: Option<PrometheusExporterNamingScheme>,
 }
 
 impl MetricDefinition {
@@ -74,7 +74,7 @@ impl MetricDefinition {
         self
     }
 
-    pub(crate) const fn only_in(mut self, scheme: MetricNamingScheme) -> Self {
+    pub(crate) const fn only_in(mut self, scheme: PrometheusExporterNamingScheme) -> Self {
         self.only_in = Some(scheme);
         self
     }

@@ -1,7 +1,7 @@
 //! The series that a node exposes, their names in each naming scheme, and Prometheus's text format.
 //!
-//! A scrape fills [`MetricSamples`] with values of the rows of [`MetricSeries`], and
-//! [`write_prometheus_text`] writes them with the names of one [`MetricNamingScheme`]. Shards count
+//! A scrape fills [`MetricSamplesOfScrape`] with values of the rows of [`MetricSeries`], and
+//! [`write_prometheus_text`] writes them with the names of one [`PrometheusExporterNamingScheme`]. Shards count
 //! durations in a [`DurationHistogram`]. Nothing here uses a clock, a thread, a socket or a file.
 
 mod definition;
@@ -17,7 +17,7 @@ mod tests;
 pub use definition::{MetricDefinition, MetricKind};
 pub use histogram::{DurationHistogram, DurationHistogramSnapshot};
 pub use label_value::{LABEL_VALUE_BYTES_MAX, MetricLabelValue};
-pub use naming::MetricNamingScheme;
+pub use naming::PrometheusExporterNamingScheme;
 pub use prometheus_text::{PROMETHEUS_TEXT_CONTENT_TYPE, write_prometheus_text};
-pub use samples::{MetricSample, MetricSamples, MetricValue};
+pub use samples::{MetricSample, MetricSamplesOfScrape, MetricValue};
 pub use series::MetricSeries;

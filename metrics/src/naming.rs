@@ -14,7 +14,7 @@ use crate::series::MetricSeries;
 
 /// The exporter whose names Kafka's series get. chiplog's own series are the same in all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum MetricNamingScheme {
+pub enum PrometheusExporterNamingScheme {
     /// jmx_exporter with Strimzi's rules.
     #[default]
     Strimzi,
@@ -24,7 +24,7 @@ pub enum MetricNamingScheme {
     Reporter,
 }
 
-impl MetricNamingScheme {
+impl PrometheusExporterNamingScheme {
     /// All schemes.
     pub const ALL: [Self; 3] = [Self::Strimzi, Self::Confluent, Self::Reporter];
 
@@ -90,7 +90,7 @@ impl MetricNamingScheme {
     }
 }
 
-impl fmt::Display for MetricNamingScheme {
+impl fmt::Display for PrometheusExporterNamingScheme {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.name())
     }
@@ -124,7 +124,8 @@ mod tests {
     use super::*;
 
     fn names(series: MetricSeries) -> [String; 3] {
-        MetricNamingScheme::ALL.map(|scheme| scheme.series_name(series).unwrap_or_default())
+        PrometheusExporterNamingScheme::ALL
+            .map(|scheme| scheme.series_name(series).unwrap_or_default())
     }
 
     #[test]
@@ -180,7 +181,7 @@ mod tests {
 
     #[test]
     fn names_are_valid_and_unique_in_each_scheme() {
-        for scheme in MetricNamingScheme::ALL {
+        for scheme in PrometheusExporterNamingScheme::ALL {
             let mut seen = HashSet::new();
             for &series in MetricSeries::ALL {
                 let help = series.definition().help;
@@ -200,8 +201,9 @@ mod tests {
 
     #[test]
     fn schemes_are_found_by_name() {
-        let found = ["strimzi", "Confluent", "REPORTER"].map(MetricNamingScheme::from_name);
-        assert_eq!(found, MetricNamingScheme::ALL.map(Some));
-        assert_eq!(MetricNamingScheme::from_name("bitnami"), None);
+        let found =
+            ["strimzi", "Confluent", "REPORTER"].map(PrometheusExporterNamingScheme::from_name);
+        assert_eq!(found, PrometheusExporterNamingScheme::ALL.map(Some));
+        assert_eq!(PrometheusExporterNamingScheme::from_name("bitnami"), None);
     }
 }

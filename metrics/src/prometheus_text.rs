@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::definition::{MetricKind, MetricNameSource};
 use crate::label_value::append_integer;
-use crate::naming::MetricNamingScheme;
-use crate::samples::{MetricSample, MetricSamples, MetricValue};
+use crate::naming::PrometheusExporterNamingScheme;
+use crate::samples::{MetricSample, MetricSamplesOfScrape, MetricValue};
 use crate::series::MetricSeries;
 
 /// The `Content-Type` of what [`write_prometheus_text`] writes.
@@ -36,17 +36,17 @@ const CHUNK_BYTES_MIN: usize = 32 * 1024;
 ///
 /// `take` gets it in chunks of whole lines, so that a caller who compresses it never holds its many megabytes.
 pub fn write_prometheus_text(
-    samples: &MetricSamples,
-    scheme: MetricNamingScheme,
+    samples: &MetricSamplesOfScrape,
+    scheme: PrometheusExporterNamingScheme,
     take: &mut dyn FnMut(&[u8]),
 ) {
-    let mut omitted = MetricSamples::new();
+    let mut omitted = MetricSamplesOfScrape::new();
     omitted.add(MetricSeries::SamplesOmitted, &[], samples.omitted());
     let writers = MetricSeries::ALL.iter().filter_map(|&series| match series {
-        MetricSeries::SamplesOmitted => SeriesTextWriter::new(&omitted, series, scheme),
-        _ => SeriesTextWriter::new(samples, series, scheme),
+        MetricSeries::SamplesOmitted => PrometheusSeriesTextWriter::new(&omitted, series, scheme),
+        _ => PrometheusSeriesTextWriter::new(samples, series, scheme),
     });
-    let mut out = PrometheusTextChunk {
+    let mut out = PrometheusTextOutputBuffer {
         text: String::new(),
         take,
     };
@@ -55,27 +55,27 @@ pub fn write_prometheus_text(
 }
 
 /// The lines that the caller has not taken yet.
-struct PrometheusTextChunk<'a> {
+struct PrometheusTextOutputBuffer<'a> {
     text: String,
     take: &'a mut dyn FnMut(&[u8]),
 }
 
 /// Writes the lines of one series.
-struct SeriesTextWriter<'a> {
-    samples: &'a MetricSamples,
+struct PrometheusSeriesTextWriter<'a> {
+    samples: &'a MetricSamplesOfScrape,
     series: MetricSeries,
-    scheme: MetricNamingScheme,
+    scheme: PrometheusExporterNamingScheme,
     name: String,
     /// Each label's name with `="`.
     label_starts: Vec<String>,
     needs_escapes: bool,
 }
 
-impl<'a> SeriesTextWriter<'a> {
+impl<'a> PrometheusSeriesTextWriter<'a> {
     fn new(
-        samples: &'a MetricSamples,
+        samples: &'a MetricSamplesOfScrape,
         series: MetricSeries,
-        scheme: MetricNamingScheme,
+        scheme: PrometheusExporterNamingScheme,
     ) -> Option<Self> {
         samples.of(series).next()?;
         let labels = series.definition().labels.iter();
@@ -92,13 +92,15 @@ impl<'a> SeriesTextWriter<'a> {
         })
     }
 
-    fn write(&self, out: &mut PrometheusTextChunk<'_>) {
+    fn write(&self, out: &mut PrometheusTextOutputBuffer<'_>) {
         let definition = self.series.definition();
         let is_mbean = matches!(definition.name, MetricNameSource::MBean { .. });
         match definition.kind {
             MetricKind::Gauge => self.write_values(out, "", "gauge"),
             // Some collectors append `_total` to the name of a counter that lacks it.
-            MetricKind::Counter if is_mbean && self.scheme == MetricNamingScheme::Confluent => {
+            MetricKind::Counter
+                if is_mbean && self.scheme == PrometheusExporterNamingScheme::Confluent =>
+            {
                 self.write_values(out, "", "untyped");
             }
             MetricKind::Counter => self.write_values(out, "", "counter"),
@@ -107,18 +109,23 @@ impl<'a> SeriesTextWriter<'a> {
         }
     }
 
-    fn write_values(&self, out: &mut PrometheusTextChunk<'_>, suffix: &str, type_name: &str) {
+    fn write_values(
+        &self,
+        out: &mut PrometheusTextOutputBuffer<'_>,
+        suffix: &str,
+        type_name: &str,
+    ) {
         self.write_head(out, suffix, type_name);
         for sample in self.samples.of(self.series) {
             self.write_line(out, suffix, sample, None, sample.value());
         }
     }
 
-    fn write_kafka_histograms(&self, out: &mut PrometheusTextChunk<'_>) {
+    fn write_kafka_histograms(&self, out: &mut PrometheusTextOutputBuffer<'_>) {
         let type_name = match self.scheme {
-            MetricNamingScheme::Strimzi => "gauge",
-            MetricNamingScheme::Confluent => "untyped",
-            MetricNamingScheme::Reporter => "summary",
+            PrometheusExporterNamingScheme::Strimzi => "gauge",
+            PrometheusExporterNamingScheme::Confluent => "untyped",
+            PrometheusExporterNamingScheme::Reporter => "summary",
         };
         self.write_head(out, "", type_name);
         for sample in self.samples.of(self.series) {
@@ -126,30 +133,30 @@ impl<'a> SeriesTextWriter<'a> {
                 continue;
             };
             for (share, mut label) in QUANTILES {
-                if self.scheme == MetricNamingScheme::Reporter {
+                if self.scheme == PrometheusExporterNamingScheme::Reporter {
                     label = label.trim_end_matches('0');
                 }
                 let value = milliseconds(durations.distribution.quantile(share));
                 self.write_line(out, "", sample, Some(("quantile", label)), value);
             }
             match self.scheme {
-                MetricNamingScheme::Strimzi => {}
-                MetricNamingScheme::Confluent => {
+                PrometheusExporterNamingScheme::Strimzi => {}
+                PrometheusExporterNamingScheme::Confluent => {
                     self.write_line(out, "", sample, None, sample.value());
                 }
-                MetricNamingScheme::Reporter => {
+                PrometheusExporterNamingScheme::Reporter => {
                     let sum = milliseconds(durations.sum_since_start);
                     self.write_line(out, "_sum", sample, None, sum);
                     self.write_line(out, "_count", sample, None, sample.value());
                 }
             }
         }
-        if self.scheme == MetricNamingScheme::Strimzi {
+        if self.scheme == PrometheusExporterNamingScheme::Strimzi {
             self.write_values(out, "_count_total", "counter");
         }
     }
 
-    fn write_own_histograms(&self, out: &mut PrometheusTextChunk<'_>) {
+    fn write_own_histograms(&self, out: &mut PrometheusTextOutputBuffer<'_>) {
         self.write_head(out, "", "histogram");
         let bounds: Vec<(u64, String)> = BOUNDS_MICROS_LOG2
             .map(|log2| 1_u64 << log2)
@@ -169,7 +176,7 @@ impl<'a> SeriesTextWriter<'a> {
         }
     }
 
-    fn write_head(&self, out: &mut PrometheusTextChunk<'_>, suffix: &str, type_name: &str) {
+    fn write_head(&self, out: &mut PrometheusTextOutputBuffer<'_>, suffix: &str, type_name: &str) {
         let (name, help) = (&self.name, self.series.definition().help);
         let prefix = if suffix.is_empty() {
             ""
@@ -183,7 +190,7 @@ impl<'a> SeriesTextWriter<'a> {
 
     fn write_line(
         &self,
-        chunk: &mut PrometheusTextChunk<'_>,
+        chunk: &mut PrometheusTextOutputBuffer<'_>,
         suffix: &str,
         sample: MetricSample<'_>,
         last_label: Option<(&str, &str)>,
@@ -250,11 +257,14 @@ fn append_value(out: &mut String, value: MetricValue) {
 
 #[cfg(test)]
 mod tests {
-    use super::MetricNamingScheme::{Confluent, Reporter, Strimzi};
+    use super::PrometheusExporterNamingScheme::{Confluent, Reporter, Strimzi};
     use super::*;
     use crate::DurationHistogramSnapshot;
 
-    fn chunks(samples: &MetricSamples, scheme: MetricNamingScheme) -> Vec<String> {
+    fn chunks(
+        samples: &MetricSamplesOfScrape,
+        scheme: PrometheusExporterNamingScheme,
+    ) -> Vec<String> {
         let mut chunks = Vec::new();
         write_prometheus_text(samples, scheme, &mut |chunk| {
             chunks.push(String::from_utf8(chunk.to_vec()).unwrap());
@@ -263,7 +273,11 @@ mod tests {
     }
 
     /// Returns the lines without help texts and the last series, with `X` in place of a stem.
-    fn lines(samples: &MetricSamples, scheme: MetricNamingScheme, stem: &str) -> Vec<String> {
+    fn lines(
+        samples: &MetricSamplesOfScrape,
+        scheme: PrometheusExporterNamingScheme,
+        stem: &str,
+    ) -> Vec<String> {
         chunks(samples, scheme)
             .concat()
             .lines()
@@ -282,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_meter_has_the_name_and_type_of_each_scheme() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         samples.add(MetricSeries::BytesIn, &[], 7);
         samples.add(MetricSeries::BytesIn, &["my.orders".into()], 5);
         for (scheme, name, type_name) in [
@@ -302,7 +316,7 @@ mod tests {
 
     #[test]
     fn quantiles_are_recent_and_counts_are_since_the_start() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         let (recent, all) = (durations(&[12]), durations(&[12, 2000, 500]));
         let labels = ["Produce".into()];
         samples.add_quantiles(MetricSeries::RequestTotalTime, &labels, &recent, &all);
@@ -324,7 +338,7 @@ mod tests {
 
     #[test]
     fn buckets_of_own_histograms_are_cumulative() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         let all = durations(&[10, 40, 60_000_000]);
         samples.add_histogram(MetricSeries::DiskSyncDuration, &[], &all);
         let lines = lines(&samples, Confluent, "chiplog_disk_sync_duration_seconds");
@@ -345,7 +359,7 @@ mod tests {
 
     #[test]
     fn labels_are_escaped_and_empty_ones_are_left_out() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         let series = MetricSeries::FetchQuotaThrottleTime;
         samples.add(series, &["".into(), "a\"} 1\nb\\é".into()], f64::NAN);
         samples.add(series, &["u".into(), "".into()], f64::INFINITY);
@@ -357,7 +371,7 @@ mod tests {
 
     #[test]
     fn labels_have_the_names_of_the_scheme() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         samples.add(MetricSeries::ReplicaFetcherMaxLag, &["Replica".into()], 0);
         let stem = "kafka_server_replicafetchermanager_maxlag";
         assert_eq!(
@@ -372,7 +386,7 @@ mod tests {
 
     #[test]
     fn a_large_page_is_written_in_small_chunks() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         let mut expected = vec!["# TYPE X gauge".to_owned()];
         for index in 0..5000 {
             samples.add(MetricSeries::LogSize, &["t".into(), index.into()], 1);
@@ -385,7 +399,7 @@ mod tests {
 
     #[test]
     fn the_page_ends_with_the_number_of_omitted_samples() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         samples.count_omitted(4);
         let page = chunks(&samples, Strimzi).concat();
         assert!(

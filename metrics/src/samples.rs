@@ -53,13 +53,13 @@ impl From<Duration> for MetricValue {
 /// Label values are given in the order of the series' row. Labels at the end may be left out, as
 /// for the broker's total of a topic counter. The caller gives each combination of values once.
 #[derive(Clone, Debug)]
-pub struct MetricSamples {
-    by_series: Vec<SamplesOfSeries>,
+pub struct MetricSamplesOfScrape {
+    by_series: Vec<SamplesOfOneMetric>,
     omitted: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-struct SamplesOfSeries {
+struct SamplesOfOneMetric {
     samples_max: usize,
     label_text: String,
     /// Where each label value ends in `label_text`. Each sample has all labels of its series.
@@ -67,22 +67,22 @@ struct SamplesOfSeries {
     /// For durations, their number since the start.
     values: Vec<MetricValue>,
     /// One for each value if the series has durations, else none.
-    durations: Vec<SampledDurations>,
+    durations: Vec<DurationMetricSampleValue>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct SampledDurations {
+pub(crate) struct DurationMetricSampleValue {
     /// What the quantiles or buckets are computed from.
     pub(crate) distribution: DurationHistogramSnapshot,
     pub(crate) sum_since_start: Duration,
 }
 
-impl MetricSamples {
+impl MetricSamplesOfScrape {
     /// Creates a scrape without samples.
     pub fn new() -> Self {
-        let empty = |series: &MetricSeries| SamplesOfSeries {
+        let empty = |series: &MetricSeries| SamplesOfOneMetric {
             samples_max: series.definition().samples_max(),
-            ..SamplesOfSeries::default()
+            ..SamplesOfOneMetric::default()
         };
         Self {
             by_series: MetricSeries::ALL.iter().map(empty).collect(),
@@ -115,7 +115,7 @@ impl MetricSamples {
         since_start: &DurationHistogramSnapshot,
     ) {
         debug_assert_eq!(series.definition().kind, MetricKind::Quantiles);
-        let durations = SampledDurations {
+        let durations = DurationMetricSampleValue {
             distribution: recent.clone(),
             sum_since_start: since_start.sum(),
         };
@@ -130,7 +130,7 @@ impl MetricSamples {
         since_start: &DurationHistogramSnapshot,
     ) {
         debug_assert_eq!(series.definition().kind, MetricKind::Histogram);
-        let durations = SampledDurations {
+        let durations = DurationMetricSampleValue {
             distribution: since_start.clone(),
             sum_since_start: since_start.sum(),
         };
@@ -169,7 +169,7 @@ impl MetricSamples {
         series: MetricSeries,
         labels: &[MetricLabelValue<'_>],
         value: MetricValue,
-        durations: Option<SampledDurations>,
+        durations: Option<DurationMetricSampleValue>,
     ) {
         let label_count = series.definition().labels.len();
         debug_assert!(labels.len() <= label_count, "{series:?}: {labels:?}");
@@ -188,7 +188,7 @@ impl MetricSamples {
     }
 }
 
-impl Default for MetricSamples {
+impl Default for MetricSamplesOfScrape {
     fn default() -> Self {
         Self::new()
     }
@@ -197,7 +197,7 @@ impl Default for MetricSamples {
 /// One sample of a scrape.
 #[derive(Clone, Copy)]
 pub struct MetricSample<'a> {
-    samples: &'a SamplesOfSeries,
+    samples: &'a SamplesOfOneMetric,
     index: usize,
     labels: usize,
 }
@@ -220,7 +220,7 @@ impl<'a> MetricSample<'a> {
         self.samples.values[self.index]
     }
 
-    pub(crate) fn durations(&self) -> Option<&'a SampledDurations> {
+    pub(crate) fn durations(&self) -> Option<&'a DurationMetricSampleValue> {
         self.samples.durations.get(self.index)
     }
 }
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn samples_are_read_as_they_were_added() {
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         samples.add(MetricSeries::LogSize, &["a\"b".into(), 3.into()], 10);
         samples.add(MetricSeries::LogSize, &["c".into()], u64::MAX);
         samples.add(MetricSeries::LogSize, &[], 0.5);
@@ -251,7 +251,7 @@ mod tests {
     #[test]
     fn samples_above_the_limit_of_a_series_are_counted() {
         let series = MetricSeries::ProduceQuotaByteRate;
-        let mut samples = MetricSamples::new();
+        let mut samples = MetricSamplesOfScrape::new();
         for client in 0..10_007 {
             samples.add(series, &["".into(), client.into()], 1);
         }

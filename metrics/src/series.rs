@@ -8,7 +8,7 @@ use crate::definition::{
     MetricDefinition, counter, gauge, histogram, mbean_gauge, mbean_histogram, mbean_meter,
     per_scheme,
 };
-use crate::naming::MetricNamingScheme::{Confluent, Reporter, Strimzi};
+use crate::naming::PrometheusExporterNamingScheme::{Confluent, Reporter, Strimzi};
 
 const TOPIC: &str = "kafka.server.BrokerTopicMetrics";
 const REPLICAS: &str = "kafka.server.ReplicaManager";

@@ -5,7 +5,7 @@
 use std::path::Path;
 use std::{env, fs};
 
-use crate::{MetricKind, MetricNamingScheme, MetricSeries};
+use crate::{MetricKind, MetricSeries, PrometheusExporterNamingScheme};
 
 const BEGIN: &str = "<!-- series: begin -->\n";
 const END: &str = "<!-- series: end -->";
@@ -47,7 +47,7 @@ fn tables() -> String {
                 "\n## {heading}\n\n| series | kind | labels | meaning |\n|---|---|---|---|\n"
             );
         }
-        let Some(name) = MetricNamingScheme::Strimzi.series_name(series) else {
+        let Some(name) = PrometheusExporterNamingScheme::Strimzi.series_name(series) else {
             continue;
         };
         let definition = series.definition();

@@ -208,12 +208,12 @@ impl std::error::Error for ErrorCode {}
 
 /// How often each error code is in a response. Allocates only for codes other than [`ErrorCode::None`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ErrorCodeCounts {
+pub struct ResponseErrorCodeCounts {
     none: u32,
     others: Vec<(ErrorCode, u32)>,
 }
 
-impl ErrorCodeCounts {
+impl ResponseErrorCodeCounts {
     /// Counts the code with this number. Other numbers than Kafka's count as
     /// [`ErrorCode::UnknownServerError`], as they do in its clients.
     #[inline]

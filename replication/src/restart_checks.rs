@@ -22,7 +22,7 @@ pub struct PartitionStateForRestartCheck<'a, B> {
 
 /// What stopping a broker does to one of its partitions. The first three keep it from being safe to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum BrokerStopRisk {
+pub enum PartitionRiskOnBrokerStop {
     /// The partition has several replicas, and only this one is in sync: it would have no leader.
     OnlyReplicaInSync,
     /// Exactly `min.insync.replicas` are in sync, with this one: writes with acks=all would fail.
@@ -35,7 +35,7 @@ pub enum BrokerStopRisk {
     NoSpareReplica,
 }
 
-impl BrokerStopRisk {
+impl PartitionRiskOnBrokerStop {
     /// Whether waiting can avoid the harm. If the others held a restart back, none could ever begin.
     pub fn blocks_stop(self) -> bool {
         !matches!(self, Self::SingleReplica | Self::NoSpareReplica)
@@ -67,7 +67,7 @@ impl<B: Copy + PartialEq> PartitionStateForRestartCheck<'_, B> {
         broker: B,
         min_insync_replicas: usize,
         is_alive: impl Fn(B) -> bool,
-    ) -> Option<BrokerStopRisk> {
+    ) -> Option<PartitionRiskOnBrokerStop> {
         if !self.replicas.contains(&broker) {
             return None;
         }
@@ -78,15 +78,15 @@ impl<B: Copy + PartialEq> PartitionStateForRestartCheck<'_, B> {
             .filter(|id| **id != broker && is_alive(**id));
         let others = others.count();
         if self.replicas.len() == 1 {
-            Some(BrokerStopRisk::SingleReplica)
+            Some(PartitionRiskOnBrokerStop::SingleReplica)
         } else if is_in_sync && others == 0 {
-            Some(BrokerStopRisk::OnlyReplicaInSync)
+            Some(PartitionRiskOnBrokerStop::OnlyReplicaInSync)
         } else if self.replicas.len() <= min_insync_replicas {
-            Some(BrokerStopRisk::NoSpareReplica)
+            Some(PartitionRiskOnBrokerStop::NoSpareReplica)
         } else if others + usize::from(is_in_sync) < min_insync_replicas {
-            Some(BrokerStopRisk::UnderMinIsr)
+            Some(PartitionRiskOnBrokerStop::UnderMinIsr)
         } else if others < min_insync_replicas {
-            Some(BrokerStopRisk::AtMinIsr)
+            Some(PartitionRiskOnBrokerStop::AtMinIsr)
         } else {
             None
         }
@@ -95,12 +95,12 @@ impl<B: Copy + PartialEq> PartitionStateForRestartCheck<'_, B> {
 
 /// A number of partitions, and the first of them by name.
 #[derive(Debug, Default)]
-struct CountedPartitionList {
+struct PartitionCountAndFirstNames {
     count: usize,
     listed: Vec<String>,
 }
 
-impl CountedPartitionList {
+impl PartitionCountAndFirstNames {
     fn add(&mut self, topic: &str, partition: i32) {
         self.count += 1;
         if self.listed.len() < LISTED_PARTITIONS_MAX {
@@ -122,7 +122,7 @@ impl CountedPartitionList {
 #[derive(Debug, Default)]
 pub struct BrokerInSyncReport {
     replicas: usize,
-    out_of_sync: CountedPartitionList,
+    out_of_sync: PartitionCountAndFirstNames,
 }
 
 impl BrokerInSyncReport {
@@ -162,12 +162,12 @@ impl fmt::Display for BrokerInSyncReport {
 /// Whether a broker is safe to stop. It is displayed as the result and a line for each reason.
 #[derive(Debug, Default)]
 pub struct BrokerSafeToStopReport {
-    risks: BTreeMap<BrokerStopRisk, CountedPartitionList>,
+    risks: BTreeMap<PartitionRiskOnBrokerStop, PartitionCountAndFirstNames>,
 }
 
 impl BrokerSafeToStopReport {
     /// Adds a partition with its [`PartitionStateForRestartCheck::stop_risk`].
-    pub fn add(&mut self, (topic, index): (&str, i32), risk: BrokerStopRisk) {
+    pub fn add(&mut self, (topic, index): (&str, i32), risk: PartitionRiskOnBrokerStop) {
         self.risks.entry(risk).or_default().add(topic, index);
     }
 
@@ -191,7 +191,7 @@ impl fmt::Display for BrokerSafeToStopReport {
 
 #[cfg(test)]
 mod tests {
-    use super::BrokerStopRisk::*;
+    use super::PartitionRiskOnBrokerStop::*;
     use super::*;
 
     fn state<'a>(replicas: &'a [i32], isr: &'a [i32]) -> PartitionStateForRestartCheck<'a, i32> {
@@ -229,7 +229,10 @@ mod tests {
             for min in 1..=6 {
                 let replicas = &brokers[..count];
                 let risk = state(replicas, replicas).stop_risk(1, min, |_| true);
-                assert!(!risk.is_some_and(BrokerStopRisk::blocks_stop), "{risk:?}");
+                assert!(
+                    !risk.is_some_and(PartitionRiskOnBrokerStop::blocks_stop),
+                    "{risk:?}"
+                );
             }
         }
     }

@@ -64,7 +64,7 @@ pub fn busy_time() -> RuntimeBusyTime {
 }
 
 /// The measurements of one runtime.
-pub(crate) struct RuntimeActivity {
+pub(crate) struct RuntimeBusyTimeTracker {
     heartbeat: Option<RuntimeHeartbeat>,
     on_turn: Option<fn(Duration)>,
     created_at: Instant,
@@ -80,7 +80,7 @@ struct RuntimeBusyTimeReading {
     result: RuntimeBusyTime,
 }
 
-impl RuntimeActivity {
+impl RuntimeBusyTimeTracker {
     pub(crate) fn new(heartbeat: Option<RuntimeHeartbeat>, on_turn: Option<fn(Duration)>) -> Self {
         Self {
             heartbeat,
@@ -127,7 +127,7 @@ impl RuntimeActivity {
     }
 }
 
-impl Drop for RuntimeActivity {
+impl Drop for RuntimeBusyTimeTracker {
     fn drop(&mut self) {
         if let Some(heartbeat) = &self.heartbeat {
             (heartbeat.0.last_turn_ns).store(NOT_RUNNING, Ordering::Relaxed);

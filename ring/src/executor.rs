@@ -3,7 +3,7 @@
 //! Must not know files or sockets. Everything here belongs to the thread that created the runtime;
 //! other threads only use the notifier (see `cross_thread`).
 
-use crate::activity::{RuntimeActivity, RuntimeHeartbeat};
+use crate::activity::{RuntimeBusyTimeTracker, RuntimeHeartbeat};
 use crate::allocator;
 use crate::cross_thread::RuntimeNotifier;
 use crate::driver::{self, IoDriver, IoDriverWaitTimeout};
@@ -63,7 +63,7 @@ pub(crate) struct RuntimeState {
     pub(crate) now: Cell<Instant>,
     /// The last reading of the clock.
     pub(crate) latest: Cell<Instant>,
-    pub(crate) activity: RuntimeActivity,
+    pub(crate) activity: RuntimeBusyTimeTracker,
     notifier: &'static RuntimeNotifier,
     tasks: RefCell<AsyncTaskSlab>,
     ready: RefCell<VecDeque<u32>>,
@@ -111,7 +111,7 @@ impl Runtime {
                 timers: RefCell::default(),
                 now: Cell::new(Instant::now()),
                 latest: Cell::new(Instant::now()),
-                activity: RuntimeActivity::new(options.heartbeat, options.on_turn),
+                activity: RuntimeBusyTimeTracker::new(options.heartbeat, options.on_turn),
                 notifier,
                 tasks: RefCell::default(),
                 ready: RefCell::default(),

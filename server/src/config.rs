@@ -56,7 +56,7 @@ use security::properties_file::ConfigKeySourceLocations;
 
 pub(crate) use authorizer::AuthorizerSettings;
 pub use cluster_id::CLUSTER_ID_KEY;
-pub use combine_sources::{SettingWithOrigin, is_known_key};
+pub use combine_sources::{ConfigOverrideWithOrigin, is_known_key};
 pub(crate) use connections::ConnectionLimitSettings;
 pub(crate) use coordinators::{ConsumerGroupAndOffsetSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;

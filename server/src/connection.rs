@@ -37,7 +37,7 @@ use crate::connection::shard_affinity::ConnectionShardPreference;
 use crate::handle::RequestOrdering;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::repeated;
-use crate::metrics::connections::{ClientSoftware, OpenConnectionGuard};
+use crate::metrics::connections::{ClientSoftware, OpenConnectionCountGuard};
 use crate::metrics::requests::QueuedRequestTimes;
 use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::quota::connection_throttle::ConnectionThrottle;
@@ -72,7 +72,7 @@ pub struct ClientConnection {
     moves_to: Cell<Option<ShardId>>,
     throttle: ConnectionThrottle,
     /// `None` once the connection has ended here. Its requests may hold it for longer.
-    counted: RefCell<Option<OpenConnectionGuard>>,
+    counted: RefCell<Option<OpenConnectionCountGuard>>,
     /// Notified when the node closes the connection, which ends a wait for a quota and a handshake.
     closed: LocalNotify,
     /// Notified when the connection has ended, so that its waiting fetches end.
@@ -100,7 +100,7 @@ struct MovedConnectionReaderState {
 impl MovedConnection {
     /// The connection on its new shard, which first serves the request that has arrived.
     pub fn arrive(self) -> Rc<ClientConnection> {
-        let counted = OpenConnectionGuard::arrived(self.listener, &self.software);
+        let counted = OpenConnectionCountGuard::arrived(self.listener, &self.software);
         let connection = ClientConnection::over(self.transport, self.listener, self.peer, counted);
         connection.principal.replace(self.principal);
         connection.reader_state.set(Some(self.reader_state));
@@ -110,7 +110,7 @@ impl MovedConnection {
 
 impl ClientConnection {
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
-        let counted = OpenConnectionGuard::accepted(listener);
+        let counted = OpenConnectionCountGuard::accepted(listener);
         ClientConnection::over(PlaintextOrTlsSocket::new(stream), listener, peer, counted)
     }
 
@@ -118,7 +118,7 @@ impl ClientConnection {
         transport: PlaintextOrTlsSocket,
         listener: usize,
         peer: SocketAddr,
-        counted: OpenConnectionGuard,
+        counted: OpenConnectionCountGuard,
     ) -> Rc<ClientConnection> {
         Rc::new(ClientConnection {
             listener,

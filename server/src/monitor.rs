@@ -44,33 +44,33 @@ use crate::node::SharedNodeState;
 use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
 pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};
-pub use console_listener::{ConsoleKafkaListener, ConsoleKafkaListenerError};
-use disk_space::MeasuredDiskSpace;
-use leader_offsets::RemoteHighWatermarks;
+pub use console_listener::{WebConsoleKafkaListener, WebConsoleUnusableListenerError};
+use disk_space::DiskSpaceByLogDir;
+use leader_offsets::PeerBrokerHighWatermarkCache;
 pub use restart_probes::NodeMetadataNotCurrentError;
 pub use shard_calls::ShardUnresponsiveError;
 
 /// What other threads know of the node, from before its start until after its end. No method blocks unless it
 /// says so.
-pub struct NodeMonitor {
+pub struct NodeHealthAndMetricsSource {
     /// The configuration without dynamic settings.
     config: Arc<ServerConfig>,
     started_at: SystemTime,
     has_metrics: AtomicBool,
-    status: Mutex<BrokerStartupStatus>,
+    status: Mutex<BrokerReadinessState>,
     status_changed: Condvar,
     log_loading: LogLoadCounters,
     kernel_interface: OnceLock<KernelIoInterfaceKind>,
     shards: OnceLock<MonitoredShards>,
-    disk_space: MeasuredDiskSpace,
-    remote_offsets: RemoteHighWatermarks,
+    disk_space: DiskSpaceByLogDir,
+    remote_offsets: PeerBrokerHighWatermarkCache,
     /// In seconds since the epoch.
     http_certificate_expires_at_s: Mutex<Option<i64>>,
 }
 
 /// What readiness depends on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct BrokerStartupStatus {
+struct BrokerReadinessState {
     state: BrokerLifecycleState,
     has_controller_metadata: bool,
 }
@@ -91,14 +91,14 @@ pub struct StalledShard {
     pub since_last_turn: Duration,
 }
 
-impl NodeMonitor {
+impl NodeHealthAndMetricsSource {
     /// The monitor of a node that is about to start with this configuration.
-    pub fn new(config: &ServerConfig) -> Arc<NodeMonitor> {
-        Arc::new(NodeMonitor {
+    pub fn new(config: &ServerConfig) -> Arc<NodeHealthAndMetricsSource> {
+        Arc::new(NodeHealthAndMetricsSource {
             config: Arc::new(config.clone()),
             started_at: SystemTime::now(),
             has_metrics: AtomicBool::new(false),
-            status: Mutex::new(BrokerStartupStatus {
+            status: Mutex::new(BrokerReadinessState {
                 state: BrokerLifecycleState::Starting,
                 has_controller_metadata: config.zookeeper.is_none(),
             }),
@@ -106,8 +106,8 @@ impl NodeMonitor {
             log_loading: LogLoadCounters::default(),
             kernel_interface: OnceLock::new(),
             shards: OnceLock::new(),
-            disk_space: MeasuredDiskSpace::default(),
-            remote_offsets: RemoteHighWatermarks::default(),
+            disk_space: DiskSpaceByLogDir::default(),
+            remote_offsets: PeerBrokerHighWatermarkCache::default(),
             http_certificate_expires_at_s: Mutex::default(),
         })
     }
@@ -190,7 +190,11 @@ impl NodeMonitor {
 
     /// Blocks until `holds` returns true, or for `timeout`, and returns its last result. It is called again
     /// whenever the state or the readiness changes.
-    pub fn wait_until(&self, timeout: Duration, holds: impl Fn(&NodeMonitor) -> bool) -> bool {
+    pub fn wait_until(
+        &self,
+        timeout: Duration,
+        holds: impl Fn(&NodeHealthAndMetricsSource) -> bool,
+    ) -> bool {
         let began = std::time::Instant::now();
         loop {
             let known = *self.status();
@@ -248,14 +252,14 @@ impl NodeMonitor {
         Some(&self.shards.get()?.node)
     }
 
-    fn wait_for_change_from(&self, known: BrokerStartupStatus, timeout: Duration) {
-        let is_same = |status: &mut BrokerStartupStatus| *status == known;
+    fn wait_for_change_from(&self, known: BrokerReadinessState, timeout: Duration) {
+        let is_same = |status: &mut BrokerReadinessState| *status == known;
         let changed = &self.status_changed;
         let waited = changed.wait_timeout_while(self.status(), timeout, is_same);
         drop(waited.expect("lock poisoned"));
     }
 
-    fn status(&self) -> MutexGuard<'_, BrokerStartupStatus> {
+    fn status(&self) -> MutexGuard<'_, BrokerReadinessState> {
         self.status.lock().expect("lock poisoned")
     }
 }
@@ -267,7 +271,7 @@ mod tests {
     #[test]
     fn a_broker_of_a_cluster_is_ready_between_its_first_metadata_and_the_stop_signal() {
         let config = ServerConfig::local([("zookeeper.connect", "a:2181")]).unwrap();
-        let monitor = NodeMonitor::new(&config);
+        let monitor = NodeHealthAndMetricsSource::new(&config);
         assert_eq!(monitor.readiness(), Err(NodeNotReadyReason::Starting));
         monitor.set_state(BrokerLifecycleState::Recovery);
         monitor.log_loading().set_total(3);

@@ -29,7 +29,7 @@ use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimiter;
-use crate::node::event_counters::NodeEventCounters;
+use crate::node::event_counters::NodeReplicaEventCounters;
 use crate::node::listener_names::ListenerNames;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
@@ -73,7 +73,7 @@ pub struct SharedNodeState {
     pub quota_buckets: Arc<QuotaBucketRegistry>,
     /// The memory that requests may use.
     pub memory_budget: NodeMemoryLimits,
-    pub events: NodeEventCounters,
+    pub events: NodeReplicaEventCounters,
 }
 
 /// The address of a broker for the clients of one listener.
@@ -115,7 +115,7 @@ impl SharedNodeState {
             published: PublishedMetadataAndConfig::new(Arc::new(image.clone()), live),
             address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
             quota_buckets: Arc::default(),
-            events: NodeEventCounters::default(),
+            events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),
         }
     }

@@ -68,7 +68,7 @@ use delete_records::DeleteRecordsPurgatory;
 use log_ownership::PartitionLogHolder;
 use pending_appends::UnacknowledgedAppends;
 pub use replace_log::PartitionFilesLockGuard;
-use replica_metrics::ReplicaReassignmentProgress;
+use replica_metrics::PartitionReassignmentMetricState;
 use stalled_disk::InFlightLogWriteAndFlush;
 use task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
@@ -212,7 +212,7 @@ pub struct Partition {
 struct PartitionMutableState {
     log: PartitionLogHolder,
     role: ReplicaRole,
-    reassignment: ReplicaReassignmentProgress,
+    reassignment: PartitionReassignmentMetricState,
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
@@ -263,7 +263,7 @@ impl Partition {
             log: PartitionLogHolder::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             min_insync_replicas,
-            reassignment: ReplicaReassignmentProgress::of(metadata),
+            reassignment: PartitionReassignmentMetricState::of(metadata),
             live_brokers: Rc::default(),
             write_failures: None,
             disk_waits: InFlightLogWriteAndFlush::default(),

@@ -39,7 +39,7 @@ use crate::maintenance::{
 };
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
-use crate::monitor::{BrokerLifecycleState, NodeMonitor};
+use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
@@ -163,7 +163,7 @@ pub fn prepare_process() -> Result<(), BrokerStartOrRunError> {
 pub fn serve(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
-    monitor: &Arc<NodeMonitor>,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
     let ended = start_and_run(config, credentials, monitor);
     monitor.set_state(BrokerLifecycleState::NotRunning);
@@ -173,7 +173,7 @@ pub fn serve(
 fn start_and_run(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
-    monitor: &Arc<NodeMonitor>,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
     let began = Instant::now();
     for warning in &config.warnings {
@@ -201,7 +201,7 @@ fn start_and_run(
 
 fn setups(
     prepared: BrokerStateBeforeShardsStart,
-    monitor: &NodeMonitor,
+    monitor: &NodeHealthAndMetricsSource,
 ) -> Vec<ShardThreadStartArgs> {
     let (node, image) = (prepared.node, prepared.store.image());
     let authorizer = node.config.authorizer.as_ref();
@@ -241,7 +241,7 @@ fn run_shards(
     setups: Vec<ShardThreadStartArgs>,
     interface: ring::KernelIoInterfaceKind,
     began: Instant,
-    monitor: &Arc<NodeMonitor>,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
     let (ended, ends) = mpsc::channel();
     let mut threads = Vec::new();
@@ -306,7 +306,7 @@ fn run_shard(
     mut setup: ShardThreadStartArgs,
     interface: ring::KernelIoInterfaceKind,
     began: Instant,
-    monitor: Arc<NodeMonitor>,
+    monitor: Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
     let budget = setup.node.memory_budget;
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
@@ -386,7 +386,7 @@ async fn drain(shard: Rc<Shard>, mut mailbox: MailboxReceiver<ShardMessage>) {
     }
 }
 
-async fn await_controller(shard: Rc<Shard>, monitor: Arc<NodeMonitor>) {
+async fn await_controller(shard: Rc<Shard>, monitor: Arc<NodeHealthAndMetricsSource>) {
     ControlRequestQueue::first_metadata(&shard).await;
     monitor.on_controller_metadata();
 }
@@ -396,7 +396,7 @@ async fn run_node(
     shard: &Rc<Shard>,
     listeners: Vec<BoundListener>,
     began: Instant,
-    monitor: &NodeMonitor,
+    monitor: &NodeHealthAndMetricsSource,
 ) {
     let id = shard.node.broker_id.0;
     checkpoints::start(shard);

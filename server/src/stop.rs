@@ -19,7 +19,7 @@ use crate::directories::PartitionCheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
-use crate::monitor::{BrokerLifecycleState, NodeMonitor};
+use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -138,7 +138,7 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
 }
 
 /// Stops the node. This runs on the metadata shard; afterwards the threads of all shards may end.
-pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeMonitor) {
+pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeHealthAndMetricsSource) {
     if let Some(member) = shard.node.zk_broker() {
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         member.begin_leaving();

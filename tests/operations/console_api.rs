@@ -19,15 +19,15 @@ const HOSTILE: &str = "<img src=x onerror=alert(1)>";
 
 /// A browser with its cookie.
 #[derive(Clone)]
-struct ConsoleApiTestClient {
+struct WebConsoleApiTestClient {
     http: HttpTestClient,
     headers: Vec<(&'static str, String)>,
 }
 
 /// Starts a node with these settings, whose internal topics have one partition.
-fn start(settings: &[(&str, &str)]) -> (Node, ConsoleApiTestClient) {
+fn start(settings: &[(&str, &str)]) -> (Node, WebConsoleApiTestClient) {
     let node = Node::start_with(setup_with(settings));
-    let api = ConsoleApiTestClient::of(&node);
+    let api = WebConsoleApiTestClient::of(&node);
     (node, api)
 }
 
@@ -39,18 +39,18 @@ fn setup_with(settings: &[(&str, &str)]) -> Setup {
     (settings.iter()).fold(setup, |setup, (key, value)| setup.set(key, value))
 }
 
-impl ConsoleApiTestClient {
+impl WebConsoleApiTestClient {
     /// Waits until the node is ready.
-    fn of(node: &Node) -> ConsoleApiTestClient {
+    fn of(node: &Node) -> WebConsoleApiTestClient {
         let http = HttpTestClient::of(node);
         reach_in_steps(STEP, "the node is ready", SOON, || {
             (http.get("/readyz").status == 200).then_some(())
         });
         let headers = vec![("X-Chiplog-Console", "1".to_owned())];
-        ConsoleApiTestClient { http, headers }
+        WebConsoleApiTestClient { http, headers }
     }
 
-    fn with_header(&self, name: &'static str, value: &str) -> ConsoleApiTestClient {
+    fn with_header(&self, name: &'static str, value: &str) -> WebConsoleApiTestClient {
         let mut client = self.clone();
         client.headers.retain(|it| it.0 != name);
         client.headers.push((name, value.to_owned()));
@@ -59,7 +59,7 @@ impl ConsoleApiTestClient {
 
     /// Another browser, which has logged in.
     #[track_caller]
-    fn logged_in(&self, form: Value) -> ConsoleApiTestClient {
+    fn logged_in(&self, form: Value) -> WebConsoleApiTestClient {
         let response = self.try_post("login", form);
         response.text_with_status(200);
         let cookie = response

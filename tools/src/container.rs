@@ -30,7 +30,7 @@ use client::note;
 use rustix::fs::{MemfdFlags, memfd_create};
 use server::BootstrapScramCredentials;
 use server::config::ServerConfig;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 use text::jvm_options::JAAS_FILE;
 
 use crate::tool_error::{ToolResult, run_tool};
@@ -82,7 +82,7 @@ fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
     for warning in &settings.warnings {
         tracing::warn!(target: LOGGER, "{warning}");
     }
-    let monitor = NodeMonitor::new(&config);
+    let monitor = NodeHealthAndMetricsSource::new(&config);
     if let Err(error) = announce_readiness(monitor.clone()) {
         note!("chiplog: could not start a thread: {error}");
         return Ok(ExitCode::FAILURE);
@@ -91,7 +91,7 @@ fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
 }
 
 /// Logs two of Kafka's lines once the node is ready. Each module of Testcontainers waits for one of them.
-fn announce_readiness(monitor: Arc<NodeMonitor>) -> io::Result<()> {
+fn announce_readiness(monitor: Arc<NodeHealthAndMetricsSource>) -> io::Result<()> {
     // The node receives a signal only if all threads block it.
     ring::signal::block()?;
     let announce = move || {

@@ -17,7 +17,7 @@ use server::logging::text::one_line;
 use crate::connection_options::ToolConnectionOptions;
 use crate::tool_error::{ToolError, ToolResult};
 use client::note;
-use from_metadata::BrokerHealthFromMetadata;
+use from_metadata::MetadataBasedBrokerHealthChecker;
 use http_probe::HttpHealthProbeClient;
 
 /// The port of a node that is started without any setting, and that of the packages.
@@ -40,7 +40,7 @@ const EXIT_UNKNOWN: u8 = 2;
 pub struct HealthCommandOptions {
     /// The question.
     #[arg(value_enum)]
-    check: BrokerHealthQuestion,
+    check: HealthCommandCheckKind,
     /// The node's chiplog.http.listener. With https, --command-config has the settings ssl.*
     /// [default: http://127.0.0.1:9404].
     #[arg(long, value_name = "URL", conflicts_with = "bootstrap_server")]
@@ -56,7 +56,7 @@ pub struct HealthCommandOptions {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum BrokerHealthQuestion {
+enum HealthCommandCheckKind {
     /// No shard of the node is stalled.
     Live,
     /// The node has loaded its logs and serves clients.
@@ -68,7 +68,7 @@ enum BrokerHealthQuestion {
 }
 
 /// An answer with its reasons. The first line is a summary.
-enum BrokerHealthAnswer {
+enum HealthCommandCheckResult {
     Yes(String),
     No(String),
 }
@@ -76,8 +76,8 @@ enum BrokerHealthAnswer {
 /// Prints the answer.
 pub fn run(options: &HealthCommandOptions) -> ExitCode {
     let (text, code) = match ask(options) {
-        Ok(BrokerHealthAnswer::Yes(text)) => (text, ExitCode::SUCCESS),
-        Ok(BrokerHealthAnswer::No(text)) => (text, ExitCode::FAILURE),
+        Ok(HealthCommandCheckResult::Yes(text)) => (text, ExitCode::SUCCESS),
+        Ok(HealthCommandCheckResult::No(text)) => (text, ExitCode::FAILURE),
         Err(error) => {
             note!("{}", one_line(&error.to_string()));
             return ExitCode::from(EXIT_UNKNOWN);
@@ -90,7 +90,7 @@ pub fn run(options: &HealthCommandOptions) -> ExitCode {
     code
 }
 
-fn ask(options: &HealthCommandOptions) -> ToolResult<BrokerHealthAnswer> {
+fn ask(options: &HealthCommandOptions) -> ToolResult<HealthCommandCheckResult> {
     let wait = Duration::from_secs(options.wait.into());
     let Some(broker) = options.broker else {
         let url = options.url.as_deref().unwrap_or(DEFAULT_URL);
@@ -98,9 +98,9 @@ fn ask(options: &HealthCommandOptions) -> ToolResult<BrokerHealthAnswer> {
         return ask_until_yes(wait, || probe.ask(options.check));
     };
     let check = match options.check {
-        BrokerHealthQuestion::InSync => BrokerHealthFromMetadata::in_sync,
-        BrokerHealthQuestion::SafeToStop => BrokerHealthFromMetadata::safe_to_stop,
-        BrokerHealthQuestion::Live | BrokerHealthQuestion::Ready => {
+        HealthCommandCheckKind::InSync => MetadataBasedBrokerHealthChecker::in_sync,
+        HealthCommandCheckKind::SafeToStop => MetadataBasedBrokerHealthChecker::safe_to_stop,
+        HealthCommandCheckKind::Live | HealthCommandCheckKind::Ready => {
             return Err(ToolError::usage(
                 "Only a node's HTTP port knows whether it is live and ready: use --url instead of \
                  --bootstrap-server.",
@@ -108,23 +108,23 @@ fn ask(options: &HealthCommandOptions) -> ToolResult<BrokerHealthAnswer> {
         }
     };
     let client = options.connect.client("chiplog-health")?;
-    let mut cluster = BrokerHealthFromMetadata::new(client, broker);
+    let mut cluster = MetadataBasedBrokerHealthChecker::new(client, broker);
     ask_until_yes(wait, || check(&mut cluster))
 }
 
 /// Returns the last result. Errors that waiting cannot cure end it at once.
 fn ask_until_yes(
     wait: Duration,
-    mut attempt: impl FnMut() -> ToolResult<BrokerHealthAnswer>,
-) -> ToolResult<BrokerHealthAnswer> {
+    mut attempt: impl FnMut() -> ToolResult<HealthCommandCheckResult>,
+) -> ToolResult<HealthCommandCheckResult> {
     let begin = Instant::now();
     let (mut reported, mut reported_at) = (String::new(), begin);
     loop {
         let result = attempt();
         let reason = match &result {
-            Ok(BrokerHealthAnswer::No(text)) => text.lines().next().unwrap_or("").to_owned(),
+            Ok(HealthCommandCheckResult::No(text)) => text.lines().next().unwrap_or("").to_owned(),
             Err(ToolError::Client(error)) if error.is_temporary() => error.to_string(),
-            Ok(BrokerHealthAnswer::Yes(_)) | Err(_) => return result,
+            Ok(HealthCommandCheckResult::Yes(_)) | Err(_) => return result,
         };
         let Some(left) = wait.checked_sub(begin.elapsed()) else {
             return result;

@@ -101,14 +101,14 @@ pub struct ReassignPartitionsCommandOptions {
 }
 
 /// Standard output, which gets either the lines of Kafka's tool or one line of JSON.
-struct ReassignmentToolOutput<'a> {
+struct ReassignmentToolOutputWriter<'a> {
     out: &'a mut dyn Write,
     is_json: bool,
 }
 
 /// Runs the command. Errors are printed to standard output, as by Kafka's tool, unless that is JSON.
 pub fn run(options: &ReassignPartitionsCommandOptions) -> ExitCode {
-    let out = &mut ReassignmentToolOutput {
+    let out = &mut ReassignmentToolOutputWriter {
         out: &mut terminal::stdout(),
         is_json: options.output.is_json(),
     };
@@ -127,7 +127,10 @@ pub fn run(options: &ReassignPartitionsCommandOptions) -> ExitCode {
     })
 }
 
-fn act(options: &ReassignPartitionsCommandOptions, out: &mut ReassignmentToolOutput) -> ToolResult {
+fn act(
+    options: &ReassignPartitionsCommandOptions,
+    out: &mut ReassignmentToolOutputWriter,
+) -> ToolResult {
     check(options)?;
     let client = &mut options.connect.client("reassign-partitions-tool")?;
     if options.generate {
@@ -160,7 +163,7 @@ fn act(options: &ReassignPartitionsCommandOptions, out: &mut ReassignmentToolOut
     ToolError::if_incomplete(client)
 }
 
-impl ReassignmentToolOutput<'_> {
+impl ReassignmentToolOutputWriter<'_> {
     fn text(&mut self, text: impl Display) -> io::Result<()> {
         match self.is_json {
             true => Ok(()),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 use server::BootstrapScramCredentials;
 use server::config::ServerConfig;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::log_lines;
 use client::note;
@@ -74,7 +74,7 @@ pub fn run(options: ServeCommandOptions) -> ExitCode {
              and the node serves their series at /metrics."
         );
     }
-    let monitor = NodeMonitor::new(&config);
+    let monitor = NodeHealthAndMetricsSource::new(&config);
     run_node(config, &credentials, &monitor)
 }
 
@@ -91,7 +91,7 @@ fn asks_for_jmx() -> bool {
 pub fn run_node(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
-    monitor: &Arc<NodeMonitor>,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> ExitCode {
     match web::serve_node(config, credentials, monitor) {
         Ok(()) => ExitCode::SUCCESS,

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 
-use console::ConsolePeer;
+use console::WebConsoleConnectionAddresses;
 use http_body_util::Full;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -27,12 +27,12 @@ const HEAD_BYTES_MAX: usize = 32 * 1024;
 const TLS_HANDSHAKE_RECORD: u8 = 22;
 
 /// What all connections of the port share.
-pub struct HttpConnectionServer {
+pub struct HttpRouterAndTlsStores {
     pub router: HttpRequestRouter,
     pub tls: Option<Arc<HttpPortTlsStores>>,
 }
 
-impl HttpConnectionServer {
+impl HttpRouterAndTlsStores {
     /// Serves a connection until one side closes it.
     pub async fn serve(self: Arc<Self>, socket: TcpStream, entry: HttpConnectionHandle) {
         static CLOSED: LoggingRateLimiter = LoggingRateLimiter::few();
@@ -57,7 +57,7 @@ impl HttpConnectionServer {
         let (Ok(local_address), Ok(())) = (socket.local_addr(), socket.set_nodelay(true)) else {
             return Ok(());
         };
-        let peer = ConsolePeer {
+        let peer = WebConsoleConnectionAddresses {
             address: entry.peer(),
             local_address: canonical(local_address),
             is_tls: self.tls.is_some(),
@@ -84,7 +84,7 @@ impl HttpConnectionServer {
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send,
         entry: &HttpConnectionHandle,
-        peer: &ConsolePeer,
+        peer: &WebConsoleConnectionAddresses,
     ) -> Result<(), String> {
         let service = service_fn(|request| async move {
             let response = self.router.respond(request, entry, peer).await;

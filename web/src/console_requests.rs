@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use console::{Console, ConsolePeer, REQUEST_BODY_BYTES_MAX, TICK_INTERVAL};
+use console::{REQUEST_BODY_BYTES_MAX, TICK_INTERVAL, WebConsole, WebConsoleConnectionAddresses};
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, VARY};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use server::logging::rate_limit::LoggingRateLimiter;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::MissedTickBehavior;
 
@@ -30,25 +30,25 @@ const UNCOUNTED_BODY_BYTES: usize = 32 * 1024;
 const COMPRESSED_FROM_BYTES: usize = 1024;
 
 /// The console with its queue.
-pub struct ConsoleRequestForwarder {
-    console: Arc<Console>,
+pub struct WebConsoleRequestDispatcher {
+    console: Arc<WebConsole>,
     queue: HttpBlockingWorkQueue,
     body_bytes: Semaphore,
 }
 
 /// Why a request does not reach the console.
 #[derive(Clone, Copy, Debug, Hash)]
-enum ConsoleRequestRejection {
+enum WebConsoleRequestRejectReason {
     BodyTooLarge,
     BodyNotValid,
     NoMemoryForBody,
     QueueFull,
 }
 
-impl ConsoleRequestForwarder {
-    pub fn new(monitor: Arc<NodeMonitor>) -> ConsoleRequestForwarder {
-        ConsoleRequestForwarder {
-            console: Arc::new(Console::new(monitor)),
+impl WebConsoleRequestDispatcher {
+    pub fn new(monitor: Arc<NodeHealthAndMetricsSource>) -> WebConsoleRequestDispatcher {
+        WebConsoleRequestDispatcher {
+            console: Arc::new(WebConsole::new(monitor)),
             queue: HttpBlockingWorkQueue::new("requests to the console", RUNNING_MAX, REQUESTS_MAX),
             body_bytes: Semaphore::new(BODY_BYTES_MAX),
         }
@@ -69,7 +69,7 @@ impl ConsoleRequestForwarder {
         &self,
         request: Request<Incoming>,
         connection: &HttpConnectionHandle,
-        peer: &ConsolePeer,
+        peer: &WebConsoleConnectionAddresses,
     ) -> Response<Bytes> {
         static REJECTED: LoggingRateLimiter = LoggingRateLimiter::few();
         let (head, body) = request.into_parts();
@@ -103,30 +103,30 @@ impl ConsoleRequestForwarder {
             response
         });
         let handled = handled.await;
-        handled.unwrap_or_else(|_| ConsoleRequestRejection::QueueFull.response())
+        handled.unwrap_or_else(|_| WebConsoleRequestRejectReason::QueueFull.response())
     }
 
     /// Memory is taken as bytes arrive, so a length that a client only claims costs nothing.
     async fn receive(
         &self,
         mut body: Incoming,
-    ) -> Result<(Vec<u8>, Option<SemaphorePermit<'_>>), ConsoleRequestRejection> {
+    ) -> Result<(Vec<u8>, Option<SemaphorePermit<'_>>), WebConsoleRequestRejectReason> {
         if body.size_hint().lower() > REQUEST_BODY_BYTES_MAX as u64 {
-            return Err(ConsoleRequestRejection::BodyTooLarge);
+            return Err(WebConsoleRequestRejectReason::BodyTooLarge);
         }
         let (mut bytes, mut memory) = (Vec::new(), None::<SemaphorePermit<'_>>);
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|_| ConsoleRequestRejection::BodyNotValid)?;
+            let frame = frame.map_err(|_| WebConsoleRequestRejectReason::BodyNotValid)?;
             let Some(data) = frame.data_ref() else {
                 continue;
             };
             let length = bytes.len() + data.len();
             if length > REQUEST_BODY_BYTES_MAX {
-                return Err(ConsoleRequestRejection::BodyTooLarge);
+                return Err(WebConsoleRequestRejectReason::BodyTooLarge);
             }
             let counted = length.saturating_sub(bytes.len().max(UNCOUNTED_BODY_BYTES));
             let more = self.body_bytes.try_acquire_many(counted as u32);
-            let more = more.map_err(|_| ConsoleRequestRejection::NoMemoryForBody)?;
+            let more = more.map_err(|_| WebConsoleRequestRejectReason::NoMemoryForBody)?;
             match &mut memory {
                 Some(memory) => memory.merge(more),
                 None => memory = Some(more),
@@ -137,7 +137,7 @@ impl ConsoleRequestForwarder {
     }
 }
 
-impl ConsoleRequestRejection {
+impl WebConsoleRequestRejectReason {
     /// It has nothing that JSON escapes.
     fn message(self) -> String {
         let mib = REQUEST_BODY_BYTES_MAX >> 20;

@@ -6,7 +6,7 @@
 //! What blocks or computes runs on other threads, each kind of work in a `blocking_queue` of its own.
 //! `connection_table` limits the number, time and memory of connections.
 //!
-//! Must not know shards: the node is reached through [`NodeMonitor`].
+//! Must not know shards: the node is reached through [`NodeHealthAndMetricsSource`].
 
 mod blocking_queue;
 mod connection;
@@ -23,7 +23,7 @@ mod tls_stores;
 use std::sync::Arc;
 
 use server::config::ServerConfig;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 use server::{BootstrapScramCredentials, BrokerStartOrRunError};
 
 pub use port::HttpPortOpenError;
@@ -46,7 +46,7 @@ pub enum BrokerOrHttpPortError {
 pub fn serve_node(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
-    monitor: &Arc<NodeMonitor>,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerOrHttpPortError> {
     server::prepare_process()?;
     let systemd = SystemdNotifier::start(monitor, config.http.liveness_timeout);

@@ -9,10 +9,10 @@ use security::tls::TlsConfigError;
 use server::config::ServerConfig;
 use server::config::http::{HTTP_LISTENER_KEY, HttpListenerSettings};
 use server::logging::rate_limit::LoggingRateLimiter;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 use tokio::net::TcpListener;
 
-use crate::connection::HttpConnectionServer;
+use crate::connection::HttpRouterAndTlsStores;
 use crate::connection_table::{CONNECTIONS_MAX, HttpConnectionTable};
 use crate::routes::HttpRequestRouter;
 use crate::tls_stores::HttpPortTlsStores;
@@ -68,7 +68,10 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 /// Opens the port if the node has one. It is served until the process ends.
-pub fn open(config: &ServerConfig, monitor: &Arc<NodeMonitor>) -> Result<(), HttpPortOpenError> {
+pub fn open(
+    config: &ServerConfig,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
+) -> Result<(), HttpPortOpenError> {
     let Some(settings) = &config.http.listener else {
         return Ok(());
     };
@@ -110,7 +113,7 @@ pub fn open(config: &ServerConfig, monitor: &Arc<NodeMonitor>) -> Result<(), Htt
     if let Some(tls) = &tls {
         runtime.spawn(tls.clone().reload_forever(monitor.clone()));
     }
-    let server = Arc::new(HttpConnectionServer { router, tls });
+    let server = Arc::new(HttpRouterAndTlsStores { router, tls });
     let table = HttpConnectionTable::new(config.http.request_timeout);
     thread::Builder::new()
         .name("http".to_owned())
@@ -160,7 +163,7 @@ fn url_of(scheme: &str, address: SocketAddr) -> String {
 async fn accept_forever(
     listener: TcpListener,
     table: Arc<HttpConnectionTable>,
-    server: Arc<HttpConnectionServer>,
+    server: Arc<HttpRouterAndTlsStores>,
 ) {
     static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
     loop {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use server::logging::rate_limit::LoggingRateLimiter;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::blocking_queue::{HttpBlockingWorkQueue, HttpRequestsSharingResult};
 use crate::response;
@@ -27,7 +27,7 @@ pub enum HealthProbeKind {
 
 /// Serves the probes.
 pub struct HealthProbeEndpoints {
-    monitor: Arc<NodeMonitor>,
+    monitor: Arc<NodeHealthAndMetricsSource>,
     liveness_timeout: Duration,
     in_sync: PartitionWalkingHealthProbe,
     safe_to_stop: PartitionWalkingHealthProbe,
@@ -35,13 +35,16 @@ pub struct HealthProbeEndpoints {
 
 /// A probe that reads the metadata of all partitions, which takes too long for the thread of the port.
 struct PartitionWalkingHealthProbe {
-    check: fn(&NodeMonitor) -> HealthProbeResult,
+    check: fn(&NodeHealthAndMetricsSource) -> HealthProbeResult,
     queue: HttpBlockingWorkQueue,
     waiting: HttpRequestsSharingResult<HealthProbeResult>,
 }
 
 impl HealthProbeEndpoints {
-    pub fn new(monitor: Arc<NodeMonitor>, liveness_timeout: Duration) -> HealthProbeEndpoints {
+    pub fn new(
+        monitor: Arc<NodeHealthAndMetricsSource>,
+        liveness_timeout: Duration,
+    ) -> HealthProbeEndpoints {
         HealthProbeEndpoints {
             monitor,
             liveness_timeout,
@@ -65,7 +68,9 @@ impl HealthProbeEndpoints {
 }
 
 impl PartitionWalkingHealthProbe {
-    fn new(check: fn(&NodeMonitor) -> HealthProbeResult) -> PartitionWalkingHealthProbe {
+    fn new(
+        check: fn(&NodeHealthAndMetricsSource) -> HealthProbeResult,
+    ) -> PartitionWalkingHealthProbe {
         PartitionWalkingHealthProbe {
             check,
             queue: HttpBlockingWorkQueue::new("probes", 1, REQUESTS_MAX),
@@ -73,7 +78,7 @@ impl PartitionWalkingHealthProbe {
         }
     }
 
-    async fn run(&self, monitor: &Arc<NodeMonitor>) -> HealthProbeResult {
+    async fn run(&self, monitor: &Arc<NodeHealthAndMetricsSource>) -> HealthProbeResult {
         let (check, monitor) = (self.check, monitor.clone());
         let result = self
             .queue
@@ -83,7 +88,7 @@ impl PartitionWalkingHealthProbe {
 }
 
 /// Whether every shard has completed a turn within `timeout`. systemd's watchdog has the same test.
-pub fn liveness(monitor: &NodeMonitor, timeout: Duration) -> HealthProbeResult {
+pub fn liveness(monitor: &NodeHealthAndMetricsSource, timeout: Duration) -> HealthProbeResult {
     static STALLS: LoggingRateLimiter = LoggingRateLimiter::few();
     let Some(stalled) = monitor.stalled_shard(timeout) else {
         return Ok("live".to_owned());
@@ -100,14 +105,14 @@ pub fn liveness(monitor: &NodeMonitor, timeout: Duration) -> HealthProbeResult {
 }
 
 /// Whether the node serves clients.
-pub fn readiness(monitor: &NodeMonitor) -> HealthProbeResult {
+pub fn readiness(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
     match monitor.readiness() {
         Ok(()) => Ok("ready".to_owned()),
         Err(reason) => Err(format!("not ready ({}): {reason}", monitor.state().name())),
     }
 }
 
-fn in_sync(monitor: &NodeMonitor) -> HealthProbeResult {
+fn in_sync(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
     match monitor.in_sync_report() {
         Ok(report) if report.is_in_sync() => Ok(report.to_string()),
         Ok(report) => Err(report.to_string()),
@@ -115,7 +120,7 @@ fn in_sync(monitor: &NodeMonitor) -> HealthProbeResult {
     }
 }
 
-fn safe_to_stop(monitor: &NodeMonitor) -> HealthProbeResult {
+fn safe_to_stop(monitor: &NodeHealthAndMetricsSource) -> HealthProbeResult {
     match monitor.safe_to_stop_report() {
         Ok(report) if report.is_safe() => Ok(report.to_string()),
         Ok(report) => Err(report.to_string()),

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use console::ConsolePeer;
+use console::WebConsoleConnectionAddresses;
 use http::header::ALLOW;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use server::config::http::HttpPortSettings;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::connection_table::HttpConnectionHandle;
-use crate::console_requests::ConsoleRequestForwarder;
+use crate::console_requests::WebConsoleRequestDispatcher;
 use crate::probes::{HealthProbeEndpoints, HealthProbeKind};
 use crate::response;
 use crate::scrape::MetricsScrapeEndpoint;
@@ -21,25 +21,28 @@ const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /in-sync an
 
 /// Everything that the port serves.
 pub struct HttpRequestRouter {
-    monitor: Arc<NodeMonitor>,
+    monitor: Arc<NodeHealthAndMetricsSource>,
     probes: HealthProbeEndpoints,
     scrape: MetricsScrapeEndpoint,
-    console: Option<Arc<ConsoleRequestForwarder>>,
+    console: Option<Arc<WebConsoleRequestDispatcher>>,
 }
 
 impl HttpRequestRouter {
-    pub fn new(settings: &HttpPortSettings, monitor: &Arc<NodeMonitor>) -> HttpRequestRouter {
+    pub fn new(
+        settings: &HttpPortSettings,
+        monitor: &Arc<NodeHealthAndMetricsSource>,
+    ) -> HttpRequestRouter {
         let console = settings.console.as_ref();
         HttpRequestRouter {
             monitor: monitor.clone(),
             probes: HealthProbeEndpoints::new(monitor.clone(), settings.liveness_timeout),
             scrape: MetricsScrapeEndpoint::new(monitor.clone(), &settings.metric_names),
-            console: console.map(|_| Arc::new(ConsoleRequestForwarder::new(monitor.clone()))),
+            console: console.map(|_| Arc::new(WebConsoleRequestDispatcher::new(monitor.clone()))),
         }
     }
 
     /// The console, unless it is off.
-    pub fn console(&self) -> Option<Arc<ConsoleRequestForwarder>> {
+    pub fn console(&self) -> Option<Arc<WebConsoleRequestDispatcher>> {
         self.console.clone()
     }
 
@@ -47,7 +50,7 @@ impl HttpRequestRouter {
         &self,
         request: Request<Incoming>,
         connection: &HttpConnectionHandle,
-        peer: &ConsolePeer,
+        peer: &WebConsoleConnectionAddresses,
     ) -> Response<Bytes> {
         let path = request.uri().path();
         let path = path.strip_suffix('/').unwrap_or(path);

@@ -6,9 +6,11 @@ use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, VARY};
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
-use metrics::{MetricNamingScheme, PROMETHEUS_TEXT_CONTENT_TYPE, write_prometheus_text};
+use metrics::{
+    PROMETHEUS_TEXT_CONTENT_TYPE, PrometheusExporterNamingScheme, write_prometheus_text,
+};
 use server::logging::text::QuotedTextForLogging;
-use server::monitor::{NodeMonitor, ShardUnresponsiveError};
+use server::monitor::{NodeHealthAndMetricsSource, ShardUnresponsiveError};
 
 use crate::blocking_queue::{HttpBlockingWorkQueue, HttpRequestsSharingResult};
 use crate::response;
@@ -20,19 +22,24 @@ type MetricsPageResult = Result<Bytes, ShardUnresponsiveError>;
 
 /// Serves `/metrics`.
 pub struct MetricsScrapeEndpoint {
-    monitor: Arc<NodeMonitor>,
-    default_names: MetricNamingScheme,
+    monitor: Arc<NodeHealthAndMetricsSource>,
+    default_names: PrometheusExporterNamingScheme,
     queue: HttpBlockingWorkQueue,
     /// For each naming scheme, the scrapes without and with gzip.
-    waiting: [[HttpRequestsSharingResult<MetricsPageResult>; 2]; MetricNamingScheme::ALL.len()],
+    waiting: [[HttpRequestsSharingResult<MetricsPageResult>; 2];
+        PrometheusExporterNamingScheme::ALL.len()],
 }
 
 impl MetricsScrapeEndpoint {
     /// `default_names` is the checked value of `chiplog.metrics.names`.
-    pub fn new(monitor: Arc<NodeMonitor>, default_names: &str) -> MetricsScrapeEndpoint {
+    pub fn new(
+        monitor: Arc<NodeHealthAndMetricsSource>,
+        default_names: &str,
+    ) -> MetricsScrapeEndpoint {
         MetricsScrapeEndpoint {
             monitor,
-            default_names: MetricNamingScheme::from_name(default_names).unwrap_or_default(),
+            default_names: PrometheusExporterNamingScheme::from_name(default_names)
+                .unwrap_or_default(),
             queue: HttpBlockingWorkQueue::new("scrapes", 1, REQUESTS_MAX),
             waiting: Default::default(),
         }
@@ -75,11 +82,11 @@ impl MetricsScrapeEndpoint {
 }
 
 /// A misspelt parameter is an error, since the dashboards would otherwise be empty without a reason.
-fn requested_names(query: &str) -> Result<Option<MetricNamingScheme>, String> {
+fn requested_names(query: &str) -> Result<Option<PrometheusExporterNamingScheme>, String> {
     const EXPECTED: &str = "names=strimzi, names=confluent or names=reporter";
     let mut names = None;
     for (key, value) in form_urlencoded::parse(query.as_bytes()) {
-        match (&*key, MetricNamingScheme::from_name(&value)) {
+        match (&*key, PrometheusExporterNamingScheme::from_name(&value)) {
             ("names", Some(scheme)) => names = Some(scheme),
             // The filter of jmx_exporter, which existing scrape jobs may have. They get all series.
             ("name[]", _) => {}

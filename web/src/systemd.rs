@@ -11,7 +11,7 @@ use std::{env, io, thread};
 
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::logging::text::one_line;
-use server::monitor::{BrokerLifecycleState, NodeMonitor};
+use server::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 
 use crate::probes;
 
@@ -59,7 +59,10 @@ struct SystemdNotificationHistory {
 
 impl SystemdNotifier {
     /// Starts the thread that notifies, if a service manager has asked for it. The node also runs if that fails.
-    pub fn start(monitor: &Arc<NodeMonitor>, liveness_timeout: Duration) -> Option<Arc<Self>> {
+    pub fn start(
+        monitor: &Arc<NodeHealthAndMetricsSource>,
+        liveness_timeout: Duration,
+    ) -> Option<Arc<Self>> {
         let path = env::var_os("NOTIFY_SOCKET").filter(|it| !it.is_empty())?;
         let variable = |name| env::var(name).ok();
         let watchdog = watchdog_timeout(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID"));
@@ -104,7 +107,7 @@ impl SystemdNotifier {
 
     fn notify_forever(
         &self,
-        monitor: &NodeMonitor,
+        monitor: &NodeHealthAndMetricsSource,
         liveness_timeout: Duration,
         watchdog: Option<Duration>,
     ) {
@@ -150,7 +153,10 @@ impl SystemdNotifier {
 }
 
 impl NodeConditionForSystemd {
-    fn of(monitor: &NodeMonitor, liveness_timeout: Duration) -> NodeConditionForSystemd {
+    fn of(
+        monitor: &NodeHealthAndMetricsSource,
+        liveness_timeout: Duration,
+    ) -> NodeConditionForSystemd {
         let state = monitor.state();
         let readiness = probes::readiness(monitor);
         let liveness = probes::liveness(monitor, liveness_timeout);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use security::tls::{KeyAndTrustStoreDigests, TlsConfigError, TlsServerContext, TlsSettings};
 use server::config::http::HTTP_LISTENER_NAME;
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::blocking_queue::off_thread;
 
@@ -30,7 +30,7 @@ impl HttpPortTlsStores {
     /// Reads the stores. Blocks.
     pub fn load(
         settings: &TlsSettings,
-        monitor: &NodeMonitor,
+        monitor: &NodeHealthAndMetricsSource,
     ) -> Result<HttpPortTlsStores, TlsConfigError> {
         let context = TlsServerContext::load(settings)?;
         log_warnings(context.warnings());
@@ -43,7 +43,7 @@ impl HttpPortTlsStores {
         self.context().config()
     }
 
-    pub async fn reload_forever(self: Arc<Self>, monitor: Arc<NodeMonitor>) {
+    pub async fn reload_forever(self: Arc<Self>, monitor: Arc<NodeHealthAndMetricsSource>) {
         let mut pending = None;
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -55,7 +55,7 @@ impl HttpPortTlsStores {
     /// Blocks. Returns the change that is still not in effect.
     fn reload_if_changed(
         &self,
-        monitor: &NodeMonitor,
+        monitor: &NodeHealthAndMetricsSource,
         pending: Option<PendingHttpPortTlsReload>,
     ) -> Option<PendingHttpPortTlsReload> {
         let (present, config) = (self.context(), monitor.config());
@@ -91,7 +91,7 @@ impl HttpPortTlsStores {
         &self,
         present: &TlsServerContext,
         settings: &TlsSettings,
-        monitor: &NodeMonitor,
+        monitor: &NodeHealthAndMetricsSource,
     ) -> Result<(), TlsConfigError> {
         let next = TlsServerContext::load(settings)?;
         present.check_replacement(&next)?;

@@ -7,7 +7,7 @@ mod plan;
 use std::thread;
 use std::time::Instant;
 
-use crate::console::{self, ConsoleLintMode};
+use crate::console::{self, WebConsoleAssetLintMode};
 use crate::step::{XtaskError, cargo, timed};
 use crate::{clients, data, peers, system_packages};
 
@@ -95,7 +95,7 @@ fn download(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
     system_packages::install_missing(system_packages::FOR_CHECK)?;
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     timed("real data", "cargo xtask data", data::run)?;
-    console::run(ConsoleLintMode::Check)?;
+    console::run(WebConsoleAssetLintMode::Check)?;
     match coverage {
         StandardOrFullTestSuite::Standard => Ok(()),
         StandardOrFullTestSuite::Full => {

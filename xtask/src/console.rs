@@ -28,7 +28,7 @@ const VENDORED_FILES: [(&str, &str); 5] = [
 
 /// What happens to files that are not formatted, or differ from their package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsoleLintMode {
+pub enum WebConsoleAssetLintMode {
     /// They fail the task.
     Check,
     /// They are rewritten.
@@ -36,7 +36,7 @@ pub enum ConsoleLintMode {
 }
 
 /// Fetches the tools, which the browser tests need too, and runs them.
-pub fn run(mode: ConsoleLintMode) -> Result<(), XtaskError> {
+pub fn run(mode: WebConsoleAssetLintMode) -> Result<(), XtaskError> {
     timed("the console's tools", REPEAT_WITH, fetch_tools)?;
     timed("the console's scripts", REPEAT_WITH, || {
         compare_vendored_files(mode)?;
@@ -67,7 +67,7 @@ fn fetch_tools() -> Result<(), XtaskError> {
     fs::write(&stamp, wanted).map_err(XtaskError::at(&stamp))
 }
 
-fn compare_vendored_files(mode: ConsoleLintMode) -> Result<(), XtaskError> {
+fn compare_vendored_files(mode: WebConsoleAssetLintMode) -> Result<(), XtaskError> {
     for (vendored, original) in VENDORED_FILES {
         let path = workspace_root()
             .join("console/assets/vendor")
@@ -76,7 +76,7 @@ fn compare_vendored_files(mode: ConsoleLintMode) -> Result<(), XtaskError> {
         if fs::read(&path).is_ok_and(|found| found == wanted) {
             continue;
         }
-        if mode == ConsoleLintMode::Check {
+        if mode == WebConsoleAssetLintMode::Check {
             let path = path.display();
             let why = format!("{path} is not {original} of npm: {REPEAT_WITH} --write");
             return Err(XtaskError::new(why));
@@ -86,10 +86,10 @@ fn compare_vendored_files(mode: ConsoleLintMode) -> Result<(), XtaskError> {
     Ok(())
 }
 
-fn format(mode: ConsoleLintMode) -> Result<(), XtaskError> {
+fn format(mode: WebConsoleAssetLintMode) -> Result<(), XtaskError> {
     let action = match mode {
-        ConsoleLintMode::Check => "--check",
-        ConsoleLintMode::Write => "--write",
+        WebConsoleAssetLintMode::Check => "--check",
+        WebConsoleAssetLintMode::Write => "--write",
     };
     let mut prettier = tool("prettier");
     prettier

@@ -20,7 +20,7 @@ mod system_packages;
 use std::process::ExitCode;
 
 use check::StandardOrFullTestSuite;
-use console::ConsoleLintMode;
+use console::WebConsoleAssetLintMode;
 use gen_messages::CodegenMode;
 use step::XtaskError;
 
@@ -72,8 +72,8 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["cluster", arguments @ ..] => cluster::run(arguments),
         ["chaos", arguments @ ..] => chaos::run(arguments),
         ["package", arguments @ ..] => package::run(arguments),
-        ["console"] => console::run(ConsoleLintMode::Check),
-        ["console", "--write"] => console::run(ConsoleLintMode::Write),
+        ["console"] => console::run(WebConsoleAssetLintMode::Check),
+        ["console", "--write"] => console::run(WebConsoleAssetLintMode::Write),
         ["peers"] => peers::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::step::{XtaskError, require, target_directory, workspace_root};
-use file_tree::PackageFileTree;
+use file_tree::PackageStagingDirectory;
 
 const USAGE: &str = "\
 usage: cargo xtask package [options]
@@ -22,7 +22,7 @@ usage: cargo xtask package [options]
   --profile NAME       Cargo's profile; dist by default
   --binary FILE        package this build of chiplog, and build nothing";
 
-struct PackageOptions {
+struct ReleasePackagingOptions {
     output: PathBuf,
     revision: u32,
     profile: String,
@@ -31,7 +31,7 @@ struct PackageOptions {
 
 /// Builds all three, and prints their paths.
 pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
-    let options = PackageOptions::parse(arguments)?;
+    let options = ReleasePackagingOptions::parse(arguments)?;
     require(
         &["strip", "--version"],
         "strip is not installed: apt install binutils",
@@ -56,7 +56,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let context = container_context(&options.output, &binary, &copyright)?;
     println!("{}: the context for `docker build`", context.display());
 
-    let contents = debian::DebianPackageContents {
+    let contents = debian::DebianPackageBuildInputs {
         binary: &binary,
         is_static,
         copyright: &copyright,
@@ -68,9 +68,9 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     )
 }
 
-impl PackageOptions {
-    fn parse(arguments: &[&str]) -> Result<PackageOptions, XtaskError> {
-        let mut options = PackageOptions {
+impl ReleasePackagingOptions {
+    fn parse(arguments: &[&str]) -> Result<ReleasePackagingOptions, XtaskError> {
+        let mut options = ReleasePackagingOptions {
             output: target_directory().join("package"),
             revision: 1,
             profile: "dist".to_owned(),
@@ -94,7 +94,7 @@ impl PackageOptions {
 }
 
 fn container_context(output: &Path, binary: &Path, copyright: &str) -> Result<PathBuf, XtaskError> {
-    let context = PackageFileTree::create(output.join("container"), "Dockerfile")?;
+    let context = PackageStagingDirectory::create(output.join("container"), "Dockerfile")?;
     for file in file_tree::files_in(&workspace_root().join("deploy/container"))? {
         let name = file.file_name().unwrap_or_default();
         context.copy(&file, name)?;

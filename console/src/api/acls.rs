@@ -7,9 +7,9 @@ use protocol::messages::describe_acls::DescribeAclsRequest;
 use protocol::messages::describe_client_quotas::DescribeClientQuotasRequest;
 use serde_json::{Value, json};
 
-use super::{ConsoleApiCall, merged, needing};
-use crate::error::ConsoleApiResult;
-use crate::paging::ConsoleSortKey::{Position, Text};
+use super::{WebConsoleApiCall, merged, needing};
+use crate::error::WebConsoleApiResult;
+use crate::paging::WebConsoleSortKey::{Position, Text};
 
 /// The code that matches every value in each field of a filter.
 const ANY: i8 = 1;
@@ -19,7 +19,7 @@ const UNKNOWN: &str = "UNKNOWN";
 /// The order of the fields is that of the list.
 #[derive(PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct ConsoleAclRow<'a> {
+struct WebConsoleAclRow<'a> {
     resource_type: &'static str,
     resource_name: &'a str,
     pattern_type: &'static str,
@@ -29,7 +29,7 @@ struct ConsoleAclRow<'a> {
     host: &'a str,
 }
 
-pub(super) fn list_acls(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list_acls(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let (_, query) = call.list_parameters(&[], &["principal", "resource", "operation"])?;
     let response = call.cluster.send_here(&DescribeAclsRequest {
         resource_type_filter: ANY,
@@ -52,7 +52,7 @@ pub(super) fn list_acls(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
         rows.extend(resource.acls.iter().map(|acl| {
             let operation = AclOperation::from_wire(acl.operation);
             let permission = AclPermissionType::from_wire(acl.permission_type);
-            ConsoleAclRow {
+            WebConsoleAclRow {
                 resource_type: resource_type.map_or(UNKNOWN, ResourceType::constant_name),
                 resource_name: &resource.resource_name,
                 pattern_type: pattern_type.map_or(UNKNOWN, PatternType::constant_name),
@@ -77,7 +77,7 @@ pub(super) fn list_acls(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     Ok(merged(page, json!({ "isEnabled": is_enabled })))
 }
 
-pub(super) fn list_quotas(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list_quotas(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let (_, query) = call.list_parameters(&[], &["entity"])?;
     let response = call
         .cluster

@@ -7,35 +7,35 @@ use controller::MetadataImage;
 use protocol::ids::BrokerId;
 use protocol::messages::metadata::MetadataResponseBroker;
 use replication::restart_checks::{
-    BrokerStopRisk, LISTED_PARTITIONS_MAX, PartitionStateForRestartCheck,
+    LISTED_PARTITIONS_MAX, PartitionRiskOnBrokerStop, PartitionStateForRestartCheck,
 };
 use serde_json::{Value, json};
-use server::monitor::NodeMonitor;
+use server::monitor::NodeHealthAndMetricsSource;
 
-use super::{ConsoleApiCall, merged};
-use crate::cluster::log_dirs::ConsoleLogDirSizes;
-use crate::cluster::metadata::{ConsoleClusterMetadata, is_under_replicated, leader_of};
-use crate::cluster::{ConsolePartitionMap, sum_of_known, value_at};
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
-use crate::paging::ConsoleSortKey::{self, Number, Position, Text};
+use super::{WebConsoleApiCall, merged};
+use crate::cluster::log_dirs::WebConsoleLogDirSizes;
+use crate::cluster::metadata::{WebConsoleClusterMetadata, is_under_replicated, leader_of};
+use crate::cluster::{WebConsolePartitionMap, sum_of_known, value_at};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
+use crate::paging::WebConsoleSortKey::{self, Number, Position, Text};
 use crate::response::long_as_text;
 
 /// A broker that is alive or has replicas.
 #[derive(Default)]
-struct ConsoleBrokerRow<'a> {
+struct WebConsoleBrokerRow<'a> {
     /// `None` if it is down.
     alive: Option<&'a MetadataResponseBroker<'static>>,
     /// The counts are those of the topics that the user may describe.
     leaders: usize,
     replicas: usize,
     out_of_sync: usize,
-    risks: Vec<(BrokerStopRisk, &'a str, i32)>,
+    risks: Vec<(PartitionRiskOnBrokerStop, &'a str, i32)>,
     /// The verdicts are those of the probes, which judge all topics.
     is_behind: bool,
     is_needed: bool,
 }
 
-pub(super) fn cluster(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     call.parameters(&[])?;
     let monitor = &call.console.monitor;
     let (metadata, sizes) = (call.cluster.metadata()?, call.cluster.all_sizes()?);
@@ -70,7 +70,7 @@ pub(super) fn cluster(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     }))
 }
 
-pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let columns = ["id", "host", "rack", "leaders", "replicas", "size"];
     let (_, query) = call.list_parameters(&[], &columns)?;
     let (metadata, sizes) = (call.cluster.metadata()?, call.cluster.all_sizes()?);
@@ -79,19 +79,19 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     let page = query.select(rows, |(id, row)| match query.sort {
         "host" => Text(row.host()),
         "rack" => Text(row.rack()),
-        "leaders" => ConsoleSortKey::count(row.leaders),
-        "replicas" => ConsoleSortKey::count(row.replicas),
+        "leaders" => WebConsoleSortKey::count(row.leaders),
+        "replicas" => WebConsoleSortKey::count(row.replicas),
         "size" => Number(sizes.of_broker(*id)),
         _ => Position,
     });
     Ok(page.into_json(|(id, row)| row.to_json(id, call, &metadata, &sizes)))
 }
 
-pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["id"])?;
     let id = given.required_number("id", 0..=i32::MAX)?;
     let (metadata, sizes) = (call.cluster.metadata()?, call.cluster.all_sizes()?);
-    let unknown = || ConsoleApiErrorKind::NotFound.because(format!("There is no broker {id}."));
+    let unknown = || WebConsoleApiErrorKind::NotFound.because(format!("There is no broker {id}."));
     let row = rows(call, &metadata).remove(&id);
     let mut row = row.ok_or_else(unknown)?;
     row.risks.sort_unstable();
@@ -110,10 +110,10 @@ pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
 }
 
 fn rows<'a>(
-    call: &ConsoleApiCall<'_>,
-    metadata: &'a ConsoleClusterMetadata,
-) -> BTreeMap<i32, ConsoleBrokerRow<'a>> {
-    let mut rows: BTreeMap<i32, ConsoleBrokerRow<'a>> = BTreeMap::new();
+    call: &WebConsoleApiCall<'_>,
+    metadata: &'a WebConsoleClusterMetadata,
+) -> BTreeMap<i32, WebConsoleBrokerRow<'a>> {
+    let mut rows: BTreeMap<i32, WebConsoleBrokerRow<'a>> = BTreeMap::new();
     for broker in &metadata.brokers {
         rows.entry(broker.node_id).or_default().alive = Some(broker);
     }
@@ -141,7 +141,7 @@ fn rows<'a>(
                         .is_some_and(|adding| adding.contains(&id.0));
                 let risk = state.stop_risk(id, min_isr, is_alive);
                 row.is_behind |= is_behind;
-                row.is_needed |= risk.is_some_and(BrokerStopRisk::blocks_stop);
+                row.is_needed |= risk.is_some_and(PartitionRiskOnBrokerStop::blocks_stop);
                 if let Some(topic) = visible {
                     row.replicas += 1;
                     row.leaders += usize::from(partition.leader == Some(id));
@@ -156,7 +156,7 @@ fn rows<'a>(
 }
 
 /// Empty if the user may not describe the cluster.
-fn replicas_being_added(call: &ConsoleApiCall<'_>) -> ConsolePartitionMap<Vec<i32>> {
+fn replicas_being_added(call: &WebConsoleApiCall<'_>) -> WebConsolePartitionMap<Vec<i32>> {
     let topics = call.cluster.reassignments().unwrap_or_default().into_iter();
     let topics = topics.map(|topic| {
         let partitions = topic.partitions.into_iter();
@@ -167,7 +167,10 @@ fn replicas_being_added(call: &ConsoleApiCall<'_>) -> ConsolePartitionMap<Vec<i3
 }
 
 /// Looks up `min.insync.replicas`. Deriving a topic's settings is slow, so the default is derived once.
-fn min_isr_lookup(monitor: &NodeMonitor, image: &MetadataImage) -> impl FnMut(&str) -> usize {
+fn min_isr_lookup(
+    monitor: &NodeHealthAndMetricsSource,
+    image: &MetadataImage,
+) -> impl FnMut(&str) -> usize {
     let mut default = None;
     move |topic| {
         let derive = || monitor.min_insync_replicas(image, topic);
@@ -181,7 +184,7 @@ fn min_isr_lookup(monitor: &NodeMonitor, image: &MetadataImage) -> impl FnMut(&s
     }
 }
 
-impl ConsoleBrokerRow<'_> {
+impl WebConsoleBrokerRow<'_> {
     fn host(&self) -> &str {
         self.alive.map_or("", |broker| &broker.host)
     }
@@ -194,9 +197,9 @@ impl ConsoleBrokerRow<'_> {
     fn to_json(
         &self,
         id: i32,
-        call: &ConsoleApiCall<'_>,
-        metadata: &ConsoleClusterMetadata,
-        sizes: &ConsoleLogDirSizes,
+        call: &WebConsoleApiCall<'_>,
+        metadata: &WebConsoleClusterMetadata,
+        sizes: &WebConsoleLogDirSizes,
     ) -> Value {
         let directories = sizes.directories.get(&id).into_iter().flatten();
         let directories = directories.map(|directory| {

@@ -25,14 +25,14 @@ use serde_json::{Value, json};
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::logging::text::QuotedTextForLogging;
 
-use super::{ConsoleApiCall, done, needing};
+use super::{WebConsoleApiCall, done, needing};
 use crate::cluster::configs::TOPIC_RESOURCE;
-use crate::cluster::metadata::{ConsoleTopicMetadata, leader_of};
+use crate::cluster::metadata::{WebConsoleTopicMetadata, leader_of};
 use crate::cluster::offsets::{EARLIEST, LATEST};
 use crate::cluster::{BROKER_TIMEOUT_MS, only, value_at};
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult, bad_request};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult, bad_request};
 use crate::history::now_ms;
-use crate::parameters::ConsoleApiParameters;
+use crate::parameters::WebConsoleApiParameters;
 use crate::response::long_as_text;
 
 const OFFSETS_LISTED_MAX: usize = 500;
@@ -42,7 +42,7 @@ const DELETE: i8 = 1;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase", expecting = "an object")]
-struct ConsoleCreateTopicForm {
+struct WebConsoleCreateTopicForm {
     topic: String,
     partitions: Option<i32>,
     replication_factor: Option<i16>,
@@ -51,7 +51,7 @@ struct ConsoleCreateTopicForm {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object")]
-struct ConsoleAlterConfigsForm {
+struct WebConsoleAlterConfigsForm {
     topic: String,
     /// `None` returns a setting to its default.
     configs: BTreeMap<String, Option<String>>,
@@ -59,38 +59,38 @@ struct ConsoleAlterConfigsForm {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object")]
-struct ConsoleProduceForm {
+struct WebConsoleProduceForm {
     topic: String,
     partition: Option<i32>,
-    key: Option<ConsoleEnteredBytes>,
-    value: Option<ConsoleEnteredBytes>,
-    headers: Option<Vec<ConsoleEnteredHeader>>,
+    key: Option<WebConsoleProduceFormBytes>,
+    value: Option<WebConsoleProduceFormBytes>,
+    headers: Option<Vec<WebConsoleProduceFormHeader>>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with key and value")]
-struct ConsoleEnteredHeader {
+struct WebConsoleProduceFormHeader {
     key: String,
-    value: Option<ConsoleEnteredBytes>,
+    value: Option<WebConsoleProduceFormBytes>,
 }
 
 /// Not a tagged enum, for which serde would first parse any JSON that comes before the tag.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with encoding and data")]
-struct ConsoleEnteredBytes {
-    encoding: ConsoleEnteredBytesEncoding,
+struct WebConsoleProduceFormBytes {
+    encoding: WebConsoleProduceFormEncoding,
     data: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum ConsoleEnteredBytesEncoding {
+enum WebConsoleProduceFormEncoding {
     Text,
     Base64,
 }
 
-pub(super) fn create_topic(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
-    let form: ConsoleCreateTopicForm = call.body()?;
+pub(super) fn create_topic(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
+    let form: WebConsoleCreateTopicForm = call.body()?;
     let configs = form.configs.iter().flatten();
     let configs = configs.map(|(name, value)| CreatableTopicConfig {
         name: name.into(),
@@ -118,7 +118,7 @@ pub(super) fn create_topic(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value>
     Ok(done())
 }
 
-pub(super) fn delete_topic(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn delete_topic(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let topic = topic_of_clients(call, call.parameters(&["topic"])?.required("topic")?)?;
     let request = DeleteTopicsRequest {
         topics: Vec::new(),
@@ -135,7 +135,7 @@ pub(super) fn delete_topic(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value>
     Ok(done())
 }
 
-pub(super) fn add_partitions(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn add_partitions(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["topic", "partitions"])?;
     let topic = topic_of_clients(call, given.required("topic")?)?;
     let request = CreatePartitionsRequest {
@@ -157,8 +157,8 @@ pub(super) fn add_partitions(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Valu
     Ok(done())
 }
 
-pub(super) fn alter_configs(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
-    let form: ConsoleAlterConfigsForm = call.body()?;
+pub(super) fn alter_configs(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
+    let form: WebConsoleAlterConfigsForm = call.body()?;
     let configs = form.configs.iter().map(|(name, value)| AlterableConfig {
         name: name.into(),
         config_operation: if value.is_some() { SET } else { DELETE },
@@ -180,12 +180,12 @@ pub(super) fn alter_configs(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value
     Ok(done())
 }
 
-pub(super) fn produce(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
-    let form: ConsoleProduceForm = call.body()?;
+pub(super) fn produce(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
+    let form: WebConsoleProduceForm = call.body()?;
     let (key, value) = (decode(&form.key)?, decode(&form.value)?);
     let headers = form.headers.iter().flatten();
     let headers = headers.map(|header| Ok((&*header.key, decode(&header.value)?)));
-    let headers = headers.collect::<ConsoleApiResult<Vec<_>>>()?;
+    let headers = headers.collect::<WebConsoleApiResult<Vec<_>>>()?;
     let headers: Vec<_> = headers.iter().map(|it| (it.0, it.1.as_deref())).collect();
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(&NewRecord {
@@ -221,7 +221,7 @@ pub(super) fn produce(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     Ok(json!({ "partition": index, "offset": long_as_text(result.base_offset) }))
 }
 
-pub(super) fn reset_offsets(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn reset_offsets(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let known = [
         "group",
         "topic",
@@ -235,7 +235,7 @@ pub(super) fn reset_offsets(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value
     let (group, _) = call.cluster.group(given.required("group")?)?;
     if !group.members.is_empty() {
         let text = "The group has members. Stop its consumers first.";
-        return Err(ConsoleApiErrorKind::Conflict.because(text));
+        return Err(WebConsoleApiErrorKind::Conflict.because(text));
     }
     let mut topic = call.cluster.topic(given.required("topic")?)?;
     topic.narrow_to(given.number("partition", 0..=i32::MAX)?)?;
@@ -253,7 +253,7 @@ pub(super) fn reset_offsets(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value
     Ok(json!({ "partitions": offsets.len(), "offsets": listed.collect::<Value>() }))
 }
 
-pub(super) fn delete_group(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn delete_group(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["group"])?;
     let (group, _) = call.cluster.group(given.required("group")?)?;
     let request = DeleteGroupsRequest {
@@ -271,9 +271,9 @@ pub(super) fn delete_group(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value>
 
 /// A topic that no coordinator depends on.
 fn topic_of_clients(
-    call: &ConsoleApiCall<'_>,
+    call: &WebConsoleApiCall<'_>,
     name: &str,
-) -> ConsoleApiResult<ConsoleTopicMetadata> {
+) -> WebConsoleApiResult<WebConsoleTopicMetadata> {
     let topic = call.cluster.topic(name)?;
     match topic.is_internal {
         true => Err(bad_request(format!(
@@ -285,7 +285,7 @@ fn topic_of_clients(
 }
 
 /// A partition and its leader: that of Kafka's producer for the key, or else any that has a leader.
-fn choose_partition(topic: &ConsoleTopicMetadata, key: Option<&[u8]>) -> Option<(i32, i32)> {
+fn choose_partition(topic: &WebConsoleTopicMetadata, key: Option<&[u8]>) -> Option<(i32, i32)> {
     let mut candidates: Vec<_> = topic.partitions.iter().collect();
     candidates.retain(|partition| key.is_some() || leader_of(partition).is_some());
     let chosen = match (key, candidates.len()) {
@@ -299,10 +299,10 @@ fn choose_partition(topic: &ConsoleTopicMetadata, key: Option<&[u8]>) -> Option<
 
 /// The new offsets of all partitions of `topic`, each within its log.
 fn offsets_to_commit(
-    call: &ConsoleApiCall<'_>,
-    topic: &ConsoleTopicMetadata,
-    given: &ConsoleApiParameters,
-) -> ConsoleApiResult<BTreeMap<ClientTopicPartition, i64>> {
+    call: &WebConsoleApiCall<'_>,
+    topic: &WebConsoleTopicMetadata,
+    given: &WebConsoleApiParameters,
+) -> WebConsoleApiResult<BTreeMap<ClientTopicPartition, i64>> {
     let choices = ["earliest", "latest", "offset", "time"];
     if given.text("to").is_none() {
         return Err(bad_request(format!(
@@ -331,7 +331,7 @@ fn offsets_to_commit(
             (_, Some(-1), Some(end)) => *end,
             (Some(start), Some(wanted), Some(end)) => *wanted.max(start).min(end),
             _ => {
-                return Err(ConsoleApiErrorKind::Unavailable.because(format!(
+                return Err(WebConsoleApiErrorKind::Unavailable.because(format!(
                     "The offsets of partition {index} are not available, so nothing was changed."
                 )));
             }
@@ -341,11 +341,13 @@ fn offsets_to_commit(
     offsets.collect()
 }
 
-fn decode(entered: &Option<ConsoleEnteredBytes>) -> ConsoleApiResult<Option<Cow<'_, [u8]>>> {
+fn decode(
+    entered: &Option<WebConsoleProduceFormBytes>,
+) -> WebConsoleApiResult<Option<Cow<'_, [u8]>>> {
     Ok(match entered.as_ref().map(|it| (&it.encoding, &it.data)) {
         None => None,
-        Some((ConsoleEnteredBytesEncoding::Text, text)) => Some(text.as_bytes().into()),
-        Some((ConsoleEnteredBytesEncoding::Base64, text)) => {
+        Some((WebConsoleProduceFormEncoding::Text, text)) => Some(text.as_bytes().into()),
+        Some((WebConsoleProduceFormEncoding::Base64, text)) => {
             // Encoders such as the command `base64` break their lines.
             let text: String = text.split_ascii_whitespace().collect();
             let invalid = || bad_request("A key, a value or a header is not valid Base64.");
@@ -354,7 +356,7 @@ fn decode(entered: &Option<ConsoleEnteredBytes>) -> ConsoleApiResult<Option<Cow<
     })
 }
 
-fn log_change(call: &ConsoleApiCall<'_>, change: &str, name: &str) {
+fn log_change(call: &WebConsoleApiCall<'_>, change: &str, name: &str) {
     static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 200);
     if let Some(more) = LINES.due((call.caller.user(), change)) {
         tracing::info!(

@@ -3,11 +3,11 @@
 use client::{ClientTopicPartition, GroupMemberDescription};
 use serde_json::{Value, json};
 
-use super::{ConsoleApiCall, merged};
-use crate::cluster::groups::ConsoleGroupSummary;
+use super::{WebConsoleApiCall, merged};
+use crate::cluster::groups::WebConsoleGroupSummary;
 use crate::cluster::{sum_of_known, value_at};
-use crate::error::{ConsoleApiResult, bad_request};
-use crate::paging::ConsoleSortKey::{self, Number, Position, Text};
+use crate::error::{WebConsoleApiResult, bad_request};
+use crate::paging::WebConsoleSortKey::{self, Number, Position, Text};
 use crate::response::long_as_text;
 
 const TOPICS_IN_ROW_MAX: usize = 5;
@@ -24,7 +24,7 @@ const GROUP_STATES: [&str; 7] = [
     "Reconciling",
 ];
 
-pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let columns = ["name", "state", "members", "topics", "lag"];
     let (given, query) = call.list_parameters(&["topic", "state"], &columns)?;
     let (topic, state) = (given.text("topic"), given.text("state"));
@@ -43,15 +43,15 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     });
     let page = query.select(rows, |(group, lag)| match query.sort {
         "state" => Text(&group.state),
-        "members" => ConsoleSortKey::count(group.members),
-        "topics" => ConsoleSortKey::count(group.lag_by_topic.len()),
+        "members" => WebConsoleSortKey::count(group.members),
+        "topics" => WebConsoleSortKey::count(group.lag_by_topic.len()),
         "lag" => Number(*lag),
         _ => Position,
     });
     Ok(page.into_json(|(group, lag)| summary_json(group, lag)))
 }
 
-pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["group"])?;
     let (group, ends) = call.cluster.group(given.required("group")?)?;
     let (summary, partitions) = (group.summary(&ends), group.partitions());
@@ -64,7 +64,7 @@ pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     Ok(merged(summary_json(&summary, summary.lag()), details))
 }
 
-pub(super) fn offsets(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn offsets(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let (given, query) =
         call.list_parameters(&["group", "topic"], &["partition", "lag", "client"])?;
     let (group, ends) = call.cluster.group(given.required("group")?)?;
@@ -93,7 +93,7 @@ pub(super) fn offsets(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     }))
 }
 
-pub(super) fn members(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn members(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let columns = ["client", "host", "partitions", "lag"];
     let (given, query) = call.list_parameters(&["group"], &columns)?;
     let (mut group, ends) = call.cluster.group(given.required("group")?)?;
@@ -109,14 +109,14 @@ pub(super) fn members(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     });
     let page = query.select(rows, |(member, lag)| match query.sort {
         "host" => Text(&member.host),
-        "partitions" => ConsoleSortKey::count(member.assignment.len()),
+        "partitions" => WebConsoleSortKey::count(member.assignment.len()),
         "lag" => Number(*lag),
         _ => Text(&member.client_id),
     });
     Ok(page.into_json(|(member, lag)| member_json(member, lag)))
 }
 
-fn summary_json(group: &ConsoleGroupSummary, lag: Option<i64>) -> Value {
+fn summary_json(group: &WebConsoleGroupSummary, lag: Option<i64>) -> Value {
     json!({
         "name": group.name,
         "state": group.state,

@@ -12,15 +12,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::logging::text::QuotedTextForLogging;
-use server::monitor::ConsoleKafkaListener;
+use server::monitor::WebConsoleKafkaListener;
 
-use super::ConsoleRouteAccess::{Metadata, Write};
-use super::{ConsoleCaller, check_method, listener_of};
-use crate::cluster::{ConsoleClusterCall, ConsoleUserClient};
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult, bad_request};
+use super::WebConsoleRouteAccessLevel::{Metadata, Write};
+use super::{WebConsoleCaller, check_method, listener_of};
+use crate::cluster::{WebConsoleClusterAccessContext, WebConsoleSessionKafkaClient};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult, bad_request};
 use crate::parameters::parse_body;
-use crate::sessions::{ConsoleLoginSession, cookie};
-use crate::{Console, ConsoleHttpRequest, ConsoleHttpResponse, response};
+use crate::sessions::{WebConsoleLoginSession, cookie};
+use crate::{WebConsole, WebConsoleHttpRequest, WebConsoleHttpResponse, response};
 
 const USER_BYTES_MAX: usize = 1024;
 /// As for a token at a listener.
@@ -28,7 +28,7 @@ const SECRET_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ConsoleLoginForm {
+struct WebConsoleLoginForm {
     mechanism: Option<String>,
     username: Option<String>,
     password: Option<String>,
@@ -37,16 +37,16 @@ struct ConsoleLoginForm {
 
 /// Returns `None` for other routes.
 pub(super) fn respond(
-    console: &Console,
+    console: &WebConsole,
     route: &str,
-    request: &ConsoleHttpRequest,
-    caller: &ConsoleCaller<'_>,
-) -> Option<ConsoleApiResult<ConsoleHttpResponse>> {
-    let replace_session = |session: Option<ConsoleLoginSession>| {
+    request: &WebConsoleHttpRequest,
+    caller: &WebConsoleCaller<'_>,
+) -> Option<WebConsoleApiResult<WebConsoleHttpResponse>> {
+    let replace_session = |session: Option<WebConsoleLoginSession>| {
         if let Some(old) = &caller.session {
             console.sessions.end(old);
         }
-        let caller = ConsoleCaller { session, ..*caller };
+        let caller = WebConsoleCaller { session, ..*caller };
         let mut response = describe(console, &caller);
         let cookie = cookie(caller.session.as_ref(), &caller.origin);
         response.headers_mut().insert(header::SET_COOKIE, cookie);
@@ -62,7 +62,7 @@ pub(super) fn respond(
     })
 }
 
-fn describe(console: &Console, caller: &ConsoleCaller<'_>) -> ConsoleHttpResponse {
+fn describe(console: &WebConsole, caller: &WebConsoleCaller<'_>) -> WebConsoleHttpResponse {
     let monitor = &console.monitor;
     let wanted = caller.settings.listener_name.as_deref();
     let mechanisms = monitor.console_mechanisms(wanted);
@@ -85,13 +85,13 @@ fn describe(console: &Console, caller: &ConsoleCaller<'_>) -> ConsoleHttpRespons
 }
 
 fn log_in(
-    console: &Console,
-    request: &ConsoleHttpRequest,
-    caller: &ConsoleCaller<'_>,
-) -> ConsoleApiResult<ConsoleLoginSession> {
+    console: &WebConsole,
+    request: &WebConsoleHttpRequest,
+    caller: &WebConsoleCaller<'_>,
+) -> WebConsoleApiResult<WebConsoleLoginSession> {
     static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 10);
     // The parser's message could quote a password.
-    let form: ConsoleLoginForm = parse_body(request.body()).map_err(|_| {
+    let form: WebConsoleLoginForm = parse_body(request.body()).map_err(|_| {
         bad_request("A login is a JSON object with the texts username and password, or token.")
     })?;
     let listener = listener_of(console, caller.settings)?;
@@ -110,14 +110,14 @@ fn log_in(
 }
 
 fn first_accepted(
-    console: &Console,
-    listener: &ConsoleKafkaListener,
+    console: &WebConsole,
+    listener: &WebConsoleKafkaListener,
     user: &str,
     candidates: Vec<SaslMechanismAndCredentials>,
-) -> ConsoleApiResult<ConsoleUserClient> {
+) -> WebConsoleApiResult<WebConsoleSessionKafkaClient> {
     for credentials in candidates {
-        let client = ConsoleUserClient::new(Some(credentials));
-        let result = ConsoleClusterCall::new(listener, &console.tls, &client).log_in();
+        let client = WebConsoleSessionKafkaClient::new(Some(credentials));
+        let result = WebConsoleClusterAccessContext::new(listener, &console.tls, &client).log_in();
         match result {
             Ok(()) => return Ok(client),
             Err(ToolClientError::Authentication {
@@ -129,15 +129,15 @@ fn first_accepted(
     }
     let user = QuotedTextForLogging(user);
     let text = format!("The broker has not accepted the credentials of {user}.");
-    Err(ConsoleApiErrorKind::LoginFailed.because(text))
+    Err(WebConsoleApiErrorKind::LoginFailed.because(text))
 }
 
-impl ConsoleLoginForm {
+impl WebConsoleLoginForm {
     /// The user's name, and the credentials to try. Users seldom know which mechanism has their password.
     fn into_credentials(
         self,
-        listener: &ConsoleKafkaListener,
-    ) -> ConsoleApiResult<(String, Vec<SaslMechanismAndCredentials>)> {
+        listener: &WebConsoleKafkaListener,
+    ) -> WebConsoleApiResult<(String, Vec<SaslMechanismAndCredentials>)> {
         if listener.mechanisms.is_empty() {
             return Err(bad_request("This console has no logins."));
         }

@@ -5,28 +5,28 @@ use protocol::messages::list_partition_reassignments::OngoingPartitionReassignme
 use protocol::messages::metadata::MetadataResponsePartition;
 use serde_json::{Value, json};
 
-use super::{ConsoleApiCall, merged, needing};
-use crate::cluster::log_dirs::ConsoleLogDirSizes;
+use super::{WebConsoleApiCall, merged, needing};
+use crate::cluster::log_dirs::WebConsoleLogDirSizes;
 use crate::cluster::sum_of_known;
-use crate::error::ConsoleApiResult;
-use crate::paging::ConsoleSortKey::{Number, Position};
+use crate::error::WebConsoleApiResult;
+use crate::paging::WebConsoleSortKey::{Number, Position};
 use crate::response::long_as_text;
 
-struct ConsoleReassignmentRow<'a> {
+struct WebConsoleReassignmentRow<'a> {
     topic: &'a str,
     reassignment: &'a OngoingPartitionReassignment,
     isr: &'a [i32],
     /// `None` while the leader's size is unknown.
-    progress: Option<ReassignmentCopiedBytes>,
+    progress: Option<ReassignmentCopiedAndTotalBytes>,
 }
 
 #[derive(Clone, Copy)]
-struct ReassignmentCopiedBytes {
+struct ReassignmentCopiedAndTotalBytes {
     copied: i64,
     total: i64,
 }
 
-pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let (_, query) = call.list_parameters(&[], &["partition", "progress", "size"])?;
     let moving = call.cluster.reassignments();
     let moving = moving.map_err(needing("Describe on the cluster"))?;
@@ -40,8 +40,9 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     for (topic, reassignments) in moving {
         for reassignment in reassignments {
             let partition = topic.partition(reassignment.partition_index);
-            let progress = |it| ReassignmentCopiedBytes::of(&topic.name, it, reassignment, &sizes);
-            rows.push(ConsoleReassignmentRow {
+            let progress =
+                |it| ReassignmentCopiedAndTotalBytes::of(&topic.name, it, reassignment, &sizes);
+            rows.push(WebConsoleReassignmentRow {
                 topic: &topic.name,
                 reassignment,
                 isr: partition.map_or(&[], |partition| &partition.isr_nodes),
@@ -49,7 +50,7 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
             });
         }
     }
-    let sum = |of: fn(ReassignmentCopiedBytes) -> i64| {
+    let sum = |of: fn(ReassignmentCopiedAndTotalBytes) -> i64| {
         long_as_text(sum_of_known(rows.iter().map(|row| row.progress.map(of))).unwrap_or(0))
     };
     let sums = json!({ "sizeBytes": sum(|it| it.total), "copiedBytes": sum(|it| it.copied) });
@@ -68,12 +69,12 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     Ok(merged(page.into_json(|row| row.to_json()), sums))
 }
 
-impl ReassignmentCopiedBytes {
+impl ReassignmentCopiedAndTotalBytes {
     fn of(
         topic: &str,
         partition: &MetadataResponsePartition,
         reassignment: &OngoingPartitionReassignment,
-        sizes: &ConsoleLogDirSizes,
+        sizes: &WebConsoleLogDirSizes,
     ) -> Option<Self> {
         let size_on = |broker| sizes.of_replica(topic, partition.partition_index, broker);
         let whole = size_on(partition.leader_id)?;
@@ -97,7 +98,7 @@ impl ReassignmentCopiedBytes {
     }
 }
 
-impl ConsoleReassignmentRow<'_> {
+impl WebConsoleReassignmentRow<'_> {
     fn to_json(&self) -> Value {
         json!({
             "topic": self.topic,
@@ -108,7 +109,7 @@ impl ConsoleReassignmentRow<'_> {
             "isr": self.isr,
             "sizeBytes": long_as_text(self.progress.map(|it| it.total)),
             "copiedBytes": long_as_text(self.progress.map(|it| it.copied)),
-            "progress": self.progress.map(ReassignmentCopiedBytes::share),
+            "progress": self.progress.map(ReassignmentCopiedAndTotalBytes::share),
         })
     }
 }

@@ -6,14 +6,14 @@ use client::ClientIsolationLevel;
 use controller::acls::AclOperation;
 use serde_json::{Value, json};
 
-use super::ConsoleApiCall;
-use crate::cluster::metadata::ConsoleTopicMetadata;
+use super::WebConsoleApiCall;
+use crate::cluster::metadata::WebConsoleTopicMetadata;
 use crate::cluster::offsets::{EARLIEST, LATEST};
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
-use crate::parameters::ConsoleApiParameters;
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
+use crate::parameters::WebConsoleApiParameters;
 use crate::records::{
-    ConsoleRecordCursor, ConsoleRecordPage, ConsoleRecordQuery, ConsoleRecordSearch,
-    ConsoleScanDirection, IN_FULL, IN_LISTS,
+    IN_FULL, IN_LISTS, WebConsoleRecordCursor, WebConsoleRecordPage, WebConsoleRecordQuery,
+    WebConsoleRecordScanDirection, WebConsoleRecordTextFilter,
 };
 use crate::response::long_as_text;
 
@@ -23,7 +23,7 @@ const RECORDS_MAX: usize = 500;
 /// The offsets that can be read in each partition whose leader has responded.
 type ReadableOffsetRanges = BTreeMap<i32, std::ops::Range<i64>>;
 
-pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&[
         "topic",
         "partition",
@@ -40,26 +40,26 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
         "committed" => ClientIsolationLevel::ReadCommitted,
         _ => ClientIsolationLevel::ReadUncommitted,
     };
-    let query = ConsoleRecordQuery {
+    let query = WebConsoleRecordQuery {
         isolation,
         limit: (given.number("limit", 1..=RECORDS_MAX)?).unwrap_or(RECORDS_DEFAULT),
-        search: ConsoleRecordSearch::new(given.search()?, given.text("in"))?,
+        search: WebConsoleRecordTextFilter::new(given.search()?, given.text("in"))?,
         shown: IN_LISTS,
     };
     let topic = readable_topic(call, &given)?;
     let ranges = readable_ranges(call, &topic, isolation);
     let indexes = topic.partitions.iter().map(|it| it.partition_index);
     let ends = indexes.map(|index| (index, ranges.get(&index).map(|range| range.end)));
-    let at_end = ConsoleRecordCursor {
-        direction: ConsoleScanDirection::Tail,
+    let at_end = WebConsoleRecordCursor {
+        direction: WebConsoleRecordScanDirection::Tail,
         positions: ends.collect(),
     };
     let cursor = match given.text("cursor") {
-        Some(text) => ConsoleRecordCursor::parse(text)?,
+        Some(text) => WebConsoleRecordCursor::parse(text)?,
         None => first_cursor(call, &topic, &given, isolation, &at_end)?,
     };
-    let page = ConsoleRecordPage::read(&call.cluster, &topic, &ranges, &cursor, &query)?;
-    let is_tail = cursor.direction == ConsoleScanDirection::Tail;
+    let page = WebConsoleRecordPage::read(&call.cluster, &topic, &ranges, &cursor, &query)?;
+    let is_tail = cursor.direction == WebConsoleRecordScanDirection::Tail;
     let mut body = json!({
         "cursor": (is_tail || !page.is_at_end).then(|| page.next.to_string()),
         "tailCursor": if is_tail { &page.next } else { &at_end }.to_string(),
@@ -73,11 +73,11 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     Ok(body)
 }
 
-pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["topic", "partition", "offset"])?;
     let index = given.required_number("partition", 0..=i32::MAX)?;
     let offset = given.required_number("offset", 0..=i64::MAX - 1)?;
-    let query = ConsoleRecordQuery {
+    let query = WebConsoleRecordQuery {
         isolation: ClientIsolationLevel::ReadUncommitted,
         limit: 1,
         search: None,
@@ -88,15 +88,15 @@ pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     for range in ranges.values_mut() {
         range.end = range.end.min(offset + 1);
     }
-    let cursor = ConsoleRecordCursor {
-        direction: ConsoleScanDirection::Forward,
+    let cursor = WebConsoleRecordCursor {
+        direction: WebConsoleRecordScanDirection::Forward,
         positions: BTreeMap::from([(index, Some(offset))]),
     };
-    let page = ConsoleRecordPage::read(&call.cluster, &topic, &ranges, &cursor, &query)?;
+    let page = WebConsoleRecordPage::read(&call.cluster, &topic, &ranges, &cursor, &query)?;
     match (page.records.first(), call.cluster.take_warnings().pop()) {
         (Some(record), _) => Ok(record.to_json()),
-        (None, Some(cause)) => Err(ConsoleApiErrorKind::Unavailable.because(cause)),
-        (None, None) => Err(ConsoleApiErrorKind::NotFound.because(format!(
+        (None, Some(cause)) => Err(WebConsoleApiErrorKind::Unavailable.because(cause)),
+        (None, None) => Err(WebConsoleApiErrorKind::NotFound.because(format!(
             "Partition {index} has no record at offset {offset}. It may have been deleted or compacted, \
              or the offset is that of a transaction's marker."
         ))),
@@ -105,21 +105,21 @@ pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
 
 /// The topic with the partitions to read. Fetches check the ACLs too, but an empty topic needs none.
 fn readable_topic(
-    call: &ConsoleApiCall<'_>,
-    given: &ConsoleApiParameters,
-) -> ConsoleApiResult<ConsoleTopicMetadata> {
+    call: &WebConsoleApiCall<'_>,
+    given: &WebConsoleApiParameters,
+) -> WebConsoleApiResult<WebConsoleTopicMetadata> {
     let mut topic = call.cluster.topic(given.required("topic")?)?;
     if !topic.allows(AclOperation::Read) {
         let text = "This needs an ACL that allows you Read on the topic.";
-        return Err(ConsoleApiErrorKind::Forbidden.because(text));
+        return Err(WebConsoleApiErrorKind::Forbidden.because(text));
     }
     topic.narrow_to(given.number("partition", 0..=i32::MAX)?)?;
     Ok(topic)
 }
 
 fn readable_ranges(
-    call: &ConsoleApiCall<'_>,
-    topic: &ConsoleTopicMetadata,
+    call: &WebConsoleApiCall<'_>,
+    topic: &WebConsoleTopicMetadata,
     isolation: ClientIsolationLevel,
 ) -> ReadableOffsetRanges {
     let starts = call.cluster.topic_offsets(topic, EARLIEST, isolation);
@@ -129,13 +129,13 @@ fn readable_ranges(
 }
 
 fn first_cursor(
-    call: &ConsoleApiCall<'_>,
-    topic: &ConsoleTopicMetadata,
-    given: &ConsoleApiParameters,
+    call: &WebConsoleApiCall<'_>,
+    topic: &WebConsoleTopicMetadata,
+    given: &WebConsoleApiParameters,
     isolation: ClientIsolationLevel,
-    at_end: &ConsoleRecordCursor,
-) -> ConsoleApiResult<ConsoleRecordCursor> {
-    use ConsoleScanDirection::{Backward, Forward, Tail};
+    at_end: &WebConsoleRecordCursor,
+) -> WebConsoleApiResult<WebConsoleRecordCursor> {
+    use WebConsoleRecordScanDirection::{Backward, Forward, Tail};
     let ends = at_end.positions.clone();
     let all_at = |offset| ends.keys().map(|index| (*index, Some(offset))).collect();
     let starts = ["newest", "oldest", "offset", "time", "end"];
@@ -158,7 +158,7 @@ fn first_cursor(
         }
         _ => (Tail, ends),
     };
-    Ok(ConsoleRecordCursor {
+    Ok(WebConsoleRecordCursor {
         direction,
         positions,
     })

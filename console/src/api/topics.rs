@@ -8,16 +8,16 @@ use protocol::error::ErrorCode;
 use protocol::messages::metadata::MetadataResponsePartition;
 use serde_json::{Value, json};
 
-use super::{ConsoleApiCall, merged};
-use crate::cluster::metadata::{ConsoleTopicMetadata, is_under_replicated, leader_of};
+use super::{WebConsoleApiCall, merged};
+use crate::cluster::metadata::{WebConsoleTopicMetadata, is_under_replicated, leader_of};
 use crate::cluster::offsets::{EARLIEST, LATEST};
 use crate::cluster::{sum_of_known, value_at};
-use crate::error::ConsoleApiResult;
-use crate::paging::ConsoleSortKey::{self, Number, Position};
+use crate::error::WebConsoleApiResult;
+use crate::paging::WebConsoleSortKey::{self, Number, Position};
 use crate::response::long_as_text;
 
-struct ConsoleTopicRow<'a> {
-    topic: &'a ConsoleTopicMetadata,
+struct WebConsoleTopicRow<'a> {
+    topic: &'a WebConsoleTopicMetadata,
     groups: usize,
     lag: Option<i64>,
     bytes_in_per_second: Option<f32>,
@@ -26,7 +26,7 @@ struct ConsoleTopicRow<'a> {
     size_bytes: Option<i64>,
 }
 
-pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn list(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let columns = [
         "name",
         "partitions",
@@ -53,14 +53,14 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
         _ => {}
     }
     let mut page = query.select(rows, |row| match query.sort {
-        "partitions" => ConsoleSortKey::count(row.topic.partitions.len()),
-        "replicationFactor" => ConsoleSortKey::count(row.replication_factor()),
+        "partitions" => WebConsoleSortKey::count(row.topic.partitions.len()),
+        "replicationFactor" => WebConsoleSortKey::count(row.replication_factor()),
         "records" => Number(row.records),
         "size" => Number(row.size_bytes),
         "bytesIn" => Number(row.bytes_in_per_second.map(|rate| rate.ceil() as i64)),
         "lag" => Number(row.lag),
-        "groups" => ConsoleSortKey::count(row.groups),
-        "problems" => ConsoleSortKey::count(row.count_partitions(has_problem)),
+        "groups" => WebConsoleSortKey::count(row.groups),
+        "problems" => WebConsoleSortKey::count(row.count_partitions(has_problem)),
         _ => Position,
     });
     if query.sort != "records" {
@@ -72,7 +72,7 @@ pub(super) fn list(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
     Ok(page.into_json(|row| row.to_json()))
 }
 
-pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn describe(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let given = call.parameters(&["topic"])?;
     let topic = call.cluster.topic(given.required("topic")?)?;
     let mut rows = rows_of(call, [&topic])?;
@@ -104,7 +104,7 @@ pub(super) fn describe(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
         .fold(details, |all, row| merged(all, row.to_json())))
 }
 
-pub(super) fn partitions(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
+pub(super) fn partitions(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value> {
     let columns = ["partition", "leader", "records", "size", "end"];
     let (given, query) = call.list_parameters(&["topic", "problems"], &columns)?;
     let only_problems = given.flag("problems")?;
@@ -146,9 +146,9 @@ pub(super) fn partitions(call: &ConsoleApiCall<'_>) -> ConsoleApiResult<Value> {
 }
 
 fn rows_of<'a>(
-    call: &ConsoleApiCall<'_>,
-    topics: impl IntoIterator<Item = &'a ConsoleTopicMetadata>,
-) -> ConsoleApiResult<Vec<ConsoleTopicRow<'a>>> {
+    call: &WebConsoleApiCall<'_>,
+    topics: impl IntoIterator<Item = &'a WebConsoleTopicMetadata>,
+) -> WebConsoleApiResult<Vec<WebConsoleTopicRow<'a>>> {
     let groups = call.cluster.groups()?;
     let mut lags: BTreeMap<&str, Vec<Option<i64>>> = BTreeMap::new();
     for (topic, lag) in groups.iter().flat_map(|group| &group.lag_by_topic) {
@@ -156,7 +156,7 @@ fn rows_of<'a>(
     }
     let rows = topics.into_iter().map(|topic| {
         let lags = lags.get(&*topic.name).map_or(&[][..], Vec::as_slice);
-        ConsoleTopicRow {
+        WebConsoleTopicRow {
             topic,
             groups: lags.len(),
             lag: sum_of_known(lags.iter().copied()),
@@ -168,7 +168,7 @@ fn rows_of<'a>(
     Ok(rows.collect())
 }
 
-fn add_records(call: &ConsoleApiCall<'_>, rows: &mut [ConsoleTopicRow<'_>]) {
+fn add_records(call: &WebConsoleApiCall<'_>, rows: &mut [WebConsoleTopicRow<'_>]) {
     let [starts, ends] = [EARLIEST, LATEST].map(|timestamp| {
         let topics = rows.iter().map(|row| row.topic);
         call.cluster.offsets(topics, timestamp, ReadUncommitted)
@@ -181,7 +181,7 @@ fn add_records(call: &ConsoleApiCall<'_>, rows: &mut [ConsoleTopicRow<'_>]) {
     }
 }
 
-fn add_sizes(call: &ConsoleApiCall<'_>, rows: &mut [ConsoleTopicRow<'_>]) {
+fn add_sizes(call: &WebConsoleApiCall<'_>, rows: &mut [WebConsoleTopicRow<'_>]) {
     let sizes = call.cluster.sizes_of(rows.iter().map(|row| row.topic));
     for row in rows {
         row.size_bytes = sizes.of_topic(&row.topic.name);
@@ -197,7 +197,7 @@ fn has_problem(partition: &MetadataResponsePartition) -> bool {
     leader_of(partition).is_none() || is_under_replicated(partition)
 }
 
-impl ConsoleTopicRow<'_> {
+impl WebConsoleTopicRow<'_> {
     /// The smallest one, since a partition has additional replicas while it is reassigned.
     fn replication_factor(&self) -> usize {
         let partitions = self.topic.partitions.iter();

@@ -5,13 +5,13 @@ use protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
 
-use super::{ConsoleClusterCall, only};
+use super::{WebConsoleClusterAccessContext, only};
 
 /// Kafka's codes of the types of resources that have settings.
 pub const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     pub fn topic_configs(
         &self,
         topic: &str,

@@ -14,8 +14,8 @@ use security::connector::{ClientSecurityConnector, ClientSideAuthenticationError
 use security::sasl::SaslMechanismAndCredentials;
 use security::tls::{TlsClientContext, TlsServerContext};
 
-use super::ConsoleClusterCall;
-use super::snapshot_cache::ConsoleUserSnapshots;
+use super::WebConsoleClusterAccessContext;
+use super::snapshot_cache::WebConsoleSessionResultCaches;
 
 /// What brokers' logs and quotas know the console by.
 const CLIENT_ID: &str = "chiplog-console";
@@ -29,18 +29,18 @@ const IDLE_CONNECTIONS_TO_BROKER_MAX: usize = 3;
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The Kafka client of one session.
-pub struct ConsoleUserClient {
+pub struct WebConsoleSessionKafkaClient {
     /// `None` on a listener without SASL.
     credentials: Option<SaslMechanismAndCredentials>,
     /// Whether this node has refused the credentials.
     is_login_rejected: AtomicBool,
     /// By `host:port`.
-    pools: Mutex<BTreeMap<String, ConsoleBrokerConnectionPool>>,
-    pub(super) snapshots: ConsoleUserSnapshots,
+    pools: Mutex<BTreeMap<String, WebConsoleBrokerConnectionPool>>,
+    pub(super) snapshots: WebConsoleSessionResultCaches,
 }
 
 #[derive(Default)]
-struct ConsoleBrokerConnectionPool {
+struct WebConsoleBrokerConnectionPool {
     /// Each with the time at which it was opened.
     idle: Vec<(Instant, ToolBrokerConnection)>,
     failure: Option<(Instant, ToolClientError)>,
@@ -48,15 +48,15 @@ struct ConsoleBrokerConnectionPool {
 
 /// The client's side of TLS for the listener's current stores.
 #[derive(Default)]
-pub struct ConsoleTlsClientCache(Mutex<Option<(TlsServerContext, TlsClientContext)>>);
+pub struct WebConsoleTlsContextCache(Mutex<Option<(TlsServerContext, TlsClientContext)>>);
 
-impl ConsoleUserClient {
-    pub fn new(credentials: Option<SaslMechanismAndCredentials>) -> ConsoleUserClient {
-        ConsoleUserClient {
+impl WebConsoleSessionKafkaClient {
+    pub fn new(credentials: Option<SaslMechanismAndCredentials>) -> WebConsoleSessionKafkaClient {
+        WebConsoleSessionKafkaClient {
             credentials,
             is_login_rejected: AtomicBool::new(false),
             pools: Mutex::default(),
-            snapshots: ConsoleUserSnapshots::default(),
+            snapshots: WebConsoleSessionResultCaches::default(),
         }
     }
 
@@ -76,7 +76,7 @@ impl ConsoleUserClient {
     fn with_pool<T>(
         &self,
         address: &str,
-        f: impl FnOnce(&mut ConsoleBrokerConnectionPool) -> T,
+        f: impl FnOnce(&mut WebConsoleBrokerConnectionPool) -> T,
     ) -> T {
         let mut pools = self.pools();
         let pool = pools.entry(address.to_owned()).or_default();
@@ -84,12 +84,12 @@ impl ConsoleUserClient {
         f(pool)
     }
 
-    fn pools(&self) -> MutexGuard<'_, BTreeMap<String, ConsoleBrokerConnectionPool>> {
+    fn pools(&self) -> MutexGuard<'_, BTreeMap<String, WebConsoleBrokerConnectionPool>> {
         self.pools.lock().expect("lock poisoned")
     }
 }
 
-impl ConsoleBrokerConnectionPool {
+impl WebConsoleBrokerConnectionPool {
     fn release_expired(&mut self, now: Instant) {
         let age = |since: &Instant| now.duration_since(*since);
         self.idle.retain(|it| age(&it.0) < CONNECTION_AGE_MAX);
@@ -97,7 +97,7 @@ impl ConsoleBrokerConnectionPool {
     }
 }
 
-impl ConsoleTlsClientCache {
+impl WebConsoleTlsContextCache {
     pub(super) fn client_of(&self, server: &TlsServerContext) -> TlsClientContext {
         let mut cached = self.0.lock().expect("lock poisoned");
         cached.take_if(|(known, _)| !Arc::ptr_eq(&known.config(), &server.config()));
@@ -106,7 +106,7 @@ impl ConsoleTlsClientCache {
     }
 }
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     /// Sends a request that changes nothing.
     pub fn send<E: ToolClientRequest>(
         &self,

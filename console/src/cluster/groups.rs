@@ -20,10 +20,10 @@ use protocol::messages::offset_fetch::{
 };
 use server::logging::text::QuotedTextForLogging;
 
-use super::metadata::ConsoleClusterMetadata;
+use super::metadata::WebConsoleClusterMetadata;
 use super::offsets::LATEST;
-use super::{ConsoleClusterCall, ConsolePartitionMap, sum_of_known, value_at};
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap, sum_of_known, value_at};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
 
 const GROUPS_IN_REQUEST_MAX: usize = 200;
 /// The memory of the groups that are loaded for the list of groups. Clients choose their number and their texts.
@@ -34,7 +34,7 @@ const ITEM_BYTES: usize = 48;
 const ASSIGNED_OF_GROUP_MAX: usize = 100_000;
 
 /// A group with all that its coordinator knows.
-pub struct ConsoleGroupDetails {
+pub struct WebConsoleGroupDetails {
     pub name: String,
     pub state: String,
     pub protocol_type: String,
@@ -42,11 +42,11 @@ pub struct ConsoleGroupDetails {
     pub coordinator: i32,
     pub members: Vec<GroupMemberDescription>,
     /// Of the topics that the user may describe.
-    pub committed: ConsolePartitionMap<i64>,
+    pub committed: WebConsolePartitionMap<i64>,
 }
 
 /// A row of the list of groups.
-pub struct ConsoleGroupSummary {
+pub struct WebConsoleGroupSummary {
     pub name: String,
     pub state: String,
     pub protocol_type: String,
@@ -56,9 +56,9 @@ pub struct ConsoleGroupSummary {
     pub lag_by_topic: BTreeMap<String, Option<i64>>,
 }
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     /// The groups that the user may describe, by name, from a recent snapshot.
-    pub fn groups(&self) -> ConsoleApiResult<Arc<Vec<ConsoleGroupSummary>>> {
+    pub fn groups(&self) -> WebConsoleApiResult<Arc<Vec<WebConsoleGroupSummary>>> {
         let metadata = self.metadata()?;
         self.client.snapshots.groups.get_or_load(self, |call| {
             let mut groups = call.load_groups(&metadata, None);
@@ -74,16 +74,16 @@ impl ConsoleClusterCall<'_> {
     pub fn group(
         &self,
         name: &str,
-    ) -> ConsoleApiResult<(ConsoleGroupDetails, ConsolePartitionMap<i64>)> {
+    ) -> WebConsoleApiResult<(WebConsoleGroupDetails, WebConsolePartitionMap<i64>)> {
         let metadata = self.metadata()?;
         let mut found = self.load_groups(&metadata, Some(name));
         let ends = self.end_offsets_for(&metadata, &found);
         let group = found.pop().ok_or_else(|| {
             let name = QuotedTextForLogging(name);
             match self.take_warnings().first() {
-                Some(cause) => ConsoleApiErrorKind::Unavailable
+                Some(cause) => WebConsoleApiErrorKind::Unavailable
                     .because(format!("The group {name} was not found. {cause}")),
-                None => ConsoleApiErrorKind::NotFound
+                None => WebConsoleApiErrorKind::NotFound
                     .because(format!("There is no group {name} that you may describe.")),
             }
         })?;
@@ -92,9 +92,9 @@ impl ConsoleClusterCall<'_> {
 
     fn load_groups(
         &self,
-        metadata: &ConsoleClusterMetadata,
+        metadata: &WebConsoleClusterMetadata,
         only_named: Option<&str>,
-    ) -> Vec<ConsoleGroupDetails> {
+    ) -> Vec<WebConsoleGroupDetails> {
         let offsets_topic = metadata.topics.get("__consumer_offsets");
         if offsets_topic.is_some_and(|it| it.partitions.iter().any(|it| it.leader_id < 0)) {
             let text =
@@ -151,7 +151,7 @@ impl ConsoleClusterCall<'_> {
         &self,
         broker: i32,
         names: &[Cow<'_, str>],
-    ) -> ClientResult<Vec<(DescribedGroup<'static>, ConsolePartitionMap<i64>)>> {
+    ) -> ClientResult<Vec<(DescribedGroup<'static>, WebConsolePartitionMap<i64>)>> {
         let is_usable = |code: i16| match ToolClientError::check(code, None) {
             Ok(()) => true,
             // A user who may describe the cluster is given the names of all groups.
@@ -194,9 +194,9 @@ impl ConsoleClusterCall<'_> {
         &self,
         group: DescribedGroup<'_>,
         coordinator: i32,
-        committed: ConsolePartitionMap<i64>,
-        metadata: &ConsoleClusterMetadata,
-    ) -> ConsoleGroupDetails {
+        committed: WebConsolePartitionMap<i64>,
+        metadata: &WebConsoleClusterMetadata,
+    ) -> WebConsoleGroupDetails {
         // The assignments of other protocols, such as Kafka Connect's, have another format.
         let is_of_consumers = group.protocol_type == "consumer";
         let is_shown = |topic: &str| is_of_consumers && metadata.topics.contains_key(topic);
@@ -221,7 +221,7 @@ impl ConsoleClusterCall<'_> {
                 QuotedTextForLogging(&group.group_id)
             ));
         }
-        ConsoleGroupDetails {
+        WebConsoleGroupDetails {
             name: group.group_id.into_owned(),
             state: group.group_state.into_owned(),
             protocol_type: group.protocol_type.into_owned(),
@@ -235,17 +235,17 @@ impl ConsoleClusterCall<'_> {
     /// They are looked up after the committed offsets, which therefore are not beyond them.
     fn end_offsets_for(
         &self,
-        metadata: &ConsoleClusterMetadata,
-        groups: &[ConsoleGroupDetails],
-    ) -> ConsolePartitionMap<i64> {
+        metadata: &WebConsoleClusterMetadata,
+        groups: &[WebConsoleGroupDetails],
+    ) -> WebConsolePartitionMap<i64> {
         let names: BTreeSet<&str> = groups.iter().flat_map(|it| it.topics()).collect();
         let topics = names.into_iter().filter_map(|it| metadata.topics.get(it));
         self.offsets(topics, LATEST, ClientIsolationLevel::ReadUncommitted)
     }
 }
 
-fn committed_offsets(group: OffsetFetchResponseGroup<'_>) -> (String, ConsolePartitionMap<i64>) {
-    let mut committed = ConsolePartitionMap::new();
+fn committed_offsets(group: OffsetFetchResponseGroup<'_>) -> (String, WebConsolePartitionMap<i64>) {
+    let mut committed = WebConsolePartitionMap::new();
     for topic in group.topics {
         let partitions = topic.partitions.iter();
         let partitions = partitions.filter(|it| it.error_code == 0 && it.committed_offset >= 0);
@@ -258,21 +258,21 @@ fn committed_offsets(group: OffsetFetchResponseGroup<'_>) -> (String, ConsolePar
     (group.group_id.into_owned(), committed)
 }
 
-impl ConsoleGroupDetails {
+impl WebConsoleGroupDetails {
     /// The high watermark minus the committed offset, if both are known.
-    pub fn lag(&self, ends: &ConsolePartitionMap<i64>, topic: &str, index: i32) -> Option<i64> {
+    pub fn lag(&self, ends: &WebConsolePartitionMap<i64>, topic: &str, index: i32) -> Option<i64> {
         let committed = value_at(&self.committed, topic, index)?;
         let end = value_at(ends, topic, index)?;
         Some(end.saturating_sub(*committed).max(0))
     }
 
-    pub fn summary(&self, ends: &ConsolePartitionMap<i64>) -> ConsoleGroupSummary {
+    pub fn summary(&self, ends: &WebConsolePartitionMap<i64>) -> WebConsoleGroupSummary {
         let lag_of = |topic: &str| {
             let committed = self.committed.get(topic)?.keys();
             sum_of_known(committed.map(|index| self.lag(ends, topic, *index)))
         };
         let topics = self.topics().into_iter();
-        ConsoleGroupSummary {
+        WebConsoleGroupSummary {
             name: self.name.clone(),
             state: self.state.clone(),
             protocol_type: self.protocol_type.clone(),
@@ -316,7 +316,7 @@ impl ConsoleGroupDetails {
     }
 }
 
-impl ConsoleGroupSummary {
+impl WebConsoleGroupSummary {
     pub fn lag(&self) -> Option<i64> {
         sum_of_known(self.lag_by_topic.values().copied())
     }

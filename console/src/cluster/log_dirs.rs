@@ -9,19 +9,19 @@ use protocol::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult,
 };
 
-use super::metadata::ConsoleTopicMetadata;
-use super::{ConsoleClusterCall, ConsolePartitionMap, sum_of_known, value_at};
-use crate::error::ConsoleApiResult;
+use super::metadata::WebConsoleTopicMetadata;
+use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap, sum_of_known, value_at};
+use crate::error::WebConsoleApiResult;
 
 #[derive(Default)]
-pub struct ConsoleLogDirSizes {
+pub struct WebConsoleLogDirSizes {
     /// By broker, for those that have responded.
-    pub directories: BTreeMap<i32, Vec<ConsoleLogDirUsage>>,
+    pub directories: BTreeMap<i32, Vec<WebConsoleLogDirUsage>>,
     /// The broker and the bytes of each replica.
-    replicas: ConsolePartitionMap<Vec<(i32, i64)>>,
+    replicas: WebConsolePartitionMap<Vec<(i32, i64)>>,
 }
 
-pub struct ConsoleLogDirUsage {
+pub struct WebConsoleLogDirUsage {
     pub path: String,
     /// Why it is offline.
     pub error: Option<String>,
@@ -31,9 +31,9 @@ pub struct ConsoleLogDirUsage {
     pub usable_bytes: Option<i64>,
 }
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     /// The sizes of all logs, from a recent snapshot.
-    pub fn all_sizes(&self) -> ConsoleApiResult<Arc<ConsoleLogDirSizes>> {
+    pub fn all_sizes(&self) -> WebConsoleApiResult<Arc<WebConsoleLogDirSizes>> {
         let cache = &self.client.snapshots.log_dirs;
         cache.get_or_load(self, |call| Ok(call.describe_log_dirs(None)))
     }
@@ -41,15 +41,15 @@ impl ConsoleClusterCall<'_> {
     /// The sizes of these topics' logs.
     pub fn sizes_of<'t>(
         &self,
-        topics: impl IntoIterator<Item = &'t ConsoleTopicMetadata>,
-    ) -> ConsoleLogDirSizes {
+        topics: impl IntoIterator<Item = &'t WebConsoleTopicMetadata>,
+    ) -> WebConsoleLogDirSizes {
         let topics = topics.into_iter().map(|topic| DescribableLogDirTopic {
             topic: topic.name.as_str().into(),
             partitions: (topic.partitions.iter().map(|it| it.partition_index)).collect(),
         });
         let topics: Vec<_> = topics.collect();
         match topics.is_empty() {
-            true => ConsoleLogDirSizes::default(),
+            true => WebConsoleLogDirSizes::default(),
             false => self.describe_log_dirs(Some(topics)),
         }
     }
@@ -57,7 +57,7 @@ impl ConsoleClusterCall<'_> {
     fn describe_log_dirs(
         &self,
         topics: Option<Vec<DescribableLogDirTopic<'_>>>,
-    ) -> ConsoleLogDirSizes {
+    ) -> WebConsoleLogDirSizes {
         let request = DescribeLogDirsRequest { topics };
         let brokers = self.listener.brokers.keys().map(|id| (*id, ()));
         let responses = self.ask_each(brokers, |broker, ()| {
@@ -65,7 +65,7 @@ impl ConsoleClusterCall<'_> {
             ToolClientError::check(response.error_code, None)?;
             Ok(response.results)
         });
-        let mut sizes = ConsoleLogDirSizes::default();
+        let mut sizes = WebConsoleLogDirSizes::default();
         for (broker, response) in responses {
             match response {
                 Ok(directories) => directories.into_iter().for_each(|it| sizes.add(broker, it)),
@@ -77,7 +77,7 @@ impl ConsoleClusterCall<'_> {
     }
 }
 
-impl ConsoleLogDirSizes {
+impl WebConsoleLogDirSizes {
     fn add(&mut self, broker: i32, directory: DescribeLogDirsResult<'_>) {
         let mut log_bytes = 0_i64;
         for topic in directory.topics {
@@ -93,7 +93,7 @@ impl ConsoleLogDirSizes {
         }
         let error = ToolClientError::check(directory.error_code, None).err();
         let known = |bytes: i64| Some(bytes).filter(|bytes| *bytes >= 0);
-        let usage = ConsoleLogDirUsage {
+        let usage = WebConsoleLogDirUsage {
             path: directory.log_dir.into_owned(),
             error: error.map(|error| error.to_string()),
             log_bytes,

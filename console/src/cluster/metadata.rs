@@ -13,36 +13,36 @@ use protocol::messages::metadata::{
 };
 use server::logging::text::QuotedTextForLogging;
 
-use super::{ConsoleClusterCall, only};
-use crate::error::{ConsoleApiErrorKind, ConsoleApiResult};
+use super::{WebConsoleClusterAccessContext, only};
+use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
 
-pub struct ConsoleClusterMetadata {
+pub struct WebConsoleClusterMetadata {
     pub cluster_id: Option<String>,
     pub controller: Option<i32>,
     /// The brokers that are alive.
     pub brokers: Vec<MetadataResponseBroker<'static>>,
-    pub topics: BTreeMap<String, ConsoleTopicMetadata>,
+    pub topics: BTreeMap<String, WebConsoleTopicMetadata>,
 }
 
-pub struct ConsoleTopicMetadata {
+pub struct WebConsoleTopicMetadata {
     pub name: String,
     pub id: Uuid,
     pub is_internal: bool,
     /// In the order of their numbers.
     pub partitions: Vec<MetadataResponsePartition>,
-    /// A bit for each operation that the user may do. Only [`ConsoleClusterCall::topic`] requests them.
+    /// A bit for each operation that the user may do. Only [`WebConsoleClusterAccessContext::topic`] requests them.
     authorized_operations: i32,
 }
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     /// The whole cluster, from a recent snapshot.
-    pub fn metadata(&self) -> ConsoleApiResult<Arc<ConsoleClusterMetadata>> {
+    pub fn metadata(&self) -> WebConsoleApiResult<Arc<WebConsoleClusterMetadata>> {
         let cache = &self.client.snapshots.metadata;
         cache.get_or_load(self, |call| {
             let response = call.send_here(&request(None))?;
             let topics = response.topics.into_iter().filter(|it| it.error_code == 0);
-            let topics = topics.map(ConsoleTopicMetadata::of);
-            Ok(ConsoleClusterMetadata {
+            let topics = topics.map(WebConsoleTopicMetadata::of);
+            Ok(WebConsoleClusterMetadata {
                 cluster_id: response.cluster_id.map(String::from),
                 controller: Some(response.controller_id).filter(|id| *id >= 0),
                 brokers: response.brokers,
@@ -52,7 +52,7 @@ impl ConsoleClusterCall<'_> {
     }
 
     /// One topic as it is now.
-    pub fn topic(&self, name: &str) -> ConsoleApiResult<ConsoleTopicMetadata> {
+    pub fn topic(&self, name: &str) -> WebConsoleApiResult<WebConsoleTopicMetadata> {
         let topic = MetadataRequestTopic {
             name: Some(name.into()),
             ..Default::default()
@@ -65,13 +65,13 @@ impl ConsoleClusterCall<'_> {
         let name = QuotedTextForLogging(name);
         match ErrorCode::from_code(topic.error_code) {
             Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => {
-                Err(ConsoleApiErrorKind::NotFound.because(format!("There is no topic {name}.")))
+                Err(WebConsoleApiErrorKind::NotFound.because(format!("There is no topic {name}.")))
             }
-            Some(ErrorCode::TopicAuthorizationFailed) => Err(ConsoleApiErrorKind::Forbidden
+            Some(ErrorCode::TopicAuthorizationFailed) => Err(WebConsoleApiErrorKind::Forbidden
                 .because(format!("No ACL allows you to describe the topic {name}."))),
             _ => {
                 ToolClientError::check(topic.error_code, None)?;
-                Ok(ConsoleTopicMetadata::of(topic))
+                Ok(WebConsoleTopicMetadata::of(topic))
             }
         }
     }
@@ -91,10 +91,10 @@ fn request(topics: Option<Vec<MetadataRequestTopic<'_>>>) -> MetadataRequest<'_>
     }
 }
 
-impl ConsoleTopicMetadata {
-    fn of(mut topic: MetadataResponseTopic<'_>) -> ConsoleTopicMetadata {
+impl WebConsoleTopicMetadata {
+    fn of(mut topic: MetadataResponseTopic<'_>) -> WebConsoleTopicMetadata {
         topic.partitions.sort_by_key(|it| it.partition_index);
-        ConsoleTopicMetadata {
+        WebConsoleTopicMetadata {
             name: topic.name.unwrap_or_default().into_owned(),
             id: topic.topic_id,
             is_internal: topic.is_internal,
@@ -114,13 +114,13 @@ impl ConsoleTopicMetadata {
     }
 
     /// Keeps only the partition with this number, if one is given.
-    pub fn narrow_to(&mut self, index: Option<i32>) -> ConsoleApiResult<()> {
+    pub fn narrow_to(&mut self, index: Option<i32>) -> WebConsoleApiResult<()> {
         let Some(index) = index else {
             return Ok(());
         };
         if self.partition(index).is_none() {
             let text = format!("The topic {} has no partition {index}.", self.name);
-            return Err(ConsoleApiErrorKind::NotFound.because(text));
+            return Err(WebConsoleApiErrorKind::NotFound.because(text));
         }
         self.partitions.retain(|it| it.partition_index == index);
         Ok(())

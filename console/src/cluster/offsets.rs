@@ -7,23 +7,23 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 
-use super::metadata::{ConsoleTopicMetadata, leader_of};
-use super::{ConsoleClusterCall, ConsolePartitionMap};
+use super::metadata::{WebConsoleTopicMetadata, leader_of};
+use super::{WebConsoleClusterAccessContext, WebConsolePartitionMap};
 
 /// The timestamp that stands for the log start offset.
 pub const EARLIEST: i64 = -2;
 /// The timestamp that stands for the high watermark, or for the last stable offset.
 pub const LATEST: i64 = -1;
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     /// The offsets of all partitions of these topics for a timestamp. An offset is -1 if no record is that
     /// new. A partition whose leader gives none is left out.
     pub fn offsets<'t>(
         &self,
-        topics: impl IntoIterator<Item = &'t ConsoleTopicMetadata>,
+        topics: impl IntoIterator<Item = &'t WebConsoleTopicMetadata>,
         timestamp: i64,
         isolation: ClientIsolationLevel,
-    ) -> ConsolePartitionMap<i64> {
+    ) -> WebConsolePartitionMap<i64> {
         let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<ListOffsetsPartition>>> =
             BTreeMap::new();
         for topic in topics {
@@ -54,7 +54,7 @@ impl ConsoleClusterCall<'_> {
             };
             self.send(leader, &request)
         });
-        let mut found = ConsolePartitionMap::new();
+        let mut found = WebConsolePartitionMap::new();
         for (leader, response) in responses {
             let mut failure = response.as_ref().err().cloned();
             for topic in response.map(|it| it.topics).unwrap_or_default() {
@@ -76,7 +76,7 @@ impl ConsoleClusterCall<'_> {
     /// Like [`Self::offsets`], for one topic and by partition.
     pub fn topic_offsets(
         &self,
-        topic: &ConsoleTopicMetadata,
+        topic: &WebConsoleTopicMetadata,
         timestamp: i64,
         isolation: ClientIsolationLevel,
     ) -> BTreeMap<i32, i64> {

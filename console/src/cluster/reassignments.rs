@@ -5,9 +5,9 @@ use protocol::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, OngoingTopicReassignment,
 };
 
-use super::{BROKER_TIMEOUT_MS, ConsoleClusterCall};
+use super::{BROKER_TIMEOUT_MS, WebConsoleClusterAccessContext};
 
-impl ConsoleClusterCall<'_> {
+impl WebConsoleClusterAccessContext<'_> {
     /// Those of all topics, also of those that the user may not describe.
     pub fn reassignments(&self) -> ClientResult<Vec<OngoingTopicReassignment<'static>>> {
         let request = ListPartitionReassignmentsRequest {

@@ -6,31 +6,31 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::ConsoleClusterCall;
-use super::groups::ConsoleGroupSummary;
-use super::log_dirs::ConsoleLogDirSizes;
-use super::metadata::ConsoleClusterMetadata;
-use crate::error::ConsoleApiResult;
+use super::WebConsoleClusterAccessContext;
+use super::groups::WebConsoleGroupSummary;
+use super::log_dirs::WebConsoleLogDirSizes;
+use super::metadata::WebConsoleClusterMetadata;
+use crate::error::WebConsoleApiResult;
 
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The snapshots of one session.
 #[derive(Default)]
-pub struct ConsoleUserSnapshots {
-    pub metadata: ConsoleSnapshotCache<ConsoleClusterMetadata>,
-    pub log_dirs: ConsoleSnapshotCache<ConsoleLogDirSizes>,
-    pub groups: ConsoleSnapshotCache<Vec<ConsoleGroupSummary>>,
+pub struct WebConsoleSessionResultCaches {
+    pub metadata: WebConsoleClusterResultCache<WebConsoleClusterMetadata>,
+    pub log_dirs: WebConsoleClusterResultCache<WebConsoleLogDirSizes>,
+    pub groups: WebConsoleClusterResultCache<Vec<WebConsoleGroupSummary>>,
 }
 
-pub struct ConsoleSnapshotCache<T>(Mutex<Option<ConsoleSnapshot<T>>>);
+pub struct WebConsoleClusterResultCache<T>(Mutex<Option<WebConsoleCachedClusterResult<T>>>);
 
-struct ConsoleSnapshot<T> {
+struct WebConsoleCachedClusterResult<T> {
     completed_at: Instant,
     value: Arc<T>,
     warnings: Vec<String>,
 }
 
-impl ConsoleUserSnapshots {
+impl WebConsoleSessionResultCaches {
     pub fn release_expired(&self, now: Instant) {
         self.metadata.release_expired(now);
         self.log_dirs.release_expired(now);
@@ -44,30 +44,30 @@ impl ConsoleUserSnapshots {
     }
 }
 
-impl<T> Default for ConsoleSnapshotCache<T> {
+impl<T> Default for WebConsoleClusterResultCache<T> {
     fn default() -> Self {
         Self(Mutex::new(None))
     }
 }
 
-impl<T> ConsoleSnapshotCache<T> {
+impl<T> WebConsoleClusterResultCache<T> {
     /// Returns a recent snapshot, or loads one. Concurrent calls wait for the same one.
     pub fn get_or_load(
         &self,
-        call: &ConsoleClusterCall<'_>,
-        load: impl FnOnce(&ConsoleClusterCall<'_>) -> ConsoleApiResult<T>,
-    ) -> ConsoleApiResult<Arc<T>> {
+        call: &WebConsoleClusterAccessContext<'_>,
+        load: impl FnOnce(&WebConsoleClusterAccessContext<'_>) -> WebConsoleApiResult<T>,
+    ) -> WebConsoleApiResult<Arc<T>> {
         let mut cached = self.0.lock().expect("lock poisoned");
         let recent = cached.take();
         let snapshot = match recent.filter(|it| it.completed_at.elapsed() < SNAPSHOT_AGE_MAX) {
             Some(recent) => recent,
             None => {
-                let loading = ConsoleClusterCall {
+                let loading = WebConsoleClusterAccessContext {
                     tls: call.tls.clone(),
                     warnings: Mutex::default(),
                     ..*call
                 };
-                ConsoleSnapshot {
+                WebConsoleCachedClusterResult {
                     value: Arc::new(load(&loading)?),
                     warnings: loading.take_warnings(),
                     completed_at: Instant::now(),

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use crate::error::{ConsoleApiResult, bad_request};
+use crate::error::{WebConsoleApiResult, bad_request};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsoleScanDirection {
+pub enum WebConsoleRecordScanDirection {
     /// From the position to newer records.
     Forward,
     /// From below the position to older records.
@@ -18,14 +18,14 @@ pub enum ConsoleScanDirection {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConsoleRecordCursor {
-    pub direction: ConsoleScanDirection,
+pub struct WebConsoleRecordCursor {
+    pub direction: WebConsoleRecordScanDirection,
     /// By partition; `None` for one that was not available.
     pub positions: BTreeMap<i32, Option<i64>>,
 }
 
-impl ConsoleRecordCursor {
-    pub fn parse(text: &str) -> ConsoleApiResult<ConsoleRecordCursor> {
+impl WebConsoleRecordCursor {
+    pub fn parse(text: &str) -> WebConsoleApiResult<WebConsoleRecordCursor> {
         let position = |part: &str| {
             let (index, offset) = part.split_once('.')?;
             let offset = match offset {
@@ -36,13 +36,13 @@ impl ConsoleRecordCursor {
         };
         let mut parts = text.split('_');
         let direction = match parts.next() {
-            Some("f") => Some(ConsoleScanDirection::Forward),
-            Some("b") => Some(ConsoleScanDirection::Backward),
-            Some("t") => Some(ConsoleScanDirection::Tail),
+            Some("f") => Some(WebConsoleRecordScanDirection::Forward),
+            Some("b") => Some(WebConsoleRecordScanDirection::Backward),
+            Some("t") => Some(WebConsoleRecordScanDirection::Tail),
             _ => None,
         };
         match (direction, parts.map(position).collect()) {
-            (Some(direction), Some(positions)) => Ok(ConsoleRecordCursor {
+            (Some(direction), Some(positions)) => Ok(WebConsoleRecordCursor {
                 direction,
                 positions,
             }),
@@ -57,22 +57,22 @@ impl ConsoleRecordCursor {
         let position = match (self.positions.get(&index), self.direction) {
             (Some(position), _) => (*position)?,
             // The partition was added while the tail ran.
-            (None, ConsoleScanDirection::Tail) => readable.start,
+            (None, WebConsoleRecordScanDirection::Tail) => readable.start,
             (None, _) => return None,
         };
         Some(match self.direction {
-            ConsoleScanDirection::Backward => readable.start..position.min(readable.end),
+            WebConsoleRecordScanDirection::Backward => readable.start..position.min(readable.end),
             _ => position.max(readable.start)..readable.end,
         })
     }
 }
 
-impl fmt::Display for ConsoleRecordCursor {
+impl fmt::Display for WebConsoleRecordCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.direction {
-            ConsoleScanDirection::Forward => "f",
-            ConsoleScanDirection::Backward => "b",
-            ConsoleScanDirection::Tail => "t",
+            WebConsoleRecordScanDirection::Forward => "f",
+            WebConsoleRecordScanDirection::Backward => "b",
+            WebConsoleRecordScanDirection::Tail => "t",
         })?;
         self.positions.iter().try_for_each(|entry| match entry {
             (index, Some(offset)) => write!(f, "_{index}.{offset}"),

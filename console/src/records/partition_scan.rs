@@ -14,9 +14,10 @@ use protocol::legacy_record_set;
 use protocol::log_entry::BatchOrLegacyMessage;
 use protocol::messages::fetch::{FetchPartition, PartitionData};
 
-use super::shown_record::{ConsoleFetchedRecord, ConsoleShownRecord};
+use super::shown_record::{WebConsoleFetchedRecord, WebConsoleShownRecord};
 use super::{
-    ConsoleRecordQuery, ConsoleScanDirection, ConsoleScanUsage, KEPT_RECORDS_MAX, ROUND_BYTES_MAX,
+    KEPT_RECORDS_MAX, ROUND_BYTES_MAX, WebConsoleRecordQuery, WebConsoleRecordScanDirection,
+    WebConsoleRecordScanTotals,
 };
 
 /// The records of a batch after decompression.
@@ -27,7 +28,7 @@ const FETCH_BYTES_MAX: usize = 2 << 20;
 /// By how much fetches and windows grow.
 const GROWTH: usize = 4;
 
-pub struct ConsolePartitionScan {
+pub struct WebConsolePartitionRecordScan {
     pub index: i32,
     pub leader: i32,
     pub has_failed: bool,
@@ -35,38 +36,38 @@ pub struct ConsolePartitionScan {
     /// The offsets whose matches are neither on the page nor in `matches`.
     unread: Range<i64>,
     /// In the order of the scan.
-    matches: VecDeque<ConsoleShownRecord>,
+    matches: VecDeque<WebConsoleShownRecord>,
     matches_max: usize,
     /// The timestamp of the record at which the scan stands; `None` before the first.
     reached_time: Option<i64>,
     fetch_bytes: usize,
     /// Backwards: the number of offsets in the next window.
     span: i64,
-    window: Option<ConsoleBackwardScanWindow>,
+    window: Option<WebConsoleBackwardScanWindow>,
 }
 
 /// The offsets from `start` to the end of the unread ones.
-struct ConsoleBackwardScanWindow {
+struct WebConsoleBackwardScanWindow {
     start: i64,
     fetched_to: i64,
     /// The newest matches so far, in the order of their offsets.
-    matches: VecDeque<ConsoleShownRecord>,
+    matches: VecDeque<WebConsoleShownRecord>,
     has_dropped_matches: bool,
     first_time: Option<i64>,
 }
 
-impl ConsolePartitionScan {
+impl WebConsolePartitionRecordScan {
     pub fn new(
         index: i32,
         leader: i32,
         unread: Range<i64>,
-        direction: ConsoleScanDirection,
+        direction: WebConsoleRecordScanDirection,
     ) -> Self {
-        ConsolePartitionScan {
+        WebConsolePartitionRecordScan {
             index,
             leader,
             has_failed: false,
-            is_backward: direction != ConsoleScanDirection::Forward,
+            is_backward: direction != WebConsoleRecordScanDirection::Forward,
             unread,
             matches: VecDeque::new(),
             matches_max: 1,
@@ -78,8 +79,8 @@ impl ConsolePartitionScan {
     }
 
     /// Takes its share of what `count` partitions, at least one, may use.
-    pub fn sharing(self, query: &ConsoleRecordQuery, count: usize) -> Self {
-        ConsolePartitionScan {
+    pub fn sharing(self, query: &WebConsoleRecordQuery, count: usize) -> Self {
+        WebConsolePartitionRecordScan {
             matches_max: (KEPT_RECORDS_MAX / count).clamp(1, query.limit),
             fetch_bytes: (ROUND_BYTES_MAX / count).clamp(FETCH_BYTES_MIN, FIRST_FETCH_BYTES_MAX),
             span: (2 * query.limit).div_ceil(count).min(query.limit) as i64,
@@ -91,12 +92,12 @@ impl ConsolePartitionScan {
         self.has_failed = true;
     }
 
-    pub fn take_match(&mut self) -> Option<ConsoleShownRecord> {
+    pub fn take_match(&mut self) -> Option<WebConsoleShownRecord> {
         self.matches.pop_front()
     }
 
     /// Takes note that the broker has nothing from the offset of the fetch on, as after compaction.
-    pub fn on_no_more_records(&mut self, usage: &mut ConsoleScanUsage) {
+    pub fn on_no_more_records(&mut self, usage: &mut WebConsoleRecordScanTotals) {
         match self.is_backward {
             true => {
                 let window = self.take_window();
@@ -111,9 +112,9 @@ impl ConsolePartitionScan {
     pub fn on_fetched(
         &mut self,
         data: PartitionData<'_>,
-        query: &ConsoleRecordQuery,
-        usage: &mut ConsoleScanUsage,
-        must_stop: &dyn Fn(&ConsoleScanUsage) -> bool,
+        query: &WebConsoleRecordQuery,
+        usage: &mut WebConsoleRecordScanTotals,
+        must_stop: &dyn Fn(&WebConsoleRecordScanTotals) -> bool,
     ) {
         let bytes = data.records.as_ref().and_then(|it| it.bytes());
         let bytes = bytes.unwrap_or_default();
@@ -236,8 +237,8 @@ impl ConsolePartitionScan {
     fn scan_forwards(
         &mut self,
         entry: &BatchOrLegacyMessage<'_>,
-        query: Option<&ConsoleRecordQuery>,
-        usage: &mut ConsoleScanUsage,
+        query: Option<&WebConsoleRecordQuery>,
+        usage: &mut WebConsoleRecordScanTotals,
     ) -> bool {
         let (header, index) = (entry.header(), self.index);
         let mut is_full = false;
@@ -262,9 +263,9 @@ impl ConsolePartitionScan {
     fn scan_into_window(
         &self,
         entry: &BatchOrLegacyMessage<'_>,
-        query: Option<&ConsoleRecordQuery>,
-        window: &mut ConsoleBackwardScanWindow,
-        usage: &mut ConsoleScanUsage,
+        query: Option<&WebConsoleRecordQuery>,
+        window: &mut WebConsoleBackwardScanWindow,
+        usage: &mut WebConsoleRecordScanTotals,
     ) -> bool {
         let header = entry.header();
         if window.fetched_to == window.start {
@@ -292,9 +293,9 @@ impl ConsolePartitionScan {
         window.fetched_to < self.unread.end
     }
 
-    fn take_window(&mut self) -> ConsoleBackwardScanWindow {
+    fn take_window(&mut self) -> WebConsoleBackwardScanWindow {
         let start = self.next_window_start();
-        self.window.take().unwrap_or(ConsoleBackwardScanWindow {
+        self.window.take().unwrap_or(WebConsoleBackwardScanWindow {
             start,
             fetched_to: start,
             matches: VecDeque::new(),
@@ -303,7 +304,7 @@ impl ConsolePartitionScan {
         })
     }
 
-    fn close(&mut self, window: ConsoleBackwardScanWindow) {
+    fn close(&mut self, window: WebConsoleBackwardScanWindow) {
         let oldest_kept = window
             .matches
             .front()
@@ -329,11 +330,11 @@ impl ConsolePartitionScan {
 fn shown_if_match(
     partition: i32,
     batch: BatchHeader,
-    record: &ConsoleFetchedRecord<'_>,
-    query: &ConsoleRecordQuery,
-) -> Option<ConsoleShownRecord> {
+    record: &WebConsoleFetchedRecord<'_>,
+    query: &WebConsoleRecordQuery,
+) -> Option<WebConsoleShownRecord> {
     let is_match = query.search.as_ref().is_none_or(|it| it.matches(record));
-    is_match.then(|| ConsoleShownRecord::of(partition, batch, record, query.shown))
+    is_match.then(|| WebConsoleShownRecord::of(partition, batch, record, query.shown))
 }
 
 /// Passes the records of a batch to `each`, which returns whether it has scanned them. A batch that cannot be
@@ -341,16 +342,17 @@ fn shown_if_match(
 fn for_each_record(
     partition: i32,
     entry: &BatchOrLegacyMessage<'_>,
-    query: Option<&ConsoleRecordQuery>,
-    usage: &mut ConsoleScanUsage,
-    each: &mut dyn FnMut(&ConsoleFetchedRecord<'_>, &ConsoleRecordQuery) -> bool,
+    query: Option<&WebConsoleRecordQuery>,
+    usage: &mut WebConsoleRecordScanTotals,
+    each: &mut dyn FnMut(&WebConsoleFetchedRecord<'_>, &WebConsoleRecordQuery) -> bool,
 ) {
     usage.bytes += entry.bytes().len();
     let Some(query) = query else {
         return;
     };
     let (mut scratch, mut scanned, mut legacy_bytes) = (Vec::new(), 0, 0);
-    let mut visit = |record: ConsoleFetchedRecord<'_>| scanned += usize::from(each(&record, query));
+    let mut visit =
+        |record: WebConsoleFetchedRecord<'_>| scanned += usize::from(each(&record, query));
     let result = match entry {
         BatchOrLegacyMessage::Batch(batch) => {
             let records = batch.validate_relaxed();
@@ -358,7 +360,7 @@ fn for_each_record(
             let read = records.and_then(|mut records| {
                 records.try_for_each(|record| {
                     record.map(|record| {
-                        visit(ConsoleFetchedRecord {
+                        visit(WebConsoleFetchedRecord {
                             offset: record.offset.0,
                             timestamp: record.timestamp.0,
                             key: record.key,
@@ -374,7 +376,7 @@ fn for_each_record(
             let read = legacy_record_set::read(entry.bytes(), BATCH_BYTES_MAX, &mut |record| {
                 legacy_bytes +=
                     record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-                visit(ConsoleFetchedRecord {
+                visit(WebConsoleFetchedRecord {
                     offset: record.offset.0,
                     timestamp: record.timestamp.map_or(-1, |time| time.0),
                     key: record.key,

@@ -1,9 +1,9 @@
 //! Searches records for a plain text, in any case. No pattern or script of a user is run.
 
-use super::shown_record::ConsoleFetchedRecord;
-use crate::error::{ConsoleApiResult, bad_request};
+use super::shown_record::WebConsoleFetchedRecord;
+use crate::error::{WebConsoleApiResult, bad_request};
 
-pub struct ConsoleRecordSearch {
+pub struct WebConsoleRecordTextFilter {
     /// In lower case.
     text: String,
     in_key: bool,
@@ -11,9 +11,9 @@ pub struct ConsoleRecordSearch {
     in_headers: bool,
 }
 
-impl ConsoleRecordSearch {
+impl WebConsoleRecordTextFilter {
     /// `text` is in lower case, and `parts` a list such as `key,value`. Returns `None` if the text is empty.
-    pub fn new(text: String, parts: Option<&str>) -> ConsoleApiResult<Option<Self>> {
+    pub fn new(text: String, parts: Option<&str>) -> WebConsoleApiResult<Option<Self>> {
         const ALL: [&str; 3] = ["key", "value", "headers"];
         let parts: Vec<&str> = parts.map_or(ALL.to_vec(), |parts| {
             parts.split(',').map(str::trim).collect()
@@ -22,7 +22,7 @@ impl ConsoleRecordSearch {
             return Err(bad_request("in must be a list of: key, value, headers."));
         }
         let [in_key, in_value, in_headers] = ALL.map(|part| parts.contains(&part));
-        Ok((!text.is_empty()).then_some(ConsoleRecordSearch {
+        Ok((!text.is_empty()).then_some(WebConsoleRecordTextFilter {
             text,
             in_key,
             in_value,
@@ -30,7 +30,7 @@ impl ConsoleRecordSearch {
         }))
     }
 
-    pub fn matches(&self, record: &ConsoleFetchedRecord<'_>) -> bool {
+    pub fn matches(&self, record: &WebConsoleFetchedRecord<'_>) -> bool {
         // Formats such as Avro have their texts between other bytes.
         let is_in = |bytes: &[u8]| {
             bytes.utf8_chunks().any(|chunk| {

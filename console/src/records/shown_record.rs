@@ -9,25 +9,25 @@ const HEADERS_MAX: usize = 100;
 
 /// How much of a record is shown.
 #[derive(Clone, Copy)]
-pub struct ConsoleShownBytesLimits {
+pub struct WebConsoleRecordTruncationLimits {
     /// Of the key, and of the value.
     field_bytes_max: usize,
     /// Of the names and values of all headers together.
     headers_bytes_max: usize,
 }
 
-pub const IN_LISTS: ConsoleShownBytesLimits = ConsoleShownBytesLimits {
+pub const IN_LISTS: WebConsoleRecordTruncationLimits = WebConsoleRecordTruncationLimits {
     field_bytes_max: 4 << 10,
     headers_bytes_max: 8 << 10,
 };
 
-pub const IN_FULL: ConsoleShownBytesLimits = ConsoleShownBytesLimits {
+pub const IN_FULL: WebConsoleRecordTruncationLimits = WebConsoleRecordTruncationLimits {
     field_bytes_max: 1 << 20,
     headers_bytes_max: 1 << 20,
 };
 
 /// A record of any format in a fetch response.
-pub struct ConsoleFetchedRecord<'a> {
+pub struct WebConsoleFetchedRecord<'a> {
     pub offset: i64,
     /// In milliseconds since the epoch; negative if the record has none.
     pub timestamp: i64,
@@ -36,53 +36,55 @@ pub struct ConsoleFetchedRecord<'a> {
     pub headers: RecordHeaders<'a>,
 }
 
-pub struct ConsoleShownRecord {
+pub struct WebConsoleShownRecord {
     pub partition: i32,
     pub offset: i64,
     pub timestamp: i64,
     batch: BatchHeader,
-    key: Option<ConsoleShownBytes>,
-    value: Option<ConsoleShownBytes>,
-    headers: Vec<(String, Option<ConsoleShownBytes>)>,
+    key: Option<WebConsoleTruncatedRecordField>,
+    value: Option<WebConsoleTruncatedRecordField>,
+    headers: Vec<(String, Option<WebConsoleTruncatedRecordField>)>,
     header_count: usize,
 }
 
 /// The beginning of a key or a value.
-struct ConsoleShownBytes {
+struct WebConsoleTruncatedRecordField {
     first: Vec<u8>,
     size: usize,
 }
 
-impl ConsoleShownRecord {
+impl WebConsoleShownRecord {
     pub fn of(
         partition: i32,
         batch: BatchHeader,
-        record: &ConsoleFetchedRecord<'_>,
-        limits: ConsoleShownBytesLimits,
-    ) -> ConsoleShownRecord {
+        record: &WebConsoleFetchedRecord<'_>,
+        limits: WebConsoleRecordTruncationLimits,
+    ) -> WebConsoleShownRecord {
         let (mut headers, mut bytes_left) = (Vec::new(), limits.headers_bytes_max);
         for (name, value) in record.headers.take(HEADERS_MAX) {
             let Some(for_value) = bytes_left.checked_sub(name.len()) else {
                 break;
             };
-            let value = ConsoleShownBytes::of(value, for_value.min(limits.field_bytes_max));
+            let value =
+                WebConsoleTruncatedRecordField::of(value, for_value.min(limits.field_bytes_max));
             bytes_left = for_value - value.as_ref().map_or(0, |value| value.first.len());
             headers.push((name.to_owned(), value));
         }
-        ConsoleShownRecord {
+        WebConsoleShownRecord {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
             batch,
-            key: ConsoleShownBytes::of(record.key, limits.field_bytes_max),
-            value: ConsoleShownBytes::of(record.value, limits.field_bytes_max),
+            key: WebConsoleTruncatedRecordField::of(record.key, limits.field_bytes_max),
+            value: WebConsoleTruncatedRecordField::of(record.value, limits.field_bytes_max),
             headers,
             header_count: record.headers.len(),
         }
     }
 
     pub fn to_json(&self) -> Value {
-        let bytes = |bytes: &Option<ConsoleShownBytes>| bytes.as_ref().map(|it| it.to_json());
+        let bytes =
+            |bytes: &Option<WebConsoleTruncatedRecordField>| bytes.as_ref().map(|it| it.to_json());
         let headers = self.headers.iter();
         let headers = headers.map(|(name, value)| json!({ "key": name, "value": bytes(value) }));
         let (attributes, producer) = (self.batch.attributes, self.batch.producer_id.0);
@@ -103,9 +105,9 @@ impl ConsoleShownRecord {
     }
 }
 
-impl ConsoleShownBytes {
-    fn of(bytes: Option<&[u8]>, bytes_max: usize) -> Option<ConsoleShownBytes> {
-        bytes.map(|bytes| ConsoleShownBytes {
+impl WebConsoleTruncatedRecordField {
+    fn of(bytes: Option<&[u8]>, bytes_max: usize) -> Option<WebConsoleTruncatedRecordField> {
+        bytes.map(|bytes| WebConsoleTruncatedRecordField {
             first: bytes.get(..bytes_max).unwrap_or(bytes).to_vec(),
             size: bytes.len(),
         })
@@ -146,7 +148,9 @@ mod tests {
     #[test]
     fn only_printable_utf8_is_text() {
         let shown = |bytes: &[u8]| {
-            let json = ConsoleShownBytes::of(Some(bytes), 4).unwrap().to_json();
+            let json = WebConsoleTruncatedRecordField::of(Some(bytes), 4)
+                .unwrap()
+                .to_json();
             format!(
                 "{} {} {}",
                 json["encoding"], json["data"], json["isTruncated"]

@@ -5,7 +5,7 @@ use protocol::ids::{Offset, TimestampMs};
 use protocol::wire::Records;
 use test_rng::Rng;
 
-use super::ConsoleScanDirection::{Backward, Forward, Tail};
+use super::WebConsoleRecordScanDirection::{Backward, Forward, Tail};
 use super::*;
 
 /// A record's timestamp, partition and offset.
@@ -89,14 +89,15 @@ impl ModelTopic {
     /// Even partitions have the leader 0 and odd ones the leader 1.
     fn page(
         &self,
-        cursor: &ConsoleRecordCursor,
-        query: &ConsoleRecordQuery,
+        cursor: &WebConsoleRecordCursor,
+        query: &WebConsoleRecordQuery,
         bytes_max: usize,
         failing_leader: Option<i32>,
-    ) -> ConsoleRecordPage {
+    ) -> WebConsoleRecordPage {
         let ranges = (0..).zip(self.logs.iter().map(|log| log.readable.clone()));
         let ranges = ranges.collect();
-        let mut scan = ConsoleTopicScan::new(query, &ranges, cursor, |index| Some(index % 2));
+        let mut scan =
+            WebConsoleTopicRecordScan::new(query, &ranges, cursor, |index| Some(index % 2));
         scan.bytes_max = bytes_max;
         let mut rounds = 0;
         let stopped_by = scan.run(&|_| false, &mut |wanted| {
@@ -111,9 +112,9 @@ impl ModelTopic {
         scan.into_page(&ranges, cursor, stopped_by.unwrap())
     }
 
-    fn cursor(&self, direction: ConsoleScanDirection) -> ConsoleRecordCursor {
+    fn cursor(&self, direction: WebConsoleRecordScanDirection) -> WebConsoleRecordCursor {
         let position = Some(if direction == Backward { i64::MAX } else { 0 });
-        ConsoleRecordCursor {
+        WebConsoleRecordCursor {
             direction,
             positions: (0..self.logs.len() as i32)
                 .map(|it| (it, position))
@@ -122,16 +123,16 @@ impl ModelTopic {
     }
 }
 
-fn query(limit: usize, text: &str) -> ConsoleRecordQuery {
-    ConsoleRecordQuery {
+fn query(limit: usize, text: &str) -> WebConsoleRecordQuery {
+    WebConsoleRecordQuery {
         isolation: ClientIsolationLevel::ReadCommitted,
         limit,
-        search: ConsoleRecordSearch::new(text.to_owned(), Some("key")).unwrap(),
+        search: WebConsoleRecordTextFilter::new(text.to_owned(), Some("key")).unwrap(),
         shown: IN_LISTS,
     }
 }
 
-fn ids_of(page: &ConsoleRecordPage) -> Vec<ModelRecordId> {
+fn ids_of(page: &WebConsoleRecordPage) -> Vec<ModelRecordId> {
     let records = page.records.iter();
     records
         .map(|it| (it.timestamp, it.partition, it.offset))
@@ -158,7 +159,7 @@ fn cursors_return_each_match_once_and_in_order() {
                 break;
             }
             assert_ne!(page.next, cursor, "seed {seed}");
-            cursor = ConsoleRecordCursor::parse(&page.next.to_string()).unwrap();
+            cursor = WebConsoleRecordCursor::parse(&page.next.to_string()).unwrap();
         }
         let matches = topic.records.iter().filter(|it| it.1 || text.is_empty());
         let mut expected: Vec<ModelRecordId> = matches.map(|it| it.0).collect();
@@ -226,9 +227,9 @@ fn mutated_cursors_are_rejected_or_served() {
                 _ => text[at] = byte,
             }
         }
-        if let Ok(cursor) = ConsoleRecordCursor::parse(&String::from_utf8_lossy(&text)) {
+        if let Ok(cursor) = WebConsoleRecordCursor::parse(&String::from_utf8_lossy(&text)) {
             assert_eq!(
-                ConsoleRecordCursor::parse(&cursor.to_string()),
+                WebConsoleRecordCursor::parse(&cursor.to_string()),
                 Ok(cursor.clone())
             );
             assert!(topic.page(&cursor, &query(1, ""), 1, None).records.len() <= 1);

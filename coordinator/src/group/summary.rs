@@ -18,27 +18,27 @@ const BYTES_PER_WORK: usize = 64;
 
 /// The groups of one or more coordinators.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupSummaries {
+pub struct GroupStateCountsAndOffsets {
     /// The number of groups in each state, in the order of [`GroupState::ALL`].
     pub by_state: [usize; GroupState::ALL.len()],
     /// The first groups, up to the caller's limit.
-    pub groups: Vec<GroupSummary>,
+    pub groups: Vec<GroupMemberCountAndOffsets>,
 }
 
 /// A group with its committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupSummary {
+pub struct GroupMemberCountAndOffsets {
     /// The group's id.
     pub id: String,
     /// The number of members.
     pub members: usize,
     /// Sorted by name.
-    pub topics: Vec<GroupTopicOffsets>,
+    pub topics: Vec<GroupTopicCommittedOffsets>,
 }
 
 /// The committed offsets of a group in one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupTopicOffsets {
+pub struct GroupTopicCommittedOffsets {
     /// The topic's name.
     pub topic: String,
     /// Sorted by partition.
@@ -47,7 +47,7 @@ pub struct GroupTopicOffsets {
 
 /// Where [`GroupCoordinator::summarize`] continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupSummaryCursor {
+pub struct GroupMetricsScanCursor {
     /// The last group that was counted.
     group: String,
     /// Its first offset that was not copied.
@@ -59,10 +59,10 @@ impl GroupCoordinator {
     /// `groups_max`. Returns where to continue with the same `out`; `None` after the last group.
     pub fn summarize(
         &self,
-        from: Option<GroupSummaryCursor>,
+        from: Option<GroupMetricsScanCursor>,
         groups_max: usize,
-        out: &mut GroupSummaries,
-    ) -> Option<GroupSummaryCursor> {
+        out: &mut GroupStateCountsAndOffsets,
+    ) -> Option<GroupMetricsScanCursor> {
         let mut work = 0;
         if let Some(cursor) = &from
             && let Some((topic, partition)) = &cursor.next_offset
@@ -70,7 +70,7 @@ impl GroupCoordinator {
             && let Some(summary) = out.groups.last_mut()
             && let Some(next) = copy_offsets(group, (topic, *partition), summary, &mut work)
         {
-            return Some(GroupSummaryCursor {
+            return Some(GroupMetricsScanCursor {
                 group: cursor.group.clone(),
                 next_offset: Some(next),
             });
@@ -86,7 +86,7 @@ impl GroupCoordinator {
             let mut next_offset = None;
             if out.groups.len() < groups_max && group.state() != GroupState::Dead {
                 work += id.len() / BYTES_PER_WORK;
-                let mut summary = GroupSummary {
+                let mut summary = GroupMemberCountAndOffsets {
                     id: id.to_string(),
                     members: group.len(),
                     topics: Vec::new(),
@@ -96,7 +96,7 @@ impl GroupCoordinator {
             }
             if next_offset.is_some() || work >= WORK_PER_STEP_MAX {
                 let group = id.to_string();
-                return Some(GroupSummaryCursor { group, next_offset });
+                return Some(GroupMetricsScanCursor { group, next_offset });
             }
         }
         None
@@ -107,7 +107,7 @@ impl GroupCoordinator {
 fn copy_offsets(
     group: &ClassicGroup,
     (first_topic, first_partition): (&str, i32),
-    summary: &mut GroupSummary,
+    summary: &mut GroupMemberCountAndOffsets,
     work: &mut usize,
 ) -> Option<(String, i32)> {
     for (topic, partition, committed) in group.offsets.all_from(first_topic, first_partition) {
@@ -120,7 +120,7 @@ fn copy_offsets(
             Some(last) if last.topic == topic => last.offsets.push(entry),
             _ => {
                 *work += WORK_OF_NAME;
-                summary.topics.push(GroupTopicOffsets {
+                summary.topics.push(GroupTopicCommittedOffsets {
                     topic: topic.to_owned(),
                     offsets: vec![entry],
                 });
@@ -170,7 +170,7 @@ mod tests {
         coordinator
     }
 
-    fn offsets_in(summaries: &GroupSummaries) -> usize {
+    fn offsets_in(summaries: &GroupStateCountsAndOffsets) -> usize {
         let topics = summaries.groups.iter().flat_map(|group| &group.topics);
         topics.map(|topic| topic.offsets.len()).sum()
     }
@@ -179,7 +179,7 @@ mod tests {
     fn steps_are_bounded_and_copy_each_offset_once() {
         let partitions = [&[0, 5_000, 1, 2_040][..], &[3; 1_000]].concat();
         let coordinator = coordinator(&partitions);
-        let (mut out, mut cursor) = (GroupSummaries::default(), None);
+        let (mut out, mut cursor) = (GroupStateCountsAndOffsets::default(), None);
         loop {
             let before = offsets_in(&out);
             cursor = coordinator.summarize(cursor, usize::MAX, &mut out);
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn groups_beyond_the_limit_are_only_counted() {
-        let mut out = GroupSummaries::default();
+        let mut out = GroupStateCountsAndOffsets::default();
         assert_eq!(coordinator(&[1, 1, 1]).summarize(None, 2, &mut out), None);
         assert_eq!((out.by_state[0], out.groups.len()), (3, 2));
     }
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_group_may_be_removed_between_steps() {
         let mut coordinator = coordinator(&[5_000, 1]);
-        let mut out = GroupSummaries::default();
+        let mut out = GroupStateCountsAndOffsets::default();
         let cursor = coordinator.summarize(None, usize::MAX, &mut out);
         assert!(cursor.is_some());
         coordinator.groups.remove("00000");

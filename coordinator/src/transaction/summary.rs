@@ -9,7 +9,7 @@ use crate::time::CoordinatorTime;
 
 /// The transactions of one or more coordinators that have partitions, and whose end is not decided.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OpenTransactionSummary {
+pub struct OpenTransactionCountAndAge {
     /// The number of open transactions.
     pub count: usize,
     /// The time since the oldest of them got its first partition, in milliseconds; 0 without any.
@@ -23,7 +23,7 @@ impl TransactionCoordinator {
         &self,
         now: CoordinatorTime,
         after: Option<&str>,
-        out: &mut OpenTransactionSummary,
+        out: &mut OpenTransactionCountAndAge,
     ) -> Option<Arc<str>> {
         let begin = after.map_or(Bound::Unbounded, Bound::Excluded);
         let rest = self.ongoing.range::<str, _>((begin, Bound::Unbounded));

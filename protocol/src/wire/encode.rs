@@ -7,7 +7,7 @@
 
 use super::varint::{unsigned_varint_len, zigzag32, zigzag64};
 use super::{EncodeError, Layout, Records};
-use crate::error::ErrorCodeCounts;
+use crate::error::ResponseErrorCodeCounts;
 use crate::ids::Uuid;
 
 /// Writes a frame. Errors are kept, as described in [`wire`](super).
@@ -18,7 +18,7 @@ pub struct WireEncoder {
     layout: Layout,
     error: Option<EncodeError>,
     throttle_time_at: Option<usize>,
-    error_codes: ErrorCodeCounts,
+    error_codes: ResponseErrorCodeCounts,
 }
 
 /// The bytes of a frame, and the places where bytes from elsewhere are spliced in.
@@ -163,7 +163,7 @@ impl WireEncoder {
 
     /// The error codes that were written, at any depth of the message.
     #[must_use]
-    pub fn error_codes(&self) -> &ErrorCodeCounts {
+    pub fn error_codes(&self) -> &ResponseErrorCodeCounts {
         &self.error_codes
     }
 

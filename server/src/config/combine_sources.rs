@@ -20,7 +20,7 @@ const LOCAL: &[(&str, &str)] = &[
 
 /// A setting that takes precedence over the file. Its value may be secret.
 #[derive(Clone)]
-pub struct SettingWithOrigin {
+pub struct ConfigOverrideWithOrigin {
     /// The key, as in `server.properties`.
     pub key: String,
     /// The value, without escapes.
@@ -29,10 +29,10 @@ pub struct SettingWithOrigin {
     pub origin: String,
 }
 
-impl SettingWithOrigin {
+impl ConfigOverrideWithOrigin {
     /// Copies the three texts.
-    pub fn new(key: &str, value: &str, origin: &str) -> SettingWithOrigin {
-        SettingWithOrigin {
+    pub fn new(key: &str, value: &str, origin: &str) -> ConfigOverrideWithOrigin {
+        ConfigOverrideWithOrigin {
             key: key.to_owned(),
             value: value.to_owned(),
             origin: origin.to_owned(),
@@ -54,7 +54,7 @@ impl ServerConfig {
         let mut properties = file.map_or_else(|| Ok(local_defaults()), file::read)?;
         let overrides = overrides.into_iter();
         let overrides =
-            overrides.map(|(key, value)| SettingWithOrigin::new(&key, &value, "--override"));
+            overrides.map(|(key, value)| ConfigOverrideWithOrigin::new(&key, &value, "--override"));
         let overrides = Vec::from_iter(overrides);
         let has_no_setting = file.is_none() && overrides.is_empty();
         if has_no_setting {
@@ -71,7 +71,7 @@ impl ServerConfig {
     /// Like [`ServerConfig::load`], but no file counts as an empty one: the node is not local.
     pub fn load_with_origins(
         file: Option<&Path>,
-        overrides: Vec<SettingWithOrigin>,
+        overrides: Vec<ConfigOverrideWithOrigin>,
     ) -> Result<Self, ConfigError> {
         let properties = file.map(file::read).transpose()?;
         Self::combine(properties.unwrap_or_default(), overrides)
@@ -79,7 +79,7 @@ impl ServerConfig {
 
     fn combine(
         properties: ServerProperties,
-        overrides: Vec<SettingWithOrigin>,
+        overrides: Vec<ConfigOverrideWithOrigin>,
     ) -> Result<Self, ConfigError> {
         let (mut given, mut origins) = (properties.given, properties.origins);
         for setting in overrides {

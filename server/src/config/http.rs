@@ -59,7 +59,7 @@ pub struct WebConsoleSettings {
     /// `chiplog.console.write.enable`: it may produce, change topics and reset offsets.
     pub allows_writes: bool,
     /// `chiplog.console.records`.
-    pub records: ConsoleRecordAccessSetting,
+    pub records: WebConsoleRecordReadPolicy,
     /// `chiplog.console.hosts`: further names that the header `Host` may have. They are in lower case, and
     /// have no port and no brackets.
     pub hosts: Vec<String>,
@@ -71,7 +71,7 @@ pub struct WebConsoleSettings {
 
 /// Who may see records in the console. ACLs apply in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsoleRecordAccessSetting {
+pub enum WebConsoleRecordReadPolicy {
     /// No one.
     None,
     /// Users who have logged in; without logins, browsers on the node's own machine.
@@ -250,9 +250,9 @@ impl WebConsoleSettings {
         Ok(WebConsoleSettings {
             allows_writes: values.flag("chiplog.console.write.enable"),
             records: match values.text("chiplog.console.records").as_deref() {
-                Some("none") => ConsoleRecordAccessSetting::None,
-                Some("all") => ConsoleRecordAccessSetting::All,
-                _ => ConsoleRecordAccessSetting::Default,
+                Some("none") => WebConsoleRecordReadPolicy::None,
+                Some("all") => WebConsoleRecordReadPolicy::All,
+                _ => WebConsoleRecordReadPolicy::Default,
             },
             hosts: hosts.collect::<Result<_, _>>()?,
             listener_name,

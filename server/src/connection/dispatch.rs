@@ -19,7 +19,9 @@ use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
 use crate::handle::{self, ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering};
 use crate::logging::text::QuotedTextForLogging;
-use crate::metrics::requests::{QueuedRequestTimes, RequestMetricsNotes, RunningRequestTimes};
+use crate::metrics::requests::{
+    QueuedRequestTimes, RequestMetricsFromHandler, RunningRequestTimes,
+};
 use crate::quota::connection_throttle::RequestAttributesForQuotas;
 use crate::request::{self, ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::Shard;
@@ -200,7 +202,7 @@ fn parse(
     };
     let request = ApiRequest {
         quotas: connection.throttle.begin(&shard.quotas, &begun),
-        metrics: RequestMetricsNotes::default(),
+        metrics: RequestMetricsFromHandler::default(),
         body_at,
         api: key,
         api_version: version,

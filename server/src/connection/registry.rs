@@ -185,7 +185,7 @@ mod tests {
 
     use super::*;
     use crate::connection::MovedConnectionReaderState;
-    use crate::metrics::connections::OpenConnectionGuard;
+    use crate::metrics::connections::OpenConnectionCountGuard;
     use crate::shard::ShardId;
     use crate::transport::PlaintextOrTlsSocket;
 
@@ -227,7 +227,7 @@ mod tests {
                     listener,
                     peer,
                     principal: KafkaPrincipal::anonymous(),
-                    software: OpenConnectionGuard::accepted(listener).leave(),
+                    software: OpenConnectionCountGuard::accepted(listener).leave(),
                     transport: PlaintextOrTlsSocket::new(connect(peer).await.unwrap()),
                     reader_state: MovedConnectionReaderState {
                         request: bytes::Bytes::new(),

@@ -8,7 +8,9 @@ use std::rc::Rc;
 
 use ring::event::LocalNotify;
 
-use crate::metrics::requests::{CompletedRequestTimes, RequestMetricsNotes, RunningRequestTimes};
+use crate::metrics::requests::{
+    CompletedRequestTimes, RequestMetricsFromHandler, RunningRequestTimes,
+};
 use crate::request::{ConnectionCloseReason, RequestOutcome};
 
 /// The outcome of a request, until it is sent.
@@ -110,7 +112,7 @@ impl ResponseSlot {
     pub fn complete(mut self, outcome: RequestOutcome, times: RunningRequestTimes) {
         let times = match &outcome {
             Ok(response) => times.complete(&response.metrics),
-            Err(_) => times.complete(&RequestMetricsNotes::default()),
+            Err(_) => times.complete(&RequestMetricsFromHandler::default()),
         };
         self.put(outcome, Some(times));
     }

@@ -33,28 +33,28 @@ pub struct ClientSoftware {
 }
 
 /// Counts a connection as open on this shard, and as closed when it is dropped.
-pub struct OpenConnectionGuard {
+pub struct OpenConnectionCountGuard {
     software: Rc<ClientSoftwareCounters>,
     /// `None` once the connection continues on another shard.
     listener: Option<Rc<ListenerCounters>>,
 }
 
-impl OpenConnectionGuard {
+impl OpenConnectionCountGuard {
     /// Counts a new connection of the listener with this number.
-    pub fn accepted(listener: usize) -> OpenConnectionGuard {
+    pub fn accepted(listener: usize) -> OpenConnectionCountGuard {
         ListenerCounters::of(listener).created.add(1);
-        OpenConnectionGuard::new(listener, UNKNOWN_SOFTWARE, UNKNOWN_SOFTWARE)
+        OpenConnectionCountGuard::new(listener, UNKNOWN_SOFTWARE, UNKNOWN_SOFTWARE)
     }
 
     /// Counts a connection that comes from another shard.
-    pub fn arrived(listener: usize, software: &ClientSoftware) -> OpenConnectionGuard {
-        OpenConnectionGuard::new(listener, &software.name, &software.version)
+    pub fn arrived(listener: usize, software: &ClientSoftware) -> OpenConnectionCountGuard {
+        OpenConnectionCountGuard::new(listener, &software.name, &software.version)
     }
 
-    fn new(listener: usize, name: &str, version: &str) -> OpenConnectionGuard {
+    fn new(listener: usize, name: &str, version: &str) -> OpenConnectionCountGuard {
         let software = ClientSoftwareCounters::of(listener, name, version);
         software.connections.add(1);
-        OpenConnectionGuard {
+        OpenConnectionCountGuard {
             software,
             listener: Some(ListenerCounters::of(listener)),
         }
@@ -85,7 +85,7 @@ impl OpenConnectionGuard {
     }
 }
 
-impl Drop for OpenConnectionGuard {
+impl Drop for OpenConnectionCountGuard {
     fn drop(&mut self) {
         self.software.connections.subtract(1);
         if let Some(listener) = &self.listener {
@@ -253,7 +253,7 @@ pub(super) struct ListenerCountersSnapshot {
 
 /// A copy of one shard's counters of the clients of a listener that have the same software.
 #[derive(Clone, Debug)]
-pub(super) struct ClientSoftwareSnapshot {
+pub(super) struct ClientSoftwareCountersSnapshot {
     pub listener: usize,
     pub software: ClientSoftware,
     pub connections: u64,
@@ -287,8 +287,8 @@ impl ShardConnectionCounters {
         self.listeners.borrow().iter().map(copy).collect()
     }
 
-    pub fn software_snapshots(&self, now: Instant) -> Vec<ClientSoftwareSnapshot> {
-        let copy = |counters: &Rc<ClientSoftwareCounters>| ClientSoftwareSnapshot {
+    pub fn software_snapshots(&self, now: Instant) -> Vec<ClientSoftwareCountersSnapshot> {
+        let copy = |counters: &Rc<ClientSoftwareCounters>| ClientSoftwareCountersSnapshot {
             listener: counters.listener,
             software: counters.software.clone(),
             connections: counters.connections.get(),
@@ -305,8 +305,8 @@ impl ShardConnectionCounters {
 mod tests {
     use super::*;
 
-    fn open(name: &str) -> OpenConnectionGuard {
-        let mut connection = OpenConnectionGuard::accepted(0);
+    fn open(name: &str) -> OpenConnectionCountGuard {
+        let mut connection = OpenConnectionCountGuard::accepted(0);
         connection.set_software(name, "1");
         connection
     }
@@ -337,7 +337,7 @@ mod tests {
 
     #[test]
     fn a_connection_that_moves_is_created_and_closed_once() {
-        let moved = OpenConnectionGuard::arrived(0, &open("follower").leave());
+        let moved = OpenConnectionCountGuard::arrived(0, &open("follower").leave());
         assert_eq!(connections_by_name(), [("follower".to_owned(), 1)]);
         let listener = ListenerCounters::of(0);
         assert_eq!(

@@ -15,7 +15,7 @@ use std::cell::{Cell, OnceCell};
 use std::time::{Duration, Instant};
 
 use protocol::api::{API_TABLE, ApiKey};
-use protocol::error::{ErrorCode, ErrorCodeCounts};
+use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
 
 use super::scalars::{ShardGaugeGuard, ShardGaugeKind, ShardLocalCounter};
 use super::windows::{WindowedDurationHistogram, WindowedHistogramSnapshot};
@@ -28,7 +28,7 @@ pub(super) const TOTAL_TIME: usize = 5;
 
 /// What the label `request` names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RequestMetricsKind {
+pub enum RequestTypeMetricLabel {
     /// For Fetch, only the sum of the next two.
     Api(ApiKey),
     FetchConsumer,
@@ -37,7 +37,7 @@ pub enum RequestMetricsKind {
     AddPartitionsToTxnVerification,
 }
 
-impl RequestMetricsKind {
+impl RequestTypeMetricLabel {
     const BEYOND_APIS: [Self; 3] = [
         Self::FetchConsumer,
         Self::FetchFollower,
@@ -79,20 +79,20 @@ impl RequestMetricsKind {
 
 /// What only the handler knows about a request.
 #[derive(Clone, Default)]
-pub struct RequestMetricsNotes {
-    kind: Cell<Option<RequestMetricsKind>>,
+pub struct RequestMetricsFromHandler {
+    kind: Cell<Option<RequestTypeMetricLabel>>,
     remote_time: Cell<Duration>,
 }
 
-impl RequestMetricsNotes {
+impl RequestMetricsFromHandler {
     /// Counts the request under another name than that of its API.
-    pub fn count_as(&self, kind: RequestMetricsKind) {
+    pub fn count_as(&self, kind: RequestTypeMetricLabel) {
         self.kind.set(Some(kind));
     }
 
     /// Whether the request counts as a follower's fetch.
     pub fn is_of_follower(&self) -> bool {
-        self.kind.get() == Some(RequestMetricsKind::FetchFollower)
+        self.kind.get() == Some(RequestTypeMetricLabel::FetchFollower)
     }
 
     /// A partition has waited for other brokers. The partitions of a request wait at the same time.
@@ -156,11 +156,11 @@ impl RunningRequestTimes {
     }
 
     /// The handler has its outcome now.
-    pub fn complete(self, notes: &RequestMetricsNotes) -> CompletedRequestTimes {
+    pub fn complete(self, notes: &RequestMetricsFromHandler) -> CompletedRequestTimes {
         let completed_at = ring::timer::read_clock();
         let of_api = match self.api {
-            ApiKey::Fetch => RequestMetricsKind::FetchConsumer,
-            api => RequestMetricsKind::Api(api),
+            ApiKey::Fetch => RequestTypeMetricLabel::FetchConsumer,
+            api => RequestTypeMetricLabel::Api(api),
         };
         CompletedRequestTimes {
             kind: notes.kind.get().unwrap_or(of_api),
@@ -208,7 +208,7 @@ fn waits_for_others(api: ApiKey) -> bool {
 /// The times of a request whose response is not sent yet. It is counted when this is dropped, and so also if its
 /// connection ends first. Its last phase ends at [`ring::timer::latest`].
 pub struct CompletedRequestTimes {
-    kind: RequestMetricsKind,
+    kind: RequestTypeMetricLabel,
     version: i16,
     received_at: Instant,
     started_at: Instant,
@@ -244,7 +244,7 @@ impl Drop for CompletedRequestTimes {
 }
 
 /// Counts the error codes of a response.
-pub fn count_error_codes(api: ApiKey, codes: &ErrorCodeCounts) {
+pub fn count_error_codes(api: ApiKey, codes: &ResponseErrorCodeCounts) {
     with_counters(|counters| {
         let new = || ErrorCode::ALL.iter().map(|_| ShardLocalCounter::new());
         let of_api = counters.requests.errors[api as usize].get_or_init(|| new().collect());
@@ -257,19 +257,19 @@ pub fn count_error_codes(api: ApiKey, codes: &ErrorCodeCounts) {
 
 /// The request counters of a shard. Those of an API exist from its first request on.
 pub(super) struct ShardRequestCounters {
-    by_kind: Box<[OnceCell<Box<RequestKindCounters>>]>,
+    by_kind: Box<[OnceCell<Box<RequestTypeCountsAndTimes>>]>,
     /// By API, in the order of [`ErrorCode::ALL`].
     errors: Box<[OnceCell<Box<[ShardLocalCounter]>>]>,
 }
 
-struct RequestKindCounters {
+struct RequestTypeCountsAndTimes {
     by_version: Box<[ShardLocalCounter]>,
     times: [WindowedDurationHistogram; REQUEST_TIMES],
 }
 
 /// A copy of the counters of one kind of request, or the sum of several.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RequestKindSnapshot {
+pub(super) struct RequestTypeMetricsSnapshot {
     pub by_version: Vec<u64>,
     /// Request queue, local, remote, response queue, response send, total.
     pub times: [WindowedHistogramSnapshot; REQUEST_TIMES],
@@ -278,7 +278,9 @@ pub(super) struct RequestKindSnapshot {
 impl ShardRequestCounters {
     pub fn new() -> ShardRequestCounters {
         ShardRequestCounters {
-            by_kind: RequestMetricsKind::all().map(|_| OnceCell::new()).collect(),
+            by_kind: RequestTypeMetricLabel::all()
+                .map(|_| OnceCell::new())
+                .collect(),
             errors: API_TABLE.iter().map(|_| OnceCell::new()).collect(),
         }
     }
@@ -290,12 +292,12 @@ impl ShardRequestCounters {
     }
 
     /// The kinds that have been used.
-    pub fn snapshot(&self) -> Vec<(RequestMetricsKind, RequestKindSnapshot)> {
-        let copy = |counters: &RequestKindCounters| RequestKindSnapshot {
+    pub fn snapshot(&self) -> Vec<(RequestTypeMetricLabel, RequestTypeMetricsSnapshot)> {
+        let copy = |counters: &RequestTypeCountsAndTimes| RequestTypeMetricsSnapshot {
             by_version: counters.by_version.iter().map(|it| it.get()).collect(),
             times: counters.times.each_ref().map(|it| it.snapshot()),
         };
-        let all = RequestMetricsKind::all().zip(&self.by_kind);
+        let all = RequestTypeMetricLabel::all().zip(&self.by_kind);
         all.filter_map(|(kind, counters)| Some((kind, copy(counters.get()?))))
             .collect()
     }
@@ -313,8 +315,14 @@ impl ShardRequestCounters {
         counts
     }
 
-    fn record(&self, kind: RequestMetricsKind, version: i16, times: &[Duration; REQUEST_TIMES]) {
-        let counters = self.by_kind[kind.index()].get_or_init(|| RequestKindCounters::new(kind));
+    fn record(
+        &self,
+        kind: RequestTypeMetricLabel,
+        version: i16,
+        times: &[Duration; REQUEST_TIMES],
+    ) {
+        let counters =
+            self.by_kind[kind.index()].get_or_init(|| RequestTypeCountsAndTimes::new(kind));
         // An ApiVersions request may have any version. It is then answered in version 0.
         let known = counters.by_version.get(version as usize);
         known.unwrap_or(&counters.by_version[0]).add(1);
@@ -324,19 +332,19 @@ impl ShardRequestCounters {
     }
 }
 
-impl RequestKindCounters {
+impl RequestTypeCountsAndTimes {
     #[cold]
-    fn new(kind: RequestMetricsKind) -> Box<RequestKindCounters> {
+    fn new(kind: RequestTypeMetricLabel) -> Box<RequestTypeCountsAndTimes> {
         let versions = 0..=kind.api().spec().version_max.max(0);
-        Box::new(RequestKindCounters {
+        Box::new(RequestTypeCountsAndTimes {
             by_version: versions.map(|_| ShardLocalCounter::new()).collect(),
             times: std::array::from_fn(|_| WindowedDurationHistogram::new()),
         })
     }
 }
 
-impl RequestKindSnapshot {
-    pub fn add(&mut self, other: &RequestKindSnapshot) {
+impl RequestTypeMetricsSnapshot {
+    pub fn add(&mut self, other: &RequestTypeMetricsSnapshot) {
         let versions = self.by_version.len().max(other.by_version.len());
         self.by_version.resize(versions, 0);
         for (sum, count) in self.by_version.iter_mut().zip(&other.by_version) {
@@ -354,7 +362,7 @@ mod tests {
 
     #[test]
     fn each_kind_has_its_own_index() {
-        for (index, kind) in RequestMetricsKind::all().enumerate() {
+        for (index, kind) in RequestTypeMetricLabel::all().enumerate() {
             assert_eq!(kind.index(), index, "{kind:?}");
         }
     }
@@ -365,7 +373,7 @@ mod tests {
         let at = |ms| received_at + Duration::from_millis(ms);
         let mut times = QueuedRequestTimes::new(received_at)
             .start(ApiKey::Produce, 9)
-            .complete(&RequestMetricsNotes::default());
+            .complete(&RequestMetricsFromHandler::default());
         (times.started_at, times.completed_at) = (at(1), at(7));
         times.remote_time = Duration::from_millis(4);
         times.sending_since = Some(at(15));
@@ -382,7 +390,7 @@ mod tests {
     fn an_unknown_version_counts_as_version_0() {
         for version in [-1, 3, i16::MAX] {
             let times = QueuedRequestTimes::new(Instant::now()).start(ApiKey::ApiVersions, version);
-            drop(times.complete(&RequestMetricsNotes::default()));
+            drop(times.complete(&RequestMetricsFromHandler::default()));
         }
         let counted = with_counters(|counters| counters.requests.snapshot());
         assert_eq!(counted[0].1.by_version[..4], [2, 0, 0, 1]);

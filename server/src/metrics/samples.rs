@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metrics::{MetricLabelValue, MetricSamples, MetricSeries};
+use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 use protocol::api::ApiKey;
 use ring::RuntimeBusyTime;
 
 use super::connections::ListenerCountersSnapshot;
 use super::quota_usage::{QuotaMetricsKind, QuotaUsageSnapshot};
-use super::requests::{REQUEST_TIMES, RequestKindSnapshot, RequestMetricsKind, TOTAL_TIME};
+use super::requests::{
+    REQUEST_TIMES, RequestTypeMetricLabel, RequestTypeMetricsSnapshot, TOTAL_TIME,
+};
 use super::scalars::{ShardCounterKind, ShardGaugeKind};
 use super::snapshot::ShardCountersSnapshot;
 use super::topics::{TopicCounterKind, sum_by_topic};
@@ -33,7 +35,7 @@ const TOPIC_SERIES: [(TopicCounterKind, MetricSeries); 10] = [
     (TopicCounterKind::FetchMessageConversions, MetricSeries::FetchMessageConversions),
 ];
 
-/// In the order of [`RequestKindSnapshot::times`].
+/// In the order of [`RequestTypeMetricsSnapshot::times`].
 const TIME_SERIES: [MetricSeries; REQUEST_TIMES] = [
     MetricSeries::RequestQueueTime,
     MetricSeries::RequestLocalTime,
@@ -44,18 +46,18 @@ const TIME_SERIES: [MetricSeries; REQUEST_TIMES] = [
 ];
 
 /// Dashboards query these, so they have times before their first request.
-const REQUESTS_ALWAYS_LISTED: [RequestMetricsKind; 6] = [
-    RequestMetricsKind::Api(ApiKey::Produce),
-    RequestMetricsKind::Api(ApiKey::Fetch),
-    RequestMetricsKind::FetchConsumer,
-    RequestMetricsKind::FetchFollower,
-    RequestMetricsKind::Api(ApiKey::Metadata),
-    RequestMetricsKind::Api(ApiKey::OffsetCommit),
+const REQUESTS_ALWAYS_LISTED: [RequestTypeMetricLabel; 6] = [
+    RequestTypeMetricLabel::Api(ApiKey::Produce),
+    RequestTypeMetricLabel::Api(ApiKey::Fetch),
+    RequestTypeMetricLabel::FetchConsumer,
+    RequestTypeMetricLabel::FetchFollower,
+    RequestTypeMetricLabel::Api(ApiKey::Metadata),
+    RequestTypeMetricLabel::Api(ApiKey::OffsetCommit),
 ];
 
 /// Adds all series that shards count. `shards` and the names of the `listeners` are in the order of their numbers.
 pub fn add_samples(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     shards: &[ShardCountersSnapshot],
     listeners: &[Arc<str>],
     detail: MetricsDetailLevel,
@@ -78,7 +80,7 @@ pub fn add_samples(
 }
 
 fn add_topics(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     shards: &[ShardCountersSnapshot],
     detail: MetricsDetailLevel,
 ) {
@@ -97,12 +99,12 @@ fn add_topics(
     }
 }
 
-fn add_requests(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
+fn add_requests(samples: &mut MetricSamplesOfScrape, shards: &[ShardCountersSnapshot]) {
     let mut sums = BTreeMap::from(REQUESTS_ALWAYS_LISTED.map(|it| (it, Default::default())));
     for (kind, counted) in shards.iter().flat_map(|shard| &shard.requests) {
-        RequestKindSnapshot::add(sums.entry(*kind).or_default(), counted);
+        RequestTypeMetricsSnapshot::add(sums.entry(*kind).or_default(), counted);
         if kind.api() == ApiKey::Fetch {
-            let all_fetches = sums.entry(RequestMetricsKind::Api(ApiKey::Fetch));
+            let all_fetches = sums.entry(RequestTypeMetricLabel::Api(ApiKey::Fetch));
             all_fetches.or_default().add(counted);
         }
     }
@@ -129,7 +131,7 @@ fn add_requests(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
     }
 }
 
-fn add_deprecated_requests(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
+fn add_deprecated_requests(samples: &mut MetricSamplesOfScrape, shards: &[ShardCountersSnapshot]) {
     let mut rates = BTreeMap::<_, f64>::new();
     for clients in shards.iter().flat_map(|shard| &shard.client_software) {
         for (api, version, rate) in &clients.deprecated {
@@ -148,7 +150,7 @@ fn add_deprecated_requests(samples: &mut MetricSamples, shards: &[ShardCountersS
 }
 
 fn add_listener(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     shards: &[ShardCountersSnapshot],
     number: usize,
     name: &str,
@@ -189,7 +191,7 @@ fn add_listener(
     samples.add(MetricSeries::AcceptorBlockedNanos, &[listener], blocked_ns);
 }
 
-fn add_quotas(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
+fn add_quotas(samples: &mut MetricSamplesOfScrape, shards: &[ShardCountersSnapshot]) {
     const NANOS_PER_PERCENT: f64 = 1e7;
     let mut sums = BTreeMap::<_, QuotaUsageSnapshot>::new();
     for (key, usage) in shards.iter().flat_map(|shard| &shard.quota_usage) {
@@ -225,7 +227,7 @@ fn add_quotas(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
 }
 
 /// The series that are one sum over the shards.
-fn add_sums(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
+fn add_sums(samples: &mut MetricSamplesOfScrape, shards: &[ShardCountersSnapshot]) {
     use {MetricSeries as Series, ShardCounterKind as Counter, ShardGaugeKind as Gauge};
     let count = |kind: Counter| {
         shards
@@ -275,7 +277,7 @@ fn add_sums(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
 }
 
 /// Shards do the work of both of Kafka's thread pools, so both have the same share.
-fn add_idle_shares(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]) {
+fn add_idle_shares(samples: &mut MetricSamplesOfScrape, shards: &[ShardCountersSnapshot]) {
     let mean = |of: &dyn Fn(&ShardCountersSnapshot) -> f64| {
         shards.iter().map(of).sum::<f64>() / shards.len() as f64
     };
@@ -293,7 +295,7 @@ fn add_idle_shares(samples: &mut MetricSamples, shards: &[ShardCountersSnapshot]
     samples.add(MetricSeries::RequestHandlerIdleNanos, &[], idle_ns as u64);
 }
 
-fn add_shard(samples: &mut MetricSamples, number: usize, shard: &ShardCountersSnapshot) {
+fn add_shard(samples: &mut MetricSamplesOfScrape, number: usize, shard: &ShardCountersSnapshot) {
     let labels = [number.into()];
     let responses = shard.gauges[ShardGaugeKind::QueuedResponses as usize];
     let delayed_messages = shard.counts[ShardCounterKind::MessagesDelayedByMailbox as usize];

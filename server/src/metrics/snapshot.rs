@@ -5,12 +5,12 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use ring::RuntimeBusyTime;
 
-use super::connections::{ClientSoftwareSnapshot, ListenerCountersSnapshot};
+use super::connections::{ClientSoftwareCountersSnapshot, ListenerCountersSnapshot};
 use super::quota_usage::{QuotaMetricsKey, QuotaUsageSnapshot};
-use super::requests::{RequestKindSnapshot, RequestMetricsKind};
+use super::requests::{RequestTypeMetricLabel, RequestTypeMetricsSnapshot};
 use super::scalars::{self, COUNTER_KINDS, GAUGE_KINDS};
 use super::topics::{TopicCounterValues, TopicCountersSnapshot};
-use super::turn_budget::ShardTurnBudget;
+use super::turn_budget::ShardTaskYieldBudget;
 use super::windows::WindowedHistogramSnapshot;
 use super::with_counters;
 
@@ -22,14 +22,14 @@ const TOPICS_PER_STEP: usize = 64;
 pub struct ShardCountersSnapshot {
     pub(super) counts: [u64; COUNTER_KINDS],
     pub(super) gauges: [u64; GAUGE_KINDS],
-    pub(super) requests: Vec<(RequestMetricsKind, RequestKindSnapshot)>,
+    pub(super) requests: Vec<(RequestTypeMetricLabel, RequestTypeMetricsSnapshot)>,
     pub(super) errors: Vec<(ApiKey, ErrorCode, u64)>,
     pub(super) topics: Vec<TopicCountersSnapshot>,
     /// Includes deleted topics, and partitions that the node does not have.
     pub(super) all_topics: TopicCounterValues,
     /// By the listener's number.
     pub(super) listeners: Vec<ListenerCountersSnapshot>,
-    pub(super) client_software: Vec<ClientSoftwareSnapshot>,
+    pub(super) client_software: Vec<ClientSoftwareCountersSnapshot>,
     pub(super) quota_usage: Vec<(QuotaMetricsKey, QuotaUsageSnapshot)>,
     pub(super) flushes: WindowedHistogramSnapshot,
     pub(super) turns: DurationHistogramSnapshot,
@@ -41,7 +41,7 @@ pub struct ShardCountersSnapshot {
 
 impl ShardCountersSnapshot {
     /// Copies the counters of the shard that calls it.
-    pub(crate) async fn take(budget: &mut ShardTurnBudget) -> ShardCountersSnapshot {
+    pub(crate) async fn take(budget: &mut ShardTaskYieldBudget) -> ShardCountersSnapshot {
         // Growing would copy all earlier topics in one step.
         let mut topics = Vec::with_capacity(with_counters(|it| it.topics.count()));
         while with_counters(|it| it.topics.copy_next(&mut topics, TOPICS_PER_STEP)) > 0 {
@@ -97,7 +97,7 @@ mod tests {
         let snapshot = ring::Runtime::new(options).unwrap().block_on(async {
             let (done, copied) = ring::event::oneshot();
             ring::spawn(async move {
-                let snapshot = ShardCountersSnapshot::take(&mut ShardTurnBudget::new()).await;
+                let snapshot = ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::new()).await;
                 done.send(snapshot);
             });
             copied.await.expect("the task sends it")

@@ -44,7 +44,7 @@ pub struct TopicCounters {
     of_broker: Rc<[ShardLocalCounter; TOPIC_COUNTER_KINDS]>,
     /// The topic's name and the number of its replicas on this shard, if there are any.
     replicas: RefCell<Option<(Arc<str>, usize)>>,
-    follower_sessions: RefCell<Vec<TopicInFollowerFetchSession>>,
+    follower_sessions: RefCell<Vec<FollowerSessionTopicFetchCount>>,
 }
 
 /// A record set as the leader has received it.
@@ -169,7 +169,7 @@ pub fn forget_deleted_topics(exists: impl Fn(Uuid) -> bool) {
 #[derive(Default)]
 pub struct FollowerSessionFetchCounter(Rc<ShardLocalCounter>);
 
-struct TopicInFollowerFetchSession {
+struct FollowerSessionTopicFetchCount {
     fetches: Rc<ShardLocalCounter>,
     partitions: u64,
     /// The fetches that are in the topic's counter.
@@ -177,7 +177,7 @@ struct TopicInFollowerFetchSession {
 }
 
 /// Counts the fetches of a session for a partition's topic until it is dropped.
-pub struct FollowerSessionPartitionGuard {
+pub struct FollowerPartitionFetchCountGuard {
     topic: Rc<TopicCounters>,
     fetches: Rc<ShardLocalCounter>,
 }
@@ -189,7 +189,7 @@ impl FollowerSessionFetchCounter {
         count_without_topic(TopicCounterKind::TotalFetchRequests, partitions as u64);
     }
 
-    pub fn add_partition(&self, topic: &Rc<TopicCounters>) -> FollowerSessionPartitionGuard {
+    pub fn add_partition(&self, topic: &Rc<TopicCounters>) -> FollowerPartitionFetchCountGuard {
         topic.count_follower_fetches();
         let mut sessions = topic.follower_sessions.borrow_mut();
         match sessions
@@ -197,20 +197,20 @@ impl FollowerSessionFetchCounter {
             .find(|it| Rc::ptr_eq(&it.fetches, &self.0))
         {
             Some(session) => session.partitions += 1,
-            None => sessions.push(TopicInFollowerFetchSession {
+            None => sessions.push(FollowerSessionTopicFetchCount {
                 fetches: self.0.clone(),
                 partitions: 1,
                 counted: self.0.get(),
             }),
         }
-        FollowerSessionPartitionGuard {
+        FollowerPartitionFetchCountGuard {
             topic: topic.clone(),
             fetches: self.0.clone(),
         }
     }
 }
 
-impl Drop for FollowerSessionPartitionGuard {
+impl Drop for FollowerPartitionFetchCountGuard {
     fn drop(&mut self) {
         self.topic.count_follower_fetches();
         (self.topic.follower_sessions.borrow_mut()).retain_mut(|session| {

@@ -7,7 +7,7 @@ use metrics::DurationHistogramSnapshot;
 use protocol::api::ApiKey;
 
 use super::ShardCountersSnapshot;
-use super::requests::RequestMetricsKind;
+use super::requests::RequestTypeMetricLabel;
 use super::topics::{TopicCounterKind, TopicCounterValues, sum_by_topic};
 
 /// What a node has done since its start.
@@ -46,10 +46,12 @@ impl NodeTrafficTotals {
             for (kind, requests) in &shard.requests {
                 let [_, local, _, _, _, total] = &requests.times;
                 match kind {
-                    RequestMetricsKind::Api(ApiKey::Produce) => {
+                    RequestTypeMetricLabel::Api(ApiKey::Produce) => {
                         totals.produce_times.add(&total.since_start);
                     }
-                    RequestMetricsKind::FetchConsumer => totals.fetch_times.add(&local.since_start),
+                    RequestTypeMetricLabel::FetchConsumer => {
+                        totals.fetch_times.add(&local.since_start)
+                    }
                     _ => {}
                 }
             }

@@ -9,14 +9,14 @@ const STEPS_PER_LOOK_AT_CLOCK: usize = 16;
 
 /// The time that a task has used since it last let the shard do other work. Steps differ in their cost: the size
 /// of a log is a sum over its segments.
-pub struct ShardTurnBudget {
+pub struct ShardTaskYieldBudget {
     steps: usize,
     slice_began: Instant,
 }
 
-impl ShardTurnBudget {
-    pub fn new() -> ShardTurnBudget {
-        ShardTurnBudget {
+impl ShardTaskYieldBudget {
+    pub fn new() -> ShardTaskYieldBudget {
+        ShardTaskYieldBudget {
             steps: 0,
             slice_began: Instant::now(),
         }
@@ -50,7 +50,7 @@ mod tests {
     fn other_tasks_run_once_a_slice_is_used_up() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
-            let (has_run, mut budget) = (Rc::new(Cell::new(false)), ShardTurnBudget::new());
+            let (has_run, mut budget) = (Rc::new(Cell::new(false)), ShardTaskYieldBudget::new());
             let of_task = has_run.clone();
             ring::spawn(async move { of_task.set(true) });
             budget.slice_began -= SLICE_MAX;

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
 use controller::zk_control::ControllerPartitionCounts;
-use metrics::{MetricSamples, MetricSeries};
+use metrics::{MetricSamplesOfScrape, MetricSeries};
 use protocol::ids::BrokerId;
 
-use super::hosted_replicas::HostedReplicas;
+use super::hosted_replicas::HostedReplicasForMetrics;
 use crate::node::SharedNodeState;
 use crate::node::recent_durations::RecentAndTotalDurations;
 use crate::zk::ZkClientStatistics;
@@ -25,7 +25,10 @@ pub(super) struct ClusterHealthCounts {
 }
 
 impl ClusterHealthCounts {
-    pub fn of(image: &MetadataImage, replicas: &HostedReplicas<'_>) -> ClusterHealthCounts {
+    pub fn of(
+        image: &MetadataImage,
+        replicas: &HostedReplicasForMetrics<'_>,
+    ) -> ClusterHealthCounts {
         let live = image.brokers().filter(|it| !it.fenced);
         let live: Vec<BrokerId> = live.map(|it| it.id).collect();
         let is_live = |id: &BrokerId| live.binary_search(id).is_ok();
@@ -49,7 +52,7 @@ impl ClusterHealthCounts {
         health
     }
 
-    pub fn add_to(&self, samples: &mut MetricSamples) {
+    pub fn add_to(&self, samples: &mut MetricSamplesOfScrape) {
         samples.add(MetricSeries::ClusterBrokers, &[], self.counts.live_brokers);
         samples.add(MetricSeries::ClusterBrokersDown, &[], self.brokers_down);
         samples.add(
@@ -67,7 +70,7 @@ impl ClusterHealthCounts {
 
 /// A broker that is not the controller reports zeros, as in Kafka. A standalone node is its own controller.
 pub(super) fn add_controller(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     node: &SharedNodeState,
     health: &ClusterHealthCounts,
 ) {
@@ -114,7 +117,7 @@ pub(super) fn add_controller(
 
 /// `away_for` is the time without a connection.
 pub(super) fn add_zookeeper(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     statistics: &ZkClientStatistics,
     away_for: Duration,
 ) {
@@ -143,7 +146,7 @@ pub(super) fn add_zookeeper(
 }
 
 fn add_durations(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     series: MetricSeries,
     durations: &RecentAndTotalDurations,
 ) {

@@ -10,12 +10,12 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use security::sasl::SaslMechanism;
 use security::tls::{SslClientAuth, TlsServerContext};
 
-use super::NodeMonitor;
+use super::NodeHealthAndMetricsSource;
 use crate::config::listener_security::ListenerSecuritySettings;
 use crate::config::{ListenerEndpoint, ServerConfig};
 
 /// A listener of Kafka's protocol, with what a client in this process needs to know.
-pub struct ConsoleKafkaListener {
+pub struct WebConsoleKafkaListener {
     /// The listener's name.
     pub name: String,
     /// The id of this node.
@@ -35,7 +35,7 @@ pub struct ConsoleKafkaListener {
 
 /// Why the console cannot reach the brokers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ConsoleKafkaListenerError {
+pub enum WebConsoleUnusableListenerError {
     /// No listener is named, and none has logins that a browser can give.
     #[error(
         "This node identifies its clients by certificates, with which no one can log in to the console. \
@@ -56,16 +56,16 @@ pub enum ConsoleKafkaListenerError {
     NotOpen(String),
 }
 
-impl NodeMonitor {
+impl NodeHealthAndMetricsSource {
     /// The listener named `wanted`, or else the best one.
     pub fn console_listener(
         &self,
         wanted: Option<&str>,
-    ) -> Result<ConsoleKafkaListener, ConsoleKafkaListenerError> {
+    ) -> Result<WebConsoleKafkaListener, WebConsoleUnusableListenerError> {
         let config = self.config();
         let (listener, settings) = choose(&config, wanted)?;
         let name = &listener.name;
-        let not_open = || ConsoleKafkaListenerError::NotOpen(name.clone());
+        let not_open = || WebConsoleUnusableListenerError::NotOpen(name.clone());
         let (node, image) = self.node().zip(self.image()).ok_or_else(not_open)?;
         let security = node.listener_security.of(name).ok_or_else(not_open)?;
         let brokers = image.brokers();
@@ -80,7 +80,7 @@ impl NodeMonitor {
         drop(addresses);
         let is_advertised = brokers.contains_key(&node.broker_id.0);
         let bound = bound.filter(|_| is_advertised).ok_or_else(not_open)?;
-        Ok(ConsoleKafkaListener {
+        Ok(WebConsoleKafkaListener {
             name: name.clone(),
             node_id: node.broker_id.0,
             is_standalone: node.zk_broker().is_none(),
@@ -95,7 +95,7 @@ impl NodeMonitor {
     pub fn console_mechanisms(
         &self,
         wanted: Option<&str>,
-    ) -> Result<Vec<SaslMechanism>, ConsoleKafkaListenerError> {
+    ) -> Result<Vec<SaslMechanism>, WebConsoleUnusableListenerError> {
         choose(&self.config(), wanted).map(|(_, settings)| mechanisms_of(settings))
     }
 
@@ -116,7 +116,7 @@ impl NodeMonitor {
 fn choose<'c>(
     config: &'c ServerConfig,
     wanted: Option<&str>,
-) -> Result<(&'c ListenerEndpoint, &'c ListenerSecuritySettings), ConsoleKafkaListenerError> {
+) -> Result<(&'c ListenerEndpoint, &'c ListenerSecuritySettings), WebConsoleUnusableListenerError> {
     let all = config.listeners.iter();
     let all = all.filter_map(|it| Some((it, config.listener_security.get(&it.name)?)));
     let client_auth = |settings: &ListenerSecuritySettings| {
@@ -125,9 +125,10 @@ fn choose<'c>(
     };
     if let Some(name) = wanted {
         let found = all.clone().find(|(listener, _)| listener.name == name);
-        let found = found.ok_or_else(|| ConsoleKafkaListenerError::NotOpen(name.to_owned()))?;
+        let found =
+            found.ok_or_else(|| WebConsoleUnusableListenerError::NotOpen(name.to_owned()))?;
         return match client_auth(found.1) {
-            SslClientAuth::Required => Err(ConsoleKafkaListenerError::CertificateRequired(
+            SslClientAuth::Required => Err(WebConsoleUnusableListenerError::CertificateRequired(
                 name.to_owned(),
             )),
             _ => Ok(found),
@@ -156,7 +157,7 @@ fn choose<'c>(
             has_tls != is_secured,
         )
     });
-    best.ok_or(ConsoleKafkaListenerError::OnlyCertificates)
+    best.ok_or(WebConsoleUnusableListenerError::OnlyCertificates)
 }
 
 fn mechanisms_of(settings: &ListenerSecuritySettings) -> Vec<SaslMechanism> {
@@ -179,10 +180,13 @@ fn local_address_of(mut bound: SocketAddr, host: &str) -> SocketAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ConsoleKafkaListenerError::{CertificateRequired, OnlyCertificates};
+    use WebConsoleUnusableListenerError::{CertificateRequired, OnlyCertificates};
 
     /// The choice among the listeners with these names, of which the first is the one between brokers.
-    fn chosen(names: &[&str], wanted: Option<&str>) -> Result<String, ConsoleKafkaListenerError> {
+    fn chosen(
+        names: &[&str],
+        wanted: Option<&str>,
+    ) -> Result<String, WebConsoleUnusableListenerError> {
         let listeners = (names.iter().zip(9092..)).map(|(name, port)| format!("{name}://a:{port}"));
         let listeners = listeners.collect::<Vec<_>>().join(",");
         let protocols = "OPEN:PLAINTEXT,TLS:SSL,MUTUAL:SSL,SASL:SASL_PLAINTEXT,SASL_TLS:SASL_SSL";

@@ -9,12 +9,12 @@ use std::time::Instant;
 
 use controller::MetadataImage;
 use controller::image::TopicImage;
-use coordinator::group::summary::{GroupSummary, GroupTopicOffsets};
-use metrics::{MetricLabelValue, MetricSamples, MetricSeries};
+use coordinator::group::summary::{GroupMemberCountAndOffsets, GroupTopicCommittedOffsets};
+use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 use protocol::ids::{Offset, PartitionIndex};
 
-use super::hosted_replicas::HostedReplicas;
-use super::leader_offsets::RemoteHighWatermarks;
+use super::hosted_replicas::HostedReplicasForMetrics;
+use super::leader_offsets::PeerBrokerHighWatermarkCache;
 use crate::config::metrics_collection::{ConsumerLagDetailLevel, MetricsCollectionSettings};
 use crate::node::SharedNodeState;
 
@@ -40,12 +40,14 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
     pub fn find(
         node: &SharedNodeState,
         image: &'a MetadataImage,
-        groups: &[&GroupSummary],
-        replicas: &HostedReplicas<'_>,
-        remote: &RemoteHighWatermarks,
+        groups: &[&GroupMemberCountAndOffsets],
+        replicas: &HostedReplicasForMetrics<'_>,
+        remote: &PeerBrokerHighWatermarkCache,
     ) -> ConsumedTopicHighWatermarks<'a> {
         let mut topics: BTreeMap<&str, Option<&TopicImage>> = BTreeMap::new();
-        for GroupTopicOffsets { topic, .. } in groups.iter().flat_map(|group| &group.topics) {
+        for GroupTopicCommittedOffsets { topic, .. } in
+            groups.iter().flat_map(|group| &group.topics)
+        {
             let existing = || image.topic(topic).map(|it| &**it);
             topics.entry(topic).or_insert_with(existing);
         }
@@ -75,9 +77,9 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
 
     pub fn add_samples(
         &self,
-        samples: &mut MetricSamples,
+        samples: &mut MetricSamplesOfScrape,
         settings: &MetricsCollectionSettings,
-        groups: &[&GroupSummary],
+        groups: &[&GroupMemberCountAndOffsets],
     ) {
         let mut unknown = 0;
         for group in groups {
@@ -96,7 +98,7 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
                 };
                 let lag = GroupTopicLag::of(commits, ends);
                 unknown += lag.unknown;
-                let topic = ConsumedTopic {
+                let topic = GroupTopicCommitsAndLag {
                     group: &id,
                     commits,
                     ends,
@@ -119,7 +121,7 @@ impl<'a> ConsumedTopicHighWatermarks<'a> {
 }
 
 impl GroupTopicLag {
-    fn of(commits: &GroupTopicOffsets, ends: &[Option<Offset>]) -> GroupTopicLag {
+    fn of(commits: &GroupTopicCommittedOffsets, ends: &[Option<Offset>]) -> GroupTopicLag {
         let mut topic = GroupTopicLag::default();
         for (_, committed, lag) in partition_lags(commits, ends) {
             topic.committed += 1;
@@ -138,7 +140,7 @@ impl GroupTopicLag {
 
 /// Each existing partition with a commit, its offset, and its lag if that is known. A negative offset is no commit.
 fn partition_lags<'a>(
-    commits: &'a GroupTopicOffsets,
+    commits: &'a GroupTopicCommittedOffsets,
     ends: &'a [Option<Offset>],
 ) -> impl Iterator<Item = (usize, Offset, Option<i64>)> {
     let committed = commits.offsets.iter().filter(|(_, offset)| offset.0 >= 0);
@@ -152,15 +154,15 @@ fn partition_lags<'a>(
 }
 
 /// One group's commits in an existing topic.
-struct ConsumedTopic<'a> {
+struct GroupTopicCommitsAndLag<'a> {
     group: &'a str,
-    commits: &'a GroupTopicOffsets,
+    commits: &'a GroupTopicCommittedOffsets,
     ends: &'a [Option<Offset>],
     lag: GroupTopicLag,
 }
 
-impl ConsumedTopic<'_> {
-    fn add_own_samples(&self, samples: &mut MetricSamples, detail: ConsumerLagDetailLevel) {
+impl GroupTopicCommitsAndLag<'_> {
+    fn add_own_samples(&self, samples: &mut MetricSamplesOfScrape, detail: ConsumerLagDetailLevel) {
         let Some((sum, max)) = self.lag.sum_and_max else {
             return;
         };
@@ -182,7 +184,7 @@ impl ConsumedTopic<'_> {
         }
     }
 
-    fn add_exporter_samples(&self, samples: &mut MetricSamples) {
+    fn add_exporter_samples(&self, samples: &mut MetricSamplesOfScrape) {
         let [group, topic] = [self.group.into(), (&self.commits.topic).into()];
         samples.add(
             MetricSeries::ExporterGroupCurrentOffsetSum,
@@ -218,7 +220,7 @@ mod tests {
         let offsets = commits
             .iter()
             .map(|it| (PartitionIndex(it.0), Offset(it.1)));
-        let commits = GroupTopicOffsets {
+        let commits = GroupTopicCommittedOffsets {
             topic: "t".into(),
             offsets: offsets.collect(),
         };

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use coordinator::group::GroupState;
-use metrics::{MetricSamples, MetricSeries};
+use metrics::{MetricSamplesOfScrape, MetricSeries};
 
-use super::shard_snapshot::ShardStateSnapshot;
+use super::shard_snapshot::ShardStateMetricsSnapshot;
 
-pub(super) fn add(samples: &mut MetricSamples, shards: &[ShardStateSnapshot]) {
+pub(super) fn add(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {
     add_groups(samples, shards);
     add_transactions(samples, shards);
 }
 
-fn add_groups(samples: &mut MetricSamples, shards: &[ShardStateSnapshot]) {
+fn add_groups(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {
     let mut total = 0;
     for (n, state) in GroupState::ALL.into_iter().enumerate() {
         let series = match state {
@@ -29,7 +29,7 @@ fn add_groups(samples: &mut MetricSamples, shards: &[ShardStateSnapshot]) {
     samples.add(MetricSeries::NumGroups, &[], total);
 }
 
-fn add_transactions(samples: &mut MetricSamples, shards: &[ShardStateSnapshot]) {
+fn add_transactions(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {
     let open: usize = shards.iter().map(|it| it.transactions.count).sum();
     samples.add(MetricSeries::OpenTransactions, &[], open);
     let age_ms = shards.iter().map(|it| it.transactions.oldest_age_ms).max();

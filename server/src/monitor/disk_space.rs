@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use engine::DiskSpace;
-use metrics::{MetricSamples, MetricSeries};
+use metrics::{MetricSamplesOfScrape, MetricSeries};
 use ring::DiskCallKind;
 
-use super::NodeMonitor;
+use super::NodeHealthAndMetricsSource;
 use crate::config::ServerConfig;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::node::SharedNodeState;
@@ -21,10 +21,10 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The last result for each directory, by its configured path.
 #[derive(Default)]
-pub(super) struct MeasuredDiskSpace(Mutex<HashMap<PathBuf, DiskSpace>>);
+pub(super) struct DiskSpaceByLogDir(Mutex<HashMap<PathBuf, DiskSpace>>);
 
-impl MeasuredDiskSpace {
-    pub fn add_samples(&self, samples: &mut MetricSamples, node: &SharedNodeState) {
+impl DiskSpaceByLogDir {
+    pub fn add_samples(&self, samples: &mut MetricSamplesOfScrape, node: &SharedNodeState) {
         let mut offline = 0;
         for path in directories_of(&node.config) {
             let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
@@ -65,7 +65,7 @@ impl MeasuredDiskSpace {
 }
 
 /// Starts a timer for each directory, so that a stalled disk holds back only its own.
-pub(super) fn start(shard: &Rc<Shard>, monitor: &Arc<NodeMonitor>) {
+pub(super) fn start(shard: &Rc<Shard>, monitor: &Arc<NodeHealthAndMetricsSource>) {
     for path in directories_of(&shard.config) {
         ring::spawn(measure_forever(
             shard.clone(),
@@ -83,7 +83,11 @@ fn directories_of(config: &ServerConfig) -> impl Iterator<Item = &PathBuf> {
 }
 
 /// Ends when the directory goes offline.
-async fn measure_forever(shard: Rc<Shard>, monitor: Arc<NodeMonitor>, path: PathBuf) {
+async fn measure_forever(
+    shard: Rc<Shard>,
+    monitor: Arc<NodeHealthAndMetricsSource>,
+    path: PathBuf,
+) {
     static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
     while let Some(n) = shard.node.directories.usable_at(&path) {
         let directories = shard.node.directories.clone();

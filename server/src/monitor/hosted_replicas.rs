@@ -7,14 +7,14 @@ use controller::MetadataImage;
 use controller::image::{PartitionImage, TopicImage};
 use protocol::ids::PartitionIndex;
 
-use super::shard_snapshot::ShardStateSnapshot;
+use super::shard_snapshot::ShardStateMetricsSnapshot;
 use crate::node::SharedNodeState;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
 use crate::shard::owner;
 
 /// A replica that the image assigns to this node.
-pub(super) struct HostedReplica<'a> {
+pub(super) struct HostedReplicaForMetrics<'a> {
     pub topic: &'a TopicImage,
     pub index: PartitionIndex,
     pub metadata: &'a PartitionImage,
@@ -27,22 +27,22 @@ pub(super) struct HostedReplica<'a> {
 }
 
 /// Sorted by topic name and partition.
-pub(super) struct HostedReplicas<'a>(pub Vec<HostedReplica<'a>>);
+pub(super) struct HostedReplicasForMetrics<'a>(pub Vec<HostedReplicaForMetrics<'a>>);
 
-impl HostedReplica<'_> {
+impl HostedReplicaForMetrics<'_> {
     fn key(&self) -> TopicIdAndPartitionIndex {
         TopicIdAndPartitionIndex::new(self.topic.id, self.index)
     }
 }
 
-impl<'a> HostedReplicas<'a> {
-    pub fn list(node: &SharedNodeState, image: &'a MetadataImage) -> HostedReplicas<'a> {
+impl<'a> HostedReplicasForMetrics<'a> {
+    pub fn list(node: &SharedNodeState, image: &'a MetadataImage) -> HostedReplicasForMetrics<'a> {
         let mut replicas = Vec::new();
         for topic in image.topics() {
             for (index, metadata) in &topic.partitions {
                 if metadata.replicas.contains(&node.broker_id) {
                     let key = TopicIdAndPartitionIndex::new(topic.id, *index);
-                    replicas.push(HostedReplica {
+                    replicas.push(HostedReplicaForMetrics {
                         topic,
                         index: *index,
                         metadata,
@@ -54,7 +54,7 @@ impl<'a> HostedReplicas<'a> {
                 }
             }
         }
-        HostedReplicas(replicas)
+        HostedReplicasForMetrics(replicas)
     }
 
     /// The replicas of each shard.
@@ -66,8 +66,8 @@ impl<'a> HostedReplicas<'a> {
         keys
     }
 
-    /// `shards` were taken with [`HostedReplicas::keys_by_shard`].
-    pub fn join(&mut self, node: &SharedNodeState, shards: &[ShardStateSnapshot]) {
+    /// `shards` were taken with [`HostedReplicasForMetrics::keys_by_shard`].
+    pub fn join(&mut self, node: &SharedNodeState, shards: &[ShardStateMetricsSnapshot]) {
         let mut copied: Vec<_> = shards.iter().map(|shard| shard.replicas.iter()).collect();
         for replica in &mut self.0 {
             replica.snapshot = copied[replica.shard].next().copied().flatten();
@@ -77,11 +77,11 @@ impl<'a> HostedReplicas<'a> {
     }
 
     /// The replicas of each topic.
-    pub fn by_topic(&self) -> impl Iterator<Item = &[HostedReplica<'a>]> {
+    pub fn by_topic(&self) -> impl Iterator<Item = &[HostedReplicaForMetrics<'a>]> {
         self.0.chunk_by(|a, b| a.topic.id == b.topic.id)
     }
 
-    pub fn of_topic(&self, name: &str) -> &[HostedReplica<'a>] {
+    pub fn of_topic(&self, name: &str) -> &[HostedReplicaForMetrics<'a>] {
         let first = self.0.partition_point(|it| &*it.topic.name < name);
         let rest = &self.0[first..];
         &rest[..rest.partition_point(|it| &*it.topic.name == name)]

@@ -5,17 +5,17 @@
 
 use controller::MetadataImage;
 use controller::image::PartitionImage;
-use metrics::{MetricLabelValue, MetricSamples, MetricSeries};
+use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 use protocol::ids::BrokerId;
 
-use super::hosted_replicas::HostedReplicas;
+use super::hosted_replicas::HostedReplicasForMetrics;
 use crate::node::SharedNodeState;
 
 pub(super) fn add(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     node: &SharedNodeState,
     image: &MetadataImage,
-    replicas: &HostedReplicas<'_>,
+    replicas: &HostedReplicasForMetrics<'_>,
 ) {
     for replica in &replicas.0 {
         let Some((snapshot, leader)) = replica.snapshot.and_then(|it| Some((it, it.leader?)))
@@ -51,7 +51,7 @@ pub(super) fn add(
     }
 }
 
-fn add_brokers(samples: &mut MetricSamples, node: &SharedNodeState, image: &MetadataImage) {
+fn add_brokers(samples: &mut MetricSamplesOfScrape, node: &SharedNodeState, image: &MetadataImage) {
     let live = || image.brokers().filter(|broker| !broker.fenced);
     samples.add(MetricSeries::ExporterBrokers, &[], live().count());
     let between_brokers = &node.config.replication.inter_broker_listener;
@@ -75,7 +75,7 @@ fn add_brokers(samples: &mut MetricSamples, node: &SharedNodeState, image: &Meta
 }
 
 /// Also the partitions without a leader.
-fn add_topics(samples: &mut MetricSamples, image: &MetadataImage) {
+fn add_topics(samples: &mut MetricSamplesOfScrape, image: &MetadataImage) {
     for topic in image.topics() {
         let name = (&*topic.name).into();
         samples.add(
@@ -97,7 +97,7 @@ fn add_topics(samples: &mut MetricSamples, image: &MetadataImage) {
 }
 
 fn add_partition(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     labels: &[MetricLabelValue<'_>],
     metadata: &PartitionImage,
     (leader, in_sync): (BrokerId, usize),

@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use controller::image::TopicImage;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
-use super::NodeMonitor;
+use super::NodeHealthAndMetricsSource;
 use crate::inter_broker::broker_connection::BrokerConnection;
-use crate::metrics::turn_budget::ShardTurnBudget;
+use crate::metrics::turn_budget::ShardTaskYieldBudget;
 use crate::shard::Shard;
 
 /// Leaders are no longer asked once there has been no scrape for this long.
@@ -27,25 +27,25 @@ const OVERDUE_MAX: Duration = Duration::from_secs(60);
 
 /// The offsets of other leaders, shared by scrapes and the timer. Locks are only held to copy a pointer.
 #[derive(Default)]
-pub(super) struct RemoteHighWatermarks(Mutex<Option<Arc<WatchedTopicOffsets>>>);
+pub(super) struct PeerBrokerHighWatermarkCache(Mutex<Option<Arc<PeerHighWatermarksByTopic>>>);
 
 /// The topics that the last scrape has needed.
-pub(super) struct WatchedTopicOffsets {
+pub(super) struct PeerHighWatermarksByTopic {
     scraped_at: Instant,
-    topics: BTreeMap<Uuid, Arc<RemoteTopicOffsets>>,
+    topics: BTreeMap<Uuid, Arc<PeerBrokerTopicHighWatermarks>>,
 }
 
 /// What the leaders of one topic have reported.
-pub(super) struct RemoteTopicOffsets {
+pub(super) struct PeerBrokerTopicHighWatermarks {
     name: Arc<str>,
     created_at: Instant,
     /// A leader has refused to describe the topic to this broker.
     is_describe_denied: AtomicBool,
     /// By index.
-    partitions: Box<[RemotePartitionOffset]>,
+    partitions: Box<[PeerBrokerPartitionHighWatermark]>,
 }
 
-struct RemotePartitionOffset {
+struct PeerBrokerPartitionHighWatermark {
     /// -1 before the first response.
     offset: AtomicI64,
     /// When it was last known to be current, in milliseconds after `created_at`.
@@ -53,29 +53,33 @@ struct RemotePartitionOffset {
 }
 
 /// A partition about which its leader is asked.
-struct LeaderOffsetQuery {
-    topic: Arc<RemoteTopicOffsets>,
+struct PartitionHighWatermarkQuery {
+    topic: Arc<PeerBrokerTopicHighWatermarks>,
     partition: PartitionIndex,
     leader_epoch: LeaderEpoch,
 }
 
-impl RemoteHighWatermarks {
+impl PeerBrokerHighWatermarkCache {
     /// Replaces the watched topics. Returns them, with the offsets that are known so far.
     pub fn watch<'a>(
         &self,
         topics: impl Iterator<Item = &'a TopicImage>,
         now: Instant,
-    ) -> Arc<WatchedTopicOffsets> {
+    ) -> Arc<PeerHighWatermarksByTopic> {
         let before = self.lock().clone();
         let entry = |topic: &TopicImage| {
             let known = before.as_ref().and_then(|it| it.topics.get(&topic.id));
             let offsets = match known {
                 Some(known) if known.partitions.len() == topic.partitions.len() => known.clone(),
-                known => Arc::new(RemoteTopicOffsets::new(topic, known.map(|it| &**it), now)),
+                known => Arc::new(PeerBrokerTopicHighWatermarks::new(
+                    topic,
+                    known.map(|it| &**it),
+                    now,
+                )),
             };
             (topic.id, offsets)
         };
-        let watched = Arc::new(WatchedTopicOffsets {
+        let watched = Arc::new(PeerHighWatermarksByTopic {
             scraped_at: now,
             topics: topics.map(entry).collect(),
         });
@@ -83,17 +87,17 @@ impl RemoteHighWatermarks {
         watched
     }
 
-    fn watched(&self, now: Instant) -> Option<Arc<WatchedTopicOffsets>> {
+    fn watched(&self, now: Instant) -> Option<Arc<PeerHighWatermarksByTopic>> {
         let watched = self.lock().clone();
         watched.filter(|it| now.saturating_duration_since(it.scraped_at) < WATCHED_FOR)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Arc<WatchedTopicOffsets>>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<PeerHighWatermarksByTopic>>> {
         self.0.lock().expect("lock poisoned")
     }
 }
 
-impl WatchedTopicOffsets {
+impl PeerHighWatermarksByTopic {
     /// The offset that a partition's leader has reported, unless that is too long before the scrape.
     pub fn offset(
         &self,
@@ -106,19 +110,19 @@ impl WatchedTopicOffsets {
     }
 }
 
-impl RemoteTopicOffsets {
+impl PeerBrokerTopicHighWatermarks {
     /// `known` is of the same topic with fewer partitions.
     fn new(topic: &TopicImage, known: Option<&Self>, now: Instant) -> Self {
         let slot = |n: usize| {
             let known = known.and_then(|it| it.partitions.get(n));
             let offset = known.map_or(-1, |it| it.offset.load(Ordering::Relaxed));
             let confirmed_at_ms = known.map_or(0, |it| it.confirmed_at_ms.load(Ordering::Relaxed));
-            RemotePartitionOffset {
+            PeerBrokerPartitionHighWatermark {
                 offset: offset.into(),
                 confirmed_at_ms: confirmed_at_ms.into(),
             }
         };
-        RemoteTopicOffsets {
+        PeerBrokerTopicHighWatermarks {
             name: topic.name.clone(),
             created_at: known.map_or(now, |it| it.created_at),
             is_describe_denied: AtomicBool::new(false),
@@ -156,7 +160,7 @@ impl RemoteTopicOffsets {
         (offset >= 0 && is_recent).then_some(Offset(offset))
     }
 
-    fn slot(&self, partition: PartitionIndex) -> Option<&RemotePartitionOffset> {
+    fn slot(&self, partition: PartitionIndex) -> Option<&PeerBrokerPartitionHighWatermark> {
         self.partitions.get(usize::try_from(partition.0).ok()?)
     }
 }
@@ -166,7 +170,7 @@ type LeaderConnections = RefCell<HashMap<BrokerId, Option<BrokerConnection>>>;
 
 /// Refreshes the watched offsets. It runs on the metadata shard of a broker in a cluster. Each leader has a task
 /// of its own, so one that does not respond delays no other.
-pub(super) async fn refresh_forever(shard: Rc<Shard>, monitor: Arc<NodeMonitor>) {
+pub(super) async fn refresh_forever(shard: Rc<Shard>, monitor: Arc<NodeHealthAndMetricsSource>) {
     let connections = Rc::<LeaderConnections>::default();
     while !shard.is_stopping() {
         let queries = match monitor.remote_offsets.watched(ring::timer::now()) {
@@ -196,9 +200,9 @@ pub(super) async fn refresh_forever(shard: Rc<Shard>, monitor: Arc<NodeMonitor>)
 /// The queries of each leader are sorted by topic.
 async fn queries_by_leader(
     shard: &Shard,
-    watched: &WatchedTopicOffsets,
-) -> HashMap<BrokerId, Vec<LeaderOffsetQuery>> {
-    let (image, mut budget) = (shard.image(), ShardTurnBudget::new());
+    watched: &PeerHighWatermarksByTopic,
+) -> HashMap<BrokerId, Vec<PartitionHighWatermarkQuery>> {
+    let (image, mut budget) = (shard.image(), ShardTaskYieldBudget::new());
     let interval = shard.config.http.metrics.lag_refresh_interval;
     let mut queries: HashMap<_, Vec<_>> = HashMap::new();
     for (id, topic) in &watched.topics {
@@ -209,11 +213,16 @@ async fn queries_by_leader(
             match state.leader {
                 None => topic.on_leaderless(*index, ring::timer::now(), interval),
                 Some(leader) if leader == shard.node.broker_id => {}
-                Some(leader) => queries.entry(leader).or_default().push(LeaderOffsetQuery {
-                    topic: topic.clone(),
-                    partition: *index,
-                    leader_epoch: state.leader_epoch,
-                }),
+                Some(leader) => {
+                    queries
+                        .entry(leader)
+                        .or_default()
+                        .push(PartitionHighWatermarkQuery {
+                            topic: topic.clone(),
+                            partition: *index,
+                            leader_epoch: state.leader_epoch,
+                        })
+                }
             }
             budget.spend().await;
         }
@@ -244,7 +253,7 @@ mod tests {
 
     #[test]
     fn an_offset_outlives_new_partitions_but_not_a_silent_leader() {
-        let (offsets, began) = (RemoteHighWatermarks::default(), Instant::now());
+        let (offsets, began) = (PeerBrokerHighWatermarkCache::default(), Instant::now());
         let found = |partitions, now| {
             let watched = offsets.watch([topic(partitions)].iter(), now);
             [0, 1].map(|index| watched.offset(ID, PartitionIndex(index), INTERVAL))
@@ -259,7 +268,7 @@ mod tests {
     #[test]
     fn a_partition_without_a_leader_keeps_only_a_recent_offset() {
         let began = Instant::now();
-        let offsets = RemoteTopicOffsets::new(&topic(2), None, began);
+        let offsets = PeerBrokerTopicHighWatermarks::new(&topic(2), None, began);
         let (old, new) = (PartitionIndex(0), PartitionIndex(1));
         offsets.set(old, Offset(7), began);
         offsets.set(new, Offset(8), began + OVERDUE_MAX);
@@ -272,7 +281,7 @@ mod tests {
 
     #[test]
     fn nothing_is_watched_without_scrapes() {
-        let (offsets, began) = (RemoteHighWatermarks::default(), Instant::now());
+        let (offsets, began) = (PeerBrokerHighWatermarkCache::default(), Instant::now());
         assert!(offsets.watched(began).is_none());
         offsets.watch([topic(1)].iter(), began);
         assert!(offsets.watched(began).is_some());

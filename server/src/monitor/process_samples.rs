@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 
-use metrics::{MetricSamples, MetricSeries};
+use metrics::{MetricSamplesOfScrape, MetricSeries};
 
 use crate::logging::rate_limit::LoggingRateLimiter;
 
@@ -12,7 +12,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 const KIB: u64 = 1024;
 
 /// A series whose file cannot be read is left out.
-pub(super) fn add(samples: &mut MetricSamples) {
+pub(super) fn add(samples: &mut MetricSamplesOfScrape) {
     if let Some(seconds) = read("stat").as_deref().and_then(cpu_seconds) {
         samples.add(MetricSeries::ProcessCpuSeconds, &[], seconds);
     }

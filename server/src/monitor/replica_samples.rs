@@ -1,9 +1,9 @@
 //! The samples of this node's replicas: of each partition and log, of the replica manager, and of the fetchers.
 
-use metrics::{MetricLabelValue, MetricSamples, MetricSeries};
+use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 
-use super::hosted_replicas::{HostedReplica, HostedReplicas};
-use super::shard_snapshot::ShardStateSnapshot;
+use super::hosted_replicas::{HostedReplicaForMetrics, HostedReplicasForMetrics};
+use super::shard_snapshot::ShardStateMetricsSnapshot;
 use crate::config::metrics_collection::MetricsDetailLevel;
 use crate::node::SharedNodeState;
 use crate::partition::replica_metrics::{LeaderIsrMetrics, ReplicaMetricsSnapshot};
@@ -12,10 +12,10 @@ use crate::partition::replica_metrics::{LeaderIsrMetrics, ReplicaMetricsSnapshot
 const FETCHER_MANAGER: &str = "Replica";
 
 pub(super) fn add(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     node: &SharedNodeState,
-    replicas: &HostedReplicas<'_>,
-    shards: &[ShardStateSnapshot],
+    replicas: &HostedReplicasForMetrics<'_>,
+    shards: &[ShardStateMetricsSnapshot],
 ) {
     add_replica_manager(samples, node, &replicas.0);
     add_fetchers(samples, shards);
@@ -33,9 +33,9 @@ pub(super) fn add(
 }
 
 fn add_replica_manager(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     node: &SharedNodeState,
-    all: &[HostedReplica<'_>],
+    all: &[HostedReplicaForMetrics<'_>],
 ) {
     let count_leaders =
         |is_counted: fn(&LeaderIsrMetrics) -> bool| leaders(all).filter(is_counted).count();
@@ -81,7 +81,7 @@ fn add_replica_manager(
     );
 }
 
-fn add_fetchers(samples: &mut MetricSamples, shards: &[ShardStateSnapshot]) {
+fn add_fetchers(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {
     let labels = [FETCHER_MANAGER.into()];
     let lag = shards.iter().map(|it| it.follower_lag_max).max();
     samples.add(
@@ -101,7 +101,7 @@ fn add_fetchers(samples: &mut MetricSamples, shards: &[ShardStateSnapshot]) {
 }
 
 /// As in Kafka, an offline replica has no samples.
-fn add_partition(samples: &mut MetricSamples, replica: &HostedReplica<'_>) {
+fn add_partition(samples: &mut MetricSamplesOfScrape, replica: &HostedReplicaForMetrics<'_>) {
     let Some(ReplicaMetricsSnapshot { log, leader, .. }) = &replica.snapshot else {
         return;
     };
@@ -134,9 +134,9 @@ fn add_partition(samples: &mut MetricSamples, replica: &HostedReplica<'_>) {
 /// One sample in place of those of several partitions, so that queries which add them up have the same result.
 /// `AtMinIsr` is among them, since it is 1 for every partition with a single replica.
 fn add_sums(
-    samples: &mut MetricSamples,
+    samples: &mut MetricSamplesOfScrape,
     labels: &[MetricLabelValue<'_>],
-    replicas: &[HostedReplica<'_>],
+    replicas: &[HostedReplicaForMetrics<'_>],
 ) {
     let sizes = snapshots(replicas).filter_map(|it| Some(it.log?.size_bytes));
     samples.add(MetricSeries::LogSize, labels, sizes.sum::<u64>());
@@ -151,7 +151,7 @@ fn add_sums(
 }
 
 /// The partitions that alerts name. The sample without labels makes the sum 0 where it would have no data.
-fn add_raised_flags(samples: &mut MetricSamples, replicas: &[HostedReplica<'_>]) {
+fn add_raised_flags(samples: &mut MetricSamplesOfScrape, replicas: &[HostedReplicaForMetrics<'_>]) {
     samples.add(MetricSeries::PartitionUnderMinIsr, &[], 0);
     samples.add(MetricSeries::PartitionUnderReplicated, &[], 0);
     for replica in replicas {
@@ -171,16 +171,18 @@ fn add_raised_flags(samples: &mut MetricSamples, replicas: &[HostedReplica<'_>])
     }
 }
 
-fn labels_of<'a>(replica: &HostedReplica<'a>) -> [MetricLabelValue<'a>; 2] {
+fn labels_of<'a>(replica: &HostedReplicaForMetrics<'a>) -> [MetricLabelValue<'a>; 2] {
     [(&*replica.topic.name).into(), replica.index.0.into()]
 }
 
 fn snapshots<'a>(
-    replicas: &'a [HostedReplica<'a>],
+    replicas: &'a [HostedReplicaForMetrics<'a>],
 ) -> impl Iterator<Item = &'a ReplicaMetricsSnapshot> {
     replicas.iter().filter_map(|it| it.snapshot.as_ref())
 }
 
-fn leaders<'a>(replicas: &'a [HostedReplica<'a>]) -> impl Iterator<Item = LeaderIsrMetrics> {
+fn leaders<'a>(
+    replicas: &'a [HostedReplicaForMetrics<'a>],
+) -> impl Iterator<Item = LeaderIsrMetrics> {
     snapshots(replicas).filter_map(|it| it.leader)
 }

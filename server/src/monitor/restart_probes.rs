@@ -11,7 +11,7 @@ use replication::restart_checks::{
     BrokerInSyncReport, BrokerSafeToStopReport, PartitionStateForRestartCheck,
 };
 
-use super::{NodeMonitor, NodeNotReadyReason};
+use super::{NodeHealthAndMetricsSource, NodeNotReadyReason};
 use crate::node::SharedNodeState;
 use crate::shard::Shard;
 use crate::zk;
@@ -30,7 +30,7 @@ pub enum NodeMetadataNotCurrentError {
     NotAlive,
 }
 
-impl NodeMonitor {
+impl NodeHealthAndMetricsSource {
     /// Whether the replicas of this node are in sync, except those that a reassignment is adding. Blocks.
     pub fn in_sync_report(&self) -> Result<BrokerInSyncReport, NodeMetadataNotCurrentError> {
         let (node, image) = self.current_metadata()?;

@@ -6,33 +6,33 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
-use metrics::{MetricSamples, MetricSeries};
+use metrics::{MetricSamplesOfScrape, MetricSeries};
 use ring::KernelIoInterfaceKind;
 
 use super::cluster_samples::{self, ClusterHealthCounts};
 use super::consumer_lag::ConsumedTopicHighWatermarks;
-use super::hosted_replicas::HostedReplicas;
-use super::shard_snapshot::ShardStateSnapshot;
+use super::hosted_replicas::HostedReplicasForMetrics;
+use super::shard_snapshot::ShardStateMetricsSnapshot;
 use super::{
-    NodeMonitor, ShardUnresponsiveError, coordinator_samples, disk_space, kafka_exporter_samples,
-    leader_offsets, process_samples, replica_samples,
+    NodeHealthAndMetricsSource, ShardUnresponsiveError, coordinator_samples, disk_space,
+    kafka_exporter_samples, leader_offsets, process_samples, replica_samples,
 };
 use crate::config::http::HTTP_LISTENER_NAME;
 use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::metrics::turn_budget::ShardTurnBudget;
+use crate::metrics::turn_budget::ShardTaskYieldBudget;
 use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
 use crate::node::SharedNodeState;
 use crate::shard::{METADATA_SHARD, Shard};
 
-impl NodeMonitor {
+impl NodeHealthAndMetricsSource {
     /// Collects all series. While the shards do not run there are only those of the process and of its state.
     /// It changes no value, so several Prometheus servers see the same. Blocks.
     ///
     /// # Errors
     /// If a shard does not respond within 5 s.
-    pub fn scrape(&self) -> Result<MetricSamples, ShardUnresponsiveError> {
+    pub fn scrape(&self) -> Result<MetricSamplesOfScrape, ShardUnresponsiveError> {
         static OMISSIONS: LoggingRateLimiter = LoggingRateLimiter::few();
-        let (began, mut samples) = (Instant::now(), MetricSamples::new());
+        let (began, mut samples) = (Instant::now(), MetricSamplesOfScrape::new());
         if let Some(node) = self.node() {
             self.add_running_node(&mut samples, node)?;
         }
@@ -53,8 +53,9 @@ impl NodeMonitor {
 
     /// The counters that the console plots; `None` unless all shards run and respond. Blocks.
     pub fn traffic_totals(&self) -> Option<super::NodeTrafficTotals> {
-        let task_of =
-            |_| async |_: Rc<Shard>| ShardCountersSnapshot::take(&mut ShardTurnBudget::new()).await;
+        let task_of = |_| {
+            async |_: Rc<Shard>| ShardCountersSnapshot::take(&mut ShardTaskYieldBudget::new()).await
+        };
         let shards = self.run_on_shards(task_of).ok()?;
         (!shards.is_empty()).then(|| super::NodeTrafficTotals::of(&shards))
     }
@@ -75,17 +76,17 @@ impl NodeMonitor {
 
     fn add_running_node(
         &self,
-        samples: &mut MetricSamples,
+        samples: &mut MetricSamplesOfScrape,
         node: &SharedNodeState,
     ) -> Result<(), ShardUnresponsiveError> {
         let (image, settings) = (node.published.image(), &node.config.http.metrics);
-        let mut replicas = HostedReplicas::list(node, &image);
+        let mut replicas = HostedReplicasForMetrics::list(node, &image);
         let mut keys = replicas.keys_by_shard(node.shards);
         let copies = self.run_on_shards(|number| {
             let keys = take(&mut keys[number]);
             async move |shard: Rc<Shard>| {
-                let mut budget = ShardTurnBudget::new();
-                let state = ShardStateSnapshot::take(&shard, &keys, &mut budget).await;
+                let mut budget = ShardTaskYieldBudget::new();
+                let state = ShardStateMetricsSnapshot::take(&shard, &keys, &mut budget).await;
                 (state, ShardCountersSnapshot::take(&mut budget).await)
             }
         })?;
@@ -137,7 +138,7 @@ impl NodeMonitor {
         Ok(())
     }
 
-    fn add_process(&self, samples: &mut MetricSamples) {
+    fn add_process(&self, samples: &mut MetricSamplesOfScrape) {
         samples.add(MetricSeries::BrokerState, &[], self.state().code());
         samples.add(
             MetricSeries::LogsLeftToLoad,
@@ -163,7 +164,7 @@ impl NodeMonitor {
         process_samples::add(samples);
     }
 
-    fn add_certificates(&self, samples: &mut MetricSamples) {
+    fn add_certificates(&self, samples: &mut MetricSamplesOfScrape) {
         let listeners = self
             .node()
             .map(|node| node.listener_security.all())

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use super::{BrokerLifecycleState, NodeMonitor};
+use super::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 
@@ -30,7 +30,7 @@ pub enum ShardUnresponsiveError {
     },
 }
 
-impl NodeMonitor {
+impl NodeHealthAndMetricsSource {
     /// Calls `task_of` with the number of each shard, and runs the task that it returns there. Returns the results
     /// in the order of the shards; none before the node runs, and none once one has ended. Blocks.
     pub(crate) fn run_on_shards<T, F>(

@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinator::group::summary::GroupSummaries;
-use coordinator::transaction::OpenTransactionSummary;
+use coordinator::group::summary::GroupStateCountsAndOffsets;
+use coordinator::transaction::OpenTransactionCountAndAge;
 
 use crate::config::metrics_collection::ConsumerLagDetailLevel;
 use crate::coordination::HostedCoordinatorStateMachine;
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::transactions::Transactions;
 use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
-use crate::metrics::turn_budget::ShardTurnBudget;
+use crate::metrics::turn_budget::ShardTaskYieldBudget;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
 use crate::shard::Shard;
@@ -24,37 +24,37 @@ const GROUPS_MAX: usize = 10_000;
 const LOAD_REPORTED_FOR: Duration = Duration::from_secs(60);
 
 /// The state of a shard's replicas, fetchers and coordinators.
-pub(super) struct ShardStateSnapshot {
+pub(super) struct ShardStateMetricsSnapshot {
     /// In the order of the requested keys; `None` if the shard has no such replica, or it is offline.
     pub replicas: Vec<Option<ReplicaMetricsSnapshot>>,
     /// The records by which the last follower is behind its leader's high watermark.
     pub follower_lag_max: i64,
     /// `None` if the shard follows no leader.
     pub fetch_rate_min: Option<f64>,
-    pub groups: GroupSummaries,
+    pub groups: GroupStateCountsAndOffsets,
     /// The groups whose offsets are wanted, but were not copied.
     pub groups_omitted: usize,
-    pub transactions: OpenTransactionSummary,
+    pub transactions: OpenTransactionCountAndAge,
     /// The times of the recent loads of `__transaction_state`.
     pub transaction_loads: Vec<Duration>,
     /// On the metadata shard of a broker in a cluster: the session's counts, and the time without a connection.
     pub zookeeper: Option<(Arc<ZkClientStatistics>, Duration)>,
 }
 
-impl ShardStateSnapshot {
+impl ShardStateMetricsSnapshot {
     pub async fn take(
         shard: &Rc<Shard>,
         keys: &[TopicIdAndPartitionIndex],
-        budget: &mut ShardTurnBudget,
-    ) -> ShardStateSnapshot {
+        budget: &mut ShardTaskYieldBudget,
+    ) -> ShardStateMetricsSnapshot {
         let fetchers = shard.service::<ReplicaFetcherManager>();
-        let mut snapshot = ShardStateSnapshot {
+        let mut snapshot = ShardStateMetricsSnapshot {
             replicas: Vec::with_capacity(keys.len()),
             follower_lag_max: 0,
             fetch_rate_min: fetchers.fetch_rate_min(),
-            groups: GroupSummaries::default(),
+            groups: GroupStateCountsAndOffsets::default(),
             groups_omitted: 0,
-            transactions: OpenTransactionSummary::default(),
+            transactions: OpenTransactionCountAndAge::default(),
             transaction_loads: Vec::new(),
             zookeeper: zk::client_statistics(shard),
         };
@@ -72,7 +72,7 @@ impl ShardStateSnapshot {
         snapshot
     }
 
-    async fn copy_groups(&mut self, shard: &Shard, budget: &mut ShardTurnBudget) {
+    async fn copy_groups(&mut self, shard: &Shard, budget: &mut ShardTaskYieldBudget) {
         let settings = &shard.config.http.metrics;
         let needs_offsets =
             settings.consumer_lag != ConsumerLagDetailLevel::None || settings.kafka_exporter_names;
@@ -98,7 +98,7 @@ impl ShardStateSnapshot {
         }
     }
 
-    async fn count_transactions(&mut self, shard: &Shard, budget: &mut ShardTurnBudget) {
+    async fn count_transactions(&mut self, shard: &Shard, budget: &mut ShardTaskYieldBudget) {
         for driver in Transactions::drivers(shard).all() {
             let load = driver.load_time_if_within(LOAD_REPORTED_FOR);
             self.transaction_loads.extend(load);

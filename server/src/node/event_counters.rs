@@ -26,7 +26,7 @@ impl RareEventCounter {
 
 /// What happened to the node's replicas.
 #[derive(Debug, Default)]
-pub struct NodeEventCounters {
+pub struct NodeReplicaEventCounters {
     /// Proposals of this node's leaders that the controller has accepted.
     pub isr_shrinks: RareEventCounter,
     pub isr_expands: RareEventCounter,
@@ -38,7 +38,7 @@ pub struct NodeEventCounters {
     cleaner_succeeded_at_ms: AtomicI64,
 }
 
-impl NodeEventCounters {
+impl NodeReplicaEventCounters {
     /// The cleaner has compacted a log, or has found that none is due.
     pub fn on_cleaner_success(&self, now: TimestampMs) {
         self.cleaner_succeeded_at_ms.store(now.0, Ordering::Relaxed);

@@ -17,7 +17,7 @@ use replication::{
 };
 
 use super::advance_high_watermark::{CompletedDelayedOperations, UNKNOWN_BYTES};
-use super::replica_metrics::ReplicaReassignmentProgress;
+use super::replica_metrics::PartitionReassignmentMetricState;
 use super::task_states::{LogFlushTaskState, LogWriteTaskState};
 use super::{Partition, PartitionMutableState};
 
@@ -116,7 +116,7 @@ impl Partition {
             return;
         }
         if metadata.leader_epoch == epoch {
-            self.state.borrow_mut().reassignment = ReplicaReassignmentProgress::of(metadata);
+            self.state.borrow_mut().reassignment = PartitionReassignmentMetricState::of(metadata);
             let live_brokers = self.state.borrow().live_brokers.clone();
             self.on_replica_progress(|leader| {
                 leader.on_replicas_change(replicas_of(metadata));
@@ -222,7 +222,7 @@ impl PartitionMutableState {
             update_live_brokers(leader, &self.live_brokers);
         }
         self.write_failures = None;
-        self.reassignment = ReplicaReassignmentProgress::of(metadata);
+        self.reassignment = PartitionReassignmentMetricState::of(metadata);
         self.advance(UNKNOWN_BYTES, completed, |role| role.become_next(next));
         match self.role.leader() {
             None => self.reject_waiting(completed),

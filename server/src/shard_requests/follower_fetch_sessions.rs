@@ -10,7 +10,7 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use crate::metrics::topics::{FollowerSessionFetchCounter, FollowerSessionPartitionGuard};
+use crate::metrics::topics::{FollowerPartitionFetchCountGuard, FollowerSessionFetchCounter};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::fetch_session_changes::{
     FetchSessionChangedPartitions, FetchSessionPartitionDirtyFlag,
@@ -97,7 +97,7 @@ struct FollowerFetchSessionPartition {
     /// the next one.
     sent: Option<(Offset, Offset)>,
     /// `None` if the shard did not have the partition when the follower last named it.
-    counted: Option<FollowerSessionPartitionGuard>,
+    counted: Option<FollowerPartitionFetchCountGuard>,
 }
 
 impl ShardRequest for FollowerFetchShardRequest {

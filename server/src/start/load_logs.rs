@@ -15,7 +15,7 @@ use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::topic_settings;
 use crate::directories::{LogDirectories, LogDirectoriesError};
-use crate::monitor::{BrokerLifecycleState, NodeMonitor};
+use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::owner;
@@ -44,7 +44,7 @@ pub fn load(
     directories: &LogDirectories,
     image: &MetadataImage,
     is_own: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
-    monitor: &NodeMonitor,
+    monitor: &NodeHealthAndMetricsSource,
 ) -> Result<LoadedLogs, LogDirectoriesError> {
     monitor.set_state(BrokerLifecycleState::Recovery);
     let broker = BrokerConfigDescriber::new(config, image);

@@ -12,7 +12,7 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkModeLogDirOpener};
-use crate::monitor::NodeMonitor;
+use crate::monitor::NodeHealthAndMetricsSource;
 use crate::zk::join_cluster::{JoinClusterError, StartupZkSession};
 use crate::zk::offline_recovery::{self, ZkMetadataRebuildProgress};
 
@@ -79,7 +79,7 @@ pub fn recover_zookeeper(
     let epochs: HashMap<_, _> = epochs.collect();
     let no_topics = MetadataImage::new(cluster_id.clone());
     let config = config.with_broker_id(me);
-    let monitor = NodeMonitor::new(&config);
+    let monitor = NodeHealthAndMetricsSource::new(&config);
     let found = load_logs::load(&config, &directories, &no_topics, &|_, _| true, &monitor)?;
     if !directories.are_complete() {
         return Err(Incomplete);

@@ -17,7 +17,7 @@ use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::{assign_directories, startup_records, store};
-use crate::monitor::NodeMonitor;
+use crate::monitor::NodeHealthAndMetricsSource;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::MetadataMode;
 
@@ -25,7 +25,7 @@ use crate::node::metadata_mode::MetadataMode;
 pub fn prepare(
     config: ServerConfig,
     credentials: &BootstrapScramCredentials,
-    monitor: &NodeMonitor,
+    monitor: &NodeHealthAndMetricsSource,
 ) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let listeners = accept::bind(&config)?;
     let opening = StandaloneLogDirOpener::begin(&config)?;

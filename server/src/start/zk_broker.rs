@@ -29,7 +29,7 @@ use crate::directories::ZkModeLogDirOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
-use crate::monitor::NodeMonitor;
+use crate::monitor::NodeHealthAndMetricsSource;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::encode_passwords::outdated_passwords;
@@ -42,7 +42,7 @@ pub fn prepare(
     settings: &ZooKeeperSettings,
     interface: ring::KernelIoInterfaceKind,
     credentials: &BootstrapScramCredentials,
-    monitor: &NodeMonitor,
+    monitor: &NodeHealthAndMetricsSource,
 ) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let mut session = StartupZkSession::begin(settings, interface)?;
     let mut opener = ZkModeLogDirOpener::begin(config, session.cluster_id())?;

@@ -16,9 +16,9 @@ const WRITE_ROUTES: [&str; 7] = [
     "group/delete",
 ];
 
-fn start_secured(settings: &[(&str, &str)]) -> (SecuredNode, ConsoleApiTestClient) {
+fn start_secured(settings: &[(&str, &str)]) -> (SecuredNode, WebConsoleApiTestClient) {
     let secured = SecuredNode::start(setup_with(settings));
-    let api = ConsoleApiTestClient::of(&secured.node);
+    let api = WebConsoleApiTestClient::of(&secured.node);
     (secured, api)
 }
 
@@ -381,7 +381,7 @@ fn the_certificate_of_the_broker_is_never_used() {
             setup = setup.set(&key, &value);
         }
         let node = Node::start_with(setup.set("ssl.client.auth", "requested"));
-        let api = ConsoleApiTestClient::of(&node);
+        let api = WebConsoleApiTestClient::of(&node);
         (node, api)
     };
     let (_node, api) = start_with(&[]);

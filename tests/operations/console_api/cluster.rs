@@ -14,7 +14,7 @@ fn a_cluster_shows_a_reassignment_and_a_lost_broker() {
     cluster.create_topic_on("alone", &[3], 1);
     cluster.wait_until_settled();
     // Broker 1 is the controller.
-    let api = ConsoleApiTestClient::of(&cluster[2]);
+    let api = WebConsoleApiTestClient::of(&cluster[2]);
     for partition in 0..3 {
         let value = text(&partition.to_string());
         api.post(
@@ -130,7 +130,7 @@ mod long {
             cluster.create_topic_on(topic, &[id], 1);
             cluster.produce(id, topic, &[b"v"]);
         }
-        let api = ConsoleApiTestClient::of(&cluster[1]);
+        let api = WebConsoleApiTestClient::of(&cluster[1]);
         let records_are = |expected: Value| {
             api.get_when("topics", |it| column(&it["items"], "records") == expected)
         };
@@ -187,7 +187,7 @@ mod long {
         commit(&mut cluster[1].connect(), "g", "t", &[4]);
         let acl = "acls --add --allow-principal User:bob --operation Describe --topic t";
         cluster.run(1, acl).succeeded();
-        let api = ConsoleApiTestClient::of(&cluster[2]);
+        let api = WebConsoleApiTestClient::of(&cluster[2]);
         let alice = api.logged_in(json!({ "username": "alice", "password": "a" }));
         let bob = api.logged_in(json!({ "username": "bob", "password": "b" }));
 

@@ -16,7 +16,7 @@ fn values(page: &Value) -> Value {
 }
 
 /// The values of all pages, as numbers.
-fn numbers_of_all_pages(api: &ConsoleApiTestClient, mut query: Value) -> Vec<i64> {
+fn numbers_of_all_pages(api: &WebConsoleApiTestClient, mut query: Value) -> Vec<i64> {
     let mut all = Vec::new();
     loop {
         let page = api.post("records", query.clone());

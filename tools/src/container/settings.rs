@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use security::properties_file::PropertiesFile;
 use server::config::http::HTTP_LISTENER_KEY;
-use server::config::{CLUSTER_ID_KEY, SettingWithOrigin, is_known_key};
+use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_known_key};
 use text::jvm_options::JvmOptions;
 
 use super::logins::{self, ContainerJaasSource};
@@ -34,7 +34,7 @@ pub struct ContainerNodeSettings {
     pub jaas: Option<ContainerJaasSource>,
     pub warnings: Vec<String>,
     in_file: BTreeMap<String, String>,
-    overrides: BTreeMap<String, SettingWithOrigin>,
+    overrides: BTreeMap<String, ConfigOverrideWithOrigin>,
 }
 
 /// A listener that the node opens, with its name and its security protocol in upper case.
@@ -52,7 +52,7 @@ impl ContainerNodeSettings {
         let cluster_ids = [CLUSTER_ID, "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
         for name in cluster_ids {
             if let Some(id) = variables.take_or_read(name)? {
-                settings.add(SettingWithOrigin::new(CLUSTER_ID_KEY, &id, name))?;
+                settings.add(ConfigOverrideWithOrigin::new(CLUSTER_ID_KEY, &id, name))?;
             }
         }
         for setting in variables.take_known_settings()? {
@@ -82,7 +82,7 @@ impl ContainerNodeSettings {
 
     /// Sets a key, whatever other variables say.
     pub fn set(&mut self, key: &str, value: &str, origin: &str) {
-        let setting = SettingWithOrigin::new(key, value, origin);
+        let setting = ConfigOverrideWithOrigin::new(key, value, origin);
         self.overrides.insert(key.to_owned(), setting);
     }
 
@@ -94,7 +94,7 @@ impl ContainerNodeSettings {
     }
 
     /// The settings that take precedence over the file.
-    pub fn overrides(&self) -> Vec<SettingWithOrigin> {
+    pub fn overrides(&self) -> Vec<ConfigOverrideWithOrigin> {
         self.overrides.values().cloned().collect()
     }
 
@@ -103,7 +103,7 @@ impl ContainerNodeSettings {
         let words = error.split(|it: char| !it.is_alphanumeric() && !"._-".contains(it));
         let keys = BTreeSet::from_iter(words.map(|it| it.trim_end_matches('.').to_owned()));
         for setting in keys.iter().filter_map(|key| self.overrides.get(key)) {
-            let SettingWithOrigin { key, origin, .. } = setting;
+            let ConfigOverrideWithOrigin { key, origin, .. } = setting;
             // `listeners` is also a word of the errors about other keys.
             if key != "listeners" && origin != IMAGE_DEFAULT && !error.contains(origin.as_str()) {
                 error.push_str(&format!(" ({key} comes from {origin})"));
@@ -157,7 +157,7 @@ impl ContainerNodeSettings {
         })
     }
 
-    fn add(&mut self, setting: SettingWithOrigin) -> Result<(), String> {
+    fn add(&mut self, setting: ConfigOverrideWithOrigin) -> Result<(), String> {
         if let Some(other) = self.overrides.get(&setting.key)
             && other.value != setting.value
         {

@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::Path;
 
 use security::properties_file::PropertiesFile;
-use server::config::{SettingWithOrigin, is_known_key};
+use server::config::{ConfigOverrideWithOrigin, is_known_key};
 
 /// The options of Kafka's JVM. The node reads the name of its JAAS file there.
 pub const JVM_OPTIONS: &str = "KAFKA_OPTS";
@@ -128,13 +128,13 @@ impl ContainerEnvironmentVariables {
     }
 
     /// Takes all variables that name a known setting.
-    pub fn take_known_settings(&mut self) -> Result<Vec<SettingWithOrigin>, String> {
+    pub fn take_known_settings(&mut self) -> Result<Vec<ConfigOverrideWithOrigin>, String> {
         let known = self.0.extract_if(.., |name, _| is_known_key(&key_of(name)));
         known.map(|(name, value)| setting(name, &value)).collect()
     }
 
     /// Returns the rest as settings, about which the node warns. Fails if one must not be ignored.
-    pub fn into_unknown_settings(self) -> Result<Vec<SettingWithOrigin>, String> {
+    pub fn into_unknown_settings(self) -> Result<Vec<ConfigOverrideWithOrigin>, String> {
         let mut settings = Vec::new();
         for (name, value) in self.0 {
             if is_ignored(&name) || value.trim().is_empty() {
@@ -199,7 +199,7 @@ fn key_of(name: &str) -> String {
 
 /// Kafka's images write a value into a properties file, so it may have escapes and continued lines. Other line
 /// breaks are part of the value.
-fn setting(name: String, value: &str) -> Result<SettingWithOrigin, String> {
+fn setting(name: String, value: &str) -> Result<ConfigOverrideWithOrigin, String> {
     let key = key_of(&name);
     let mut entry = format!("{}=", text::properties::escape(&key));
     let mut lines = value.trim().lines().map(str::trim_end).peekable();
@@ -213,7 +213,7 @@ fn setting(name: String, value: &str) -> Result<SettingWithOrigin, String> {
     }
     let parsed = PropertiesFile::parse(entry.as_bytes(), |_| true);
     let mut parsed = parsed.map_err(|cause| format!("{name}: {cause}"))?;
-    Ok(SettingWithOrigin {
+    Ok(ConfigOverrideWithOrigin {
         value: parsed.values.remove(&key).unwrap_or_default(),
         key,
         origin: name,

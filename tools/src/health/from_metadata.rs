@@ -12,7 +12,7 @@ use replication::restart_checks::{
     BrokerInSyncReport, BrokerSafeToStopReport, PartitionStateForRestartCheck,
 };
 
-use super::{ATTEMPT_TIMEOUT, BrokerHealthAnswer};
+use super::{ATTEMPT_TIMEOUT, HealthCommandCheckResult};
 use crate::tool_error::{ToolError, ToolResult};
 use client::{ClientResult, ToolClientError, ToolClusterClient, note};
 
@@ -22,7 +22,7 @@ const TOPICS_PER_REQUEST_MAX: usize = 1000;
 const UNUSED_TOPIC_NAME: &str = "-chiplog.health-";
 
 /// A broker, and the client that asks about it.
-pub struct BrokerHealthFromMetadata {
+pub struct MetadataBasedBrokerHealthChecker {
     client: ToolClusterClient,
     broker: i32,
     sees_all_topics: bool,
@@ -37,9 +37,9 @@ struct HealthCheckedPartition<'a> {
     state: PartitionStateForRestartCheck<'a, i32>,
 }
 
-impl BrokerHealthFromMetadata {
-    pub fn new(client: ToolClusterClient, broker: i32) -> BrokerHealthFromMetadata {
-        BrokerHealthFromMetadata {
+impl MetadataBasedBrokerHealthChecker {
+    pub fn new(client: ToolClusterClient, broker: i32) -> MetadataBasedBrokerHealthChecker {
+        MetadataBasedBrokerHealthChecker {
             client,
             broker,
             sees_all_topics: false,
@@ -47,10 +47,12 @@ impl BrokerHealthFromMetadata {
         }
     }
 
-    pub fn in_sync(&mut self) -> ToolResult<BrokerHealthAnswer> {
+    pub fn in_sync(&mut self) -> ToolResult<HealthCommandCheckResult> {
         let (metadata, broker) = (self.metadata()?, self.broker);
         if let Some(reason) = self.absence(&metadata) {
-            return Ok(BrokerHealthAnswer::No(format!("not in sync: {reason}")));
+            return Ok(HealthCommandCheckResult::No(format!(
+                "not in sync: {reason}"
+            )));
         }
         let partitions = self.partitions(&metadata);
         let is_behind = |it: &HealthCheckedPartition<'_>| it.state.is_out_of_sync(broker);
@@ -65,16 +67,16 @@ impl BrokerHealthFromMetadata {
             }
         }
         Ok(match report.is_in_sync() {
-            true => BrokerHealthAnswer::Yes(report.to_string()),
-            false => BrokerHealthAnswer::No(report.to_string()),
+            true => HealthCommandCheckResult::Yes(report.to_string()),
+            false => HealthCommandCheckResult::No(report.to_string()),
         })
     }
 
-    pub fn safe_to_stop(&mut self) -> ToolResult<BrokerHealthAnswer> {
+    pub fn safe_to_stop(&mut self) -> ToolResult<HealthCommandCheckResult> {
         let metadata = self.metadata()?;
         // A misspelt id has no partitions, and would be safe.
         if let Some(reason) = self.absence(&metadata) {
-            return Ok(BrokerHealthAnswer::No(format!(
+            return Ok(HealthCommandCheckResult::No(format!(
                 "not safe to stop: {reason}"
             )));
         }
@@ -92,8 +94,8 @@ impl BrokerHealthFromMetadata {
             }
         }
         Ok(match report.is_safe() {
-            true => BrokerHealthAnswer::Yes(report.to_string()),
-            false => BrokerHealthAnswer::No(report.to_string()),
+            true => HealthCommandCheckResult::Yes(report.to_string()),
+            false => HealthCommandCheckResult::No(report.to_string()),
         })
     }
 

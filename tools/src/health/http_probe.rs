@@ -8,7 +8,7 @@ use std::time::Instant;
 use security::connector::{ClientSecurityConnector, ClientSideAuthenticationError, host_of};
 use security::tls::{TlsClientContext, TlsSettings};
 
-use super::{ATTEMPT_TIMEOUT, BrokerHealthAnswer, BrokerHealthQuestion, DEFAULT_URL};
+use super::{ATTEMPT_TIMEOUT, DEFAULT_URL, HealthCommandCheckKind, HealthCommandCheckResult};
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};
 
@@ -50,12 +50,12 @@ impl HttpHealthProbeClient {
     }
 
     /// A port that does not respond is a no. One that is not a node's gives an error.
-    pub fn ask(&self, question: BrokerHealthQuestion) -> ToolResult<BrokerHealthAnswer> {
+    pub fn ask(&self, question: HealthCommandCheckKind) -> ToolResult<HealthCommandCheckResult> {
         let (path, yes) = match question {
-            BrokerHealthQuestion::Live => ("/livez", "live"),
-            BrokerHealthQuestion::Ready => ("/readyz", "ready"),
-            BrokerHealthQuestion::InSync => ("/in-sync", "in sync"),
-            BrokerHealthQuestion::SafeToStop => ("/safe-to-stop", "safe to stop"),
+            HealthCommandCheckKind::Live => ("/livez", "live"),
+            HealthCommandCheckKind::Ready => ("/readyz", "ready"),
+            HealthCommandCheckKind::InSync => ("/in-sync", "in sync"),
+            HealthCommandCheckKind::SafeToStop => ("/safe-to-stop", "safe to stop"),
         };
         let HealthProbeBaseUrl {
             scheme,
@@ -72,17 +72,17 @@ impl HttpHealthProbeClient {
             }
             Err(error) => {
                 let text = format!("not {yes}: {url} does not respond: {error}");
-                return Ok(BrokerHealthAnswer::No(text));
+                return Ok(HealthCommandCheckResult::No(text));
             }
         };
         let response = String::from_utf8_lossy(&response);
         let what = match status_and_body(&response) {
             // Other programs, such as jmx_exporter on the same port, return 200 for every path.
             Some((200, body)) if body.starts_with(yes) => {
-                return Ok(BrokerHealthAnswer::Yes(body.to_owned()));
+                return Ok(HealthCommandCheckResult::Yes(body.to_owned()));
             }
             Some((503, body)) if body.starts_with(&format!("not {yes}")) => {
-                return Ok(BrokerHealthAnswer::No(body.to_owned()));
+                return Ok(HealthCommandCheckResult::No(body.to_owned()));
             }
             Some((status, body)) => {
                 let line = body.lines().next().unwrap_or_default();
@@ -90,7 +90,7 @@ impl HttpHealthProbeClient {
                 // A proxy in front of a node that is down.
                 if (502..=504).contains(&status) {
                     let text = format!("not {yes}: {url} returns {what}");
-                    return Ok(BrokerHealthAnswer::No(text));
+                    return Ok(HealthCommandCheckResult::No(text));
                 }
                 what
             }

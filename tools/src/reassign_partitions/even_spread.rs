@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 
 /// The brokers that have the replicas, or the leadership, of a partition. A broker is an index.
-pub struct PartitionToSpread {
+pub struct ReplicaBalancingPartitionState {
     /// The brokers that cost nothing.
     pub before: Vec<usize>,
     /// The brokers so far. At the start they must be a cheapest choice that the rule allows.
@@ -23,7 +23,8 @@ pub struct PartitionToSpread {
 }
 
 /// Whether the partition with an index may move from the first broker to the second, which it is not on.
-pub type PartitionMoveRule<'a> = &'a dyn Fn(usize, &PartitionToSpread, usize, usize) -> bool;
+pub type PartitionMoveRule<'a> =
+    &'a dyn Fn(usize, &ReplicaBalancingPartitionState, usize, usize) -> bool;
 
 /// A move of a partition along an edge. Cheaper ones are ordered first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,13 +46,13 @@ struct BrokerPairMoveCandidates {
 
 /// The cheapest known path to a broker.
 #[derive(Clone, Copy)]
-struct BrokerMovePathEnd {
+struct CheapestReplicaMovePathEntry {
     cost_and_edges: (i64, usize),
     previous: Option<usize>,
 }
 
-struct BrokerMoveGraph<'a> {
-    partitions: &'a mut [PartitionToSpread],
+struct ReplicaMoveCostGraph<'a> {
+    partitions: &'a mut [ReplicaBalancingPartitionState],
     may_move: PartitionMoveRule<'a>,
     has_moved: Vec<bool>,
     counts: Vec<usize>,
@@ -64,12 +65,12 @@ struct BrokerMoveGraph<'a> {
 /// Changes `now` of the partitions. `on_progress` gets the number of replicas or leaders by which brokers are
 /// still above the average.
 pub fn spread_evenly(
-    partitions: &mut [PartitionToSpread],
+    partitions: &mut [ReplicaBalancingPartitionState],
     brokers: usize,
     may_move: PartitionMoveRule<'_>,
     on_progress: &mut dyn FnMut(usize),
 ) {
-    let mut graph = BrokerMoveGraph::new(partitions, brokers, may_move);
+    let mut graph = ReplicaMoveCostGraph::new(partitions, brokers, may_move);
     let average = graph.counts.iter().sum::<usize>().div_ceil(brokers.max(1));
     while let Some(path) = graph.improving_path() {
         let surpluses = graph.counts.iter().map(|it| it.saturating_sub(average));
@@ -78,7 +79,7 @@ pub fn spread_evenly(
     }
 }
 
-impl PartitionToSpread {
+impl ReplicaBalancingPartitionState {
     fn cost_on(&self, broker: usize) -> i64 {
         match self.before.contains(&broker) {
             true => 0,
@@ -87,9 +88,9 @@ impl PartitionToSpread {
     }
 }
 
-impl<'a> BrokerMoveGraph<'a> {
+impl<'a> ReplicaMoveCostGraph<'a> {
     fn new(
-        partitions: &'a mut [PartitionToSpread],
+        partitions: &'a mut [ReplicaBalancingPartitionState],
         brokers: usize,
         may_move: PartitionMoveRule<'a>,
     ) -> Self {
@@ -103,7 +104,7 @@ impl<'a> BrokerMoveGraph<'a> {
             of_broker.sort_by_key(|&index| (partitions[index].cost, partitions[index].rank));
         }
         let edges_of_broker = |_| (0..brokers).map(|_| Default::default()).collect();
-        let mut graph = BrokerMoveGraph {
+        let mut graph = ReplicaMoveCostGraph {
             has_moved: vec![false; partitions.len()],
             partitions,
             may_move,
@@ -208,8 +209,8 @@ impl<'a> BrokerMoveGraph<'a> {
     }
 
     /// The algorithm of Bellman and Ford, from all brokers that have `count`.
-    fn paths_from_brokers_with(&self, count: usize) -> Vec<Option<BrokerMovePathEnd>> {
-        let start = BrokerMovePathEnd {
+    fn paths_from_brokers_with(&self, count: usize) -> Vec<Option<CheapestReplicaMovePathEntry>> {
+        let start = CheapestReplicaMovePathEntry {
             cost_and_edges: (0, 0),
             previous: None,
         };
@@ -226,7 +227,7 @@ impl<'a> BrokerMoveGraph<'a> {
                 let cost_and_edges = (cost + cheapest.cost, edges + 1);
                 if paths[to].is_none_or(|known| cost_and_edges < known.cost_and_edges) {
                     assert!(edges + 1 < paths.len(), "no cycle has a negative cost");
-                    paths[to] = Some(BrokerMovePathEnd {
+                    paths[to] = Some(CheapestReplicaMovePathEntry {
                         cost_and_edges,
                         previous: Some(from),
                     });

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::json_files::{self, ReassignmentJsonFile};
 use super::log_dir_moves::{self, LogDirsByReplica};
 use super::requests::{self, CurrentReplicaAssignment, ReplicasByPartition};
-use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutput, plural, throttles};
+use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, plural, throttles};
 use crate::java_order::{map_order, partition_hash};
 use crate::tool_error::{ToolError, ToolResult};
 use client::join::join;
@@ -25,7 +25,7 @@ pub fn execute(
     client: &mut ToolClusterClient,
     plan: &ReassignmentJsonFile,
     options: &ReassignPartitionsCommandOptions,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     plan.check_executable()?;
     let ongoing = requests::ongoing(client)?;
@@ -95,7 +95,7 @@ pub fn cancel(
     client: &mut ToolClusterClient,
     plan: &ReassignmentJsonFile,
     options: &ReassignPartitionsCommandOptions,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     // Kafka's tool overlooks reassignments that only add replicas.
     let mut active = requests::ongoing(client)?;

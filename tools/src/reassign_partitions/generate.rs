@@ -6,10 +6,11 @@ use controller::{ReplicaPlacementBroker, ZkReplicaPlanner};
 use indicatif::BinaryBytes;
 use protocol::ids::BrokerId;
 
-use super::planner::{self, PartitionToReassign, ReassignmentPlanScope};
+use super::planner::{self, PartitionBeforeReassignment, ReassignmentDrainOrBalanceMode};
 use super::requests::{self, CurrentReplicaAssignment, ReplicasByPartition};
 use super::{
-    ReassignPartitionsCommandOptions, ReassignmentToolOutput, json_files, log_dir_moves, plural,
+    ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, json_files, log_dir_moves,
+    plural,
 };
 use crate::connection_options::required;
 use crate::input_file;
@@ -33,7 +34,7 @@ struct BrokerReplicaTotals {
 pub fn generate(
     client: &mut ToolClusterClient,
     options: &ReassignPartitionsCommandOptions,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     let is_minimal = options.balance || options.drain.is_some();
     let file = options.topics_to_move_json_file.as_deref();
@@ -107,8 +108,8 @@ fn with_fewest_bytes(
     let remaining = running_brokers(current, &remaining_ids(current, listed, options)?, options)?;
     let partitions = with_sizes(client, current)?;
     let scope = match options.balance {
-        true => ReassignmentPlanScope::Balance,
-        false => ReassignmentPlanScope::Drain,
+        true => ReassignmentDrainOrBalanceMode::Balance,
+        false => ReassignmentDrainOrBalanceMode::Drain,
     };
     let bar = ToolProgressBar::new("Planning", ProgressBarUnit::Percent, 0);
     let mut total = 0;
@@ -177,7 +178,7 @@ fn running_brokers<'a>(
 fn with_sizes(
     client: &mut ToolClusterClient,
     current: &CurrentReplicaAssignment,
-) -> Result<Vec<PartitionToReassign>, ToolClientError> {
+) -> Result<Vec<PartitionBeforeReassignment>, ToolClientError> {
     let replicas = current.replicas.iter();
     let replicas = replicas.flat_map(|(at, ids)| ids.iter().map(move |id| (*id, at)));
     let logs = log_dir_moves::describe(client, replicas.filter(|(id, _)| current.is_running(*id)))?;
@@ -198,7 +199,7 @@ fn with_sizes(
     let partitions = current
         .replicas
         .iter()
-        .map(|(at, replicas)| PartitionToReassign {
+        .map(|(at, replicas)| PartitionBeforeReassignment {
             at: at.clone(),
             replicas: replicas.clone(),
             bytes: sizes.get(at).copied().unwrap_or(0),
@@ -207,7 +208,7 @@ fn with_sizes(
 }
 
 fn print_summary(
-    partitions: &[PartitionToReassign],
+    partitions: &[PartitionBeforeReassignment],
     planned: &[Vec<i32>],
     remaining: &[ReplicaPlacementBroker<'_>],
 ) -> ToolResult {

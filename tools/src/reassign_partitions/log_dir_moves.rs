@@ -10,7 +10,7 @@ use protocol::messages::alter_replica_log_dirs::{
 };
 use protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 
-use super::{ReassignmentToolOutput, plural};
+use super::{ReassignmentToolOutputWriter, plural};
 use crate::tool_error::{ToolError, ToolResult};
 use client::backoff::pause;
 use client::join::join;
@@ -30,7 +30,7 @@ pub type LogDirsByReplica = BTreeMap<TopicPartitionReplica, String>;
 pub type LogsByReplica = BTreeMap<TopicPartitionReplica, ReplicaLogLocations>;
 
 /// A log in a directory.
-pub struct LogInLogDir {
+pub struct ReplicaLogDirAndSize {
     pub path: String,
     pub bytes: u64,
 }
@@ -38,8 +38,8 @@ pub struct LogInLogDir {
 /// The log of a replica, and its copy in another directory during a move.
 #[derive(Default)]
 pub struct ReplicaLogLocations {
-    pub current: Option<LogInLogDir>,
-    pub future: Option<LogInLogDir>,
+    pub current: Option<ReplicaLogDirAndSize>,
+    pub future: Option<ReplicaLogDirAndSize>,
 }
 
 impl fmt::Display for TopicPartitionReplica {
@@ -81,7 +81,7 @@ pub fn describe_broker(
                 let locations = logs
                     .entry(TopicPartitionReplica { broker, at })
                     .or_default();
-                let log = Some(LogInLogDir {
+                let log = Some(ReplicaLogDirAndSize {
                     path: directory.log_dir.to_string(),
                     bytes: u64::try_from(it.partition_size).unwrap_or(0),
                 });
@@ -124,7 +124,7 @@ pub fn start(
     client: &mut ToolClusterClient,
     mut pending: LogDirsByReplica,
     timeout_ms: Option<u64>,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     let begin = Instant::now();
     let timeout = timeout_ms.map_or(START_TIMEOUT_DEFAULT, Duration::from_millis);

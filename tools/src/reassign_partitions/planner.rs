@@ -14,14 +14,14 @@ use std::collections::BTreeMap;
 use client::ClientTopicPartition;
 use controller::ReplicaPlacementBroker;
 
-use super::even_spread::{PartitionToSpread, spread_evenly};
+use super::even_spread::{ReplicaBalancingPartitionState, spread_evenly};
 
 /// Larger partitions count as this large, 64 TiB, so that no sum of costs overflows.
 const BYTES_MAX: u64 = 1 << 46;
 
 /// A partition before the reassignment.
 #[derive(Clone, Debug)]
-pub struct PartitionToReassign {
+pub struct PartitionBeforeReassignment {
     pub at: ClientTopicPartition,
     /// The preferred leader comes first.
     pub replicas: Vec<i32>,
@@ -31,7 +31,7 @@ pub struct PartitionToReassign {
 
 /// Which replicas may move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReassignmentPlanScope {
+pub enum ReassignmentDrainOrBalanceMode {
     /// Only those on drained brokers.
     Drain,
     /// All.
@@ -53,9 +53,9 @@ struct RemainingBrokerRacks(Vec<usize>);
 /// Returns the new replicas of each partition. Brokers that are not among the `remaining` are drained.
 /// `on_progress` gets an estimate of the moves that are still to be planned.
 pub fn plan(
-    partitions: &[PartitionToReassign],
+    partitions: &[PartitionBeforeReassignment],
     remaining: &[ReplicaPlacementBroker<'_>],
-    scope: ReassignmentPlanScope,
+    scope: ReassignmentDrainOrBalanceMode,
     on_progress: &mut dyn FnMut(usize),
 ) -> Result<Vec<Vec<i32>>, TooFewRemainingBrokersError> {
     let brokers = remaining.len();
@@ -71,8 +71,8 @@ pub fn plan(
     let racks = RemainingBrokerRacks::of(remaining);
     let mut replicas = kept_replicas(partitions, &indexes);
     racks.place_missing(partitions, &mut replicas, scope);
-    let may_move = |_, partition: &PartitionToSpread, from, to| {
-        (scope == ReassignmentPlanScope::Balance || !partition.before.contains(&from))
+    let may_move = |_, partition: &ReplicaBalancingPartitionState, from, to| {
+        (scope == ReassignmentDrainOrBalanceMode::Balance || !partition.before.contains(&from))
             && racks.stay_as_even(&partition.now, from, to)
     };
     spread_evenly(&mut replicas, brokers, &may_move, on_progress);
@@ -89,9 +89,9 @@ pub fn plan(
 }
 
 fn kept_replicas(
-    partitions: &[PartitionToReassign],
+    partitions: &[PartitionBeforeReassignment],
     indexes: &BTreeMap<i32, usize>,
-) -> Vec<PartitionToSpread> {
+) -> Vec<ReplicaBalancingPartitionState> {
     let mut sizes_of_topics: BTreeMap<&str, u64> = BTreeMap::new();
     for partition in partitions {
         *sizes_of_topics.entry(&partition.at.topic).or_default() += 1;
@@ -106,7 +106,7 @@ fn kept_replicas(
         // Of equally large partitions each topic gives the same share, and not the first topic all.
         let middle = (2 * u64::from(partition.at.partition.unsigned_abs()) + 1) << 24;
         let position = middle / sizes_of_topics[partition.at.topic.as_str()];
-        PartitionToSpread {
+        ReplicaBalancingPartitionState {
             now: before.clone(),
             before,
             // An empty replica is not moved without need either.
@@ -119,10 +119,10 @@ fn kept_replicas(
 
 /// Chooses one of the new replicas of each partition. That copies nothing.
 fn preferred_leaders(
-    partitions: &[PartitionToReassign],
-    replicas: &[PartitionToSpread],
+    partitions: &[PartitionBeforeReassignment],
+    replicas: &[ReplicaBalancingPartitionState],
     indexes: &BTreeMap<i32, usize>,
-) -> Vec<PartitionToSpread> {
+) -> Vec<ReplicaBalancingPartitionState> {
     let mut counts = vec![0usize; indexes.len()];
     let mut leaders = Vec::with_capacity(partitions.len());
     for (partition, replicas) in partitions.iter().zip(replicas) {
@@ -130,7 +130,7 @@ fn preferred_leaders(
         let kept = former.copied().filter(|it| replicas.now.contains(it));
         kept.into_iter().for_each(|broker| counts[broker] += 1);
         let is_in_plan = replicas.now.iter().any(|it| !replicas.before.contains(it));
-        leaders.push(PartitionToSpread {
+        leaders.push(ReplicaBalancingPartitionState {
             before: Vec::from_iter(kept),
             now: Vec::from_iter(kept),
             // Of equally few changes, those are preferred that add no partition to the plan.
@@ -146,7 +146,7 @@ fn preferred_leaders(
         }
     }
     let has_replica =
-        |index: usize, _: &PartitionToSpread, _, to| replicas[index].now.contains(&to);
+        |index: usize, _: &ReplicaBalancingPartitionState, _, to| replicas[index].now.contains(&to);
     spread_evenly(&mut leaders, indexes.len(), &has_replica, &mut drop);
     leaders
 }
@@ -178,13 +178,13 @@ impl RemainingBrokerRacks {
         Self(brokers.iter().map(first_in_rack).collect())
     }
 
-    /// Replaces the drained replicas, and with [`ReassignmentPlanScope::Balance`] those in racks that have too many.
+    /// Replaces the drained replicas, and with [`ReassignmentDrainOrBalanceMode::Balance`] those in racks that have too many.
     /// The largest go first, each to the broker with the least, which also spreads the bytes.
     fn place_missing(
         &self,
-        partitions: &[PartitionToReassign],
-        replicas: &mut [PartitionToSpread],
-        scope: ReassignmentPlanScope,
+        partitions: &[PartitionBeforeReassignment],
+        replicas: &mut [ReplicaBalancingPartitionState],
+        scope: ReassignmentDrainOrBalanceMode,
     ) {
         let mut counts_and_bytes = vec![(0usize, 0i128); self.0.len()];
         let count = |load: &mut (usize, i128), cost: i64| {
@@ -197,7 +197,7 @@ impl RemainingBrokerRacks {
         }
         let mut largest_first: Vec<_> = partitions.iter().zip(replicas).collect();
         largest_first.sort_by_key(|(partition, _)| Reverse(partition.bytes));
-        for (partition, PartitionToSpread { now, cost, .. }) in largest_first {
+        for (partition, ReplicaBalancingPartitionState { now, cost, .. }) in largest_first {
             loop {
                 let load = |it: &usize| (self.in_rack_of(*it, now), counts_and_bytes[*it]);
                 let free = (0..self.0.len()).filter(|broker| !now.contains(broker));
@@ -206,7 +206,7 @@ impl RemainingBrokerRacks {
                 };
                 if now.len() == partition.replicas.len() {
                     let crowded = now.iter().copied().max_by_key(load).filter(|from| {
-                        scope == ReassignmentPlanScope::Balance
+                        scope == ReassignmentDrainOrBalanceMode::Balance
                             && self.in_rack_of(*from, now) > self.in_rack_of(to, now) + 1
                     });
                     let Some(from) = crowded else { break };

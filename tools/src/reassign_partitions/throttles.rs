@@ -9,7 +9,7 @@ use protocol::messages::incremental_alter_configs::{
 
 use super::json_files::ReassignmentJsonFile;
 use super::requests::{CurrentReplicaAssignment, OngoingReassignments};
-use super::{ReassignmentToolOutput, plural};
+use super::{ReassignmentToolOutputWriter, plural};
 use crate::configs::resources::{ConfigResourceKind, DELETE, SET};
 use crate::java_order::{java_hash, map_order};
 use crate::tool_error::ToolResult;
@@ -30,7 +30,7 @@ type ThrottleConfigChanges = Vec<(&'static str, Option<String>)>;
 
 /// The brokers that a partition is copied from, and those that it is copied to.
 #[derive(Default)]
-struct ReplicaCopyEnds {
+struct ReassignmentSourcesAndDestinations {
     sources: BTreeSet<i32>,
     destinations: BTreeSet<i32>,
 }
@@ -42,29 +42,32 @@ pub fn set_between_brokers(
     (current, ongoing): (&CurrentReplicaAssignment, &OngoingReassignments),
     bytes_per_second: i64,
 ) -> ToolResult {
-    let mut copies: BTreeMap<&ClientTopicPartition, ReplicaCopyEnds> = BTreeMap::new();
+    let mut copies: BTreeMap<&ClientTopicPartition, ReassignmentSourcesAndDestinations> =
+        BTreeMap::new();
     for (at, it) in ongoing {
         let destinations = BTreeSet::from_iter(it.adding_replicas.iter().copied());
         let sources = &BTreeSet::from_iter(it.replicas.iter().copied()) - &destinations;
         copies.insert(
             at,
-            ReplicaCopyEnds {
+            ReassignmentSourcesAndDestinations {
                 sources,
                 destinations,
             },
         );
     }
     for (at, replicas) in &plan.replicas {
-        let copy = copies.entry(at).or_insert_with(|| ReplicaCopyEnds {
-            sources: current
-                .replicas
-                .get(at)
-                .into_iter()
-                .flatten()
-                .copied()
-                .collect(),
-            ..Default::default()
-        });
+        let copy = copies
+            .entry(at)
+            .or_insert_with(|| ReassignmentSourcesAndDestinations {
+                sources: current
+                    .replicas
+                    .get(at)
+                    .into_iter()
+                    .flatten()
+                    .copied()
+                    .collect(),
+                ..Default::default()
+            });
         copy.destinations = &BTreeSet::from_iter(replicas.iter().copied()) - &copy.sources;
     }
     let by_topic = ClientTopicPartition::by_topic(copies.iter().map(|(at, copy)| (*at, copy)));
@@ -110,7 +113,7 @@ pub fn set_between_log_dirs(
 pub fn clear(
     client: &mut ToolClusterClient,
     plan: &ReassignmentJsonFile,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     client.retry(ToolClusterClient::refresh)?;
     let mut brokers = plan.brokers();
@@ -137,7 +140,7 @@ pub fn clear(
 pub fn clear_topics(
     client: &mut ToolClusterClient,
     topics: BTreeSet<&str>,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     let topics = map_order(topics, |name| java_hash(name));
     out.line(format_args!(

@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use super::json_files::ReassignmentJsonFile;
 use super::log_dir_moves::{self, LogsByReplica, TopicPartitionReplica};
 use super::requests::{self, CurrentReplicaAssignment, OngoingReassignments};
-use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutput, throttles};
+use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, throttles};
 use crate::tool_error::ToolResult;
 use client::join::join;
 use client::{ClientResult, ClientTopicPartition, ToolClusterClient};
 
 /// The state of an entry of a plan.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ReassignmentEntryState {
+pub enum ReassignmentPlanEntryStatus {
     InProgress,
     Completed,
     /// Nothing moves, and the replicas are not where the plan has them.
@@ -35,7 +35,7 @@ pub fn verify(
     client: &mut ToolClusterClient,
     plan: &ReassignmentJsonFile,
     options: &ReassignPartitionsCommandOptions,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     let mut status = ReassignmentPlanStatus::without_logs(client, plan)?;
     let replicas = plan.log_dirs.keys().map(|it| (it.broker, &it.at));
@@ -43,7 +43,8 @@ pub fn verify(
     status.print(out)?;
     out.json(status.json())?;
     let has_unfinished_move = status.log_dir_states().any(|state| {
-        state == ReassignmentEntryState::InProgress || state == ReassignmentEntryState::Missing
+        state == ReassignmentPlanEntryStatus::InProgress
+            || state == ReassignmentPlanEntryStatus::Missing
     });
     match status.ongoing.is_empty() && !has_unfinished_move && !options.preserve_throttles {
         true => throttles::clear(client, plan, out),
@@ -52,7 +53,7 @@ pub fn verify(
 }
 
 /// Prints all reassignments in progress.
-pub fn list(client: &mut ToolClusterClient, out: &mut ReassignmentToolOutput) -> ToolResult {
+pub fn list(client: &mut ToolClusterClient, out: &mut ReassignmentToolOutputWriter) -> ToolResult {
     let ongoing = requests::ongoing(client)?;
     out.line(match ongoing.is_empty() {
         true => "No partition reassignments found.",
@@ -96,36 +97,36 @@ impl<'a> ReassignmentPlanStatus<'a> {
         })
     }
 
-    pub fn partition_states(&self) -> impl Iterator<Item = ReassignmentEntryState> {
+    pub fn partition_states(&self) -> impl Iterator<Item = ReassignmentPlanEntryStatus> {
         self.plan.replicas.keys().map(|at| self.partition_state(at))
     }
 
-    pub fn log_dir_states(&self) -> impl Iterator<Item = ReassignmentEntryState> {
+    pub fn log_dir_states(&self) -> impl Iterator<Item = ReassignmentPlanEntryStatus> {
         let moves = self.plan.log_dirs.iter();
         moves.map(|(replica, path)| self.log_dir_state(replica, path).0)
     }
 
-    pub fn partition_state(&self, at: &ClientTopicPartition) -> ReassignmentEntryState {
+    pub fn partition_state(&self, at: &ClientTopicPartition) -> ReassignmentPlanEntryStatus {
         if self.ongoing.contains_key(at) {
-            ReassignmentEntryState::InProgress
+            ReassignmentPlanEntryStatus::InProgress
         } else if self.current.replicas.get(at) == self.plan.replicas.get(at) {
-            ReassignmentEntryState::Completed
+            ReassignmentPlanEntryStatus::Completed
         } else {
-            ReassignmentEntryState::Different
+            ReassignmentPlanEntryStatus::Different
         }
     }
 
-    pub fn print(&self, out: &mut ReassignmentToolOutput) -> ToolResult {
+    pub fn print(&self, out: &mut ReassignmentToolOutputWriter) -> ToolResult {
         out.line("Status of partition reassignment:")?;
         for (at, target) in &self.plan.replicas {
             out.line(match self.partition_state(at) {
-                ReassignmentEntryState::InProgress => {
+                ReassignmentPlanEntryStatus::InProgress => {
                     format!("Reassignment of partition {at} is still in progress.")
                 }
-                ReassignmentEntryState::Completed => {
+                ReassignmentPlanEntryStatus::Completed => {
                     format!("Reassignment of partition {at} is completed.")
                 }
-                ReassignmentEntryState::Different | ReassignmentEntryState::Missing => format!(
+                ReassignmentPlanEntryStatus::Different | ReassignmentPlanEntryStatus::Missing => format!(
                     "There is no active reassignment of partition {at}, but replica set is {} rather than {}.",
                     join(self.current.replicas.get(at).into_iter().flatten(), ","),
                     join(target, ",")
@@ -164,7 +165,7 @@ impl<'a> ReassignmentPlanStatus<'a> {
         &self,
         replica: &TopicPartitionReplica,
         target: &str,
-    ) -> (ReassignmentEntryState, String) {
+    ) -> (ReassignmentPlanEntryStatus, String) {
         let TopicPartitionReplica { broker, at } = replica;
         let logs = self.logs.get(replica);
         let current = logs
@@ -175,28 +176,28 @@ impl<'a> ReassignmentPlanStatus<'a> {
             .map(|it| it.path.as_str());
         match (current, future) {
             (None, _) => (
-                ReassignmentEntryState::Missing,
+                ReassignmentPlanEntryStatus::Missing,
                 format!(
                     "Partition {at} is not found in any live log dir on broker {broker}. There is likely an \
                      offline log directory on the broker."
                 ),
             ),
             (Some(current), None) if current == target => (
-                ReassignmentEntryState::Completed,
+                ReassignmentPlanEntryStatus::Completed,
                 format!("Reassignment of replica {replica} completed successfully."),
             ),
             (Some(current), None) => (
-                ReassignmentEntryState::Different,
+                ReassignmentPlanEntryStatus::Different,
                 format!(
                     "Partition {at} on broker {broker} is not being moved from log dir {current} to {target}."
                 ),
             ),
             (Some(_), Some(future)) if future == target => (
-                ReassignmentEntryState::InProgress,
+                ReassignmentPlanEntryStatus::InProgress,
                 format!("Reassignment of replica {replica} is still in progress."),
             ),
             (Some(_), Some(future)) => (
-                ReassignmentEntryState::InProgress,
+                ReassignmentPlanEntryStatus::InProgress,
                 format!(
                     "Partition {at} on broker {broker} is being moved to log dir {future} instead of {target}."
                 ),
@@ -205,13 +206,13 @@ impl<'a> ReassignmentPlanStatus<'a> {
     }
 }
 
-impl ReassignmentEntryState {
+impl ReassignmentPlanEntryStatus {
     fn name(self) -> &'static str {
         match self {
-            ReassignmentEntryState::InProgress => "inProgress",
-            ReassignmentEntryState::Completed => "completed",
-            ReassignmentEntryState::Different => "different",
-            ReassignmentEntryState::Missing => "missing",
+            ReassignmentPlanEntryStatus::InProgress => "inProgress",
+            ReassignmentPlanEntryStatus::Completed => "completed",
+            ReassignmentPlanEntryStatus::Different => "different",
+            ReassignmentPlanEntryStatus::Missing => "missing",
         }
     }
 }

@@ -8,8 +8,8 @@ use indicatif::BinaryBytes;
 
 use super::json_files::ReassignmentJsonFile;
 use super::log_dir_moves::{self, LogsByReplica, TopicPartitionReplica};
-use super::verify::{ReassignmentEntryState, ReassignmentPlanStatus};
-use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutput, plural, throttles};
+use super::verify::{ReassignmentPlanEntryStatus, ReassignmentPlanStatus};
+use super::{ReassignPartitionsCommandOptions, ReassignmentToolOutputWriter, plural, throttles};
 use crate::leader_election::{self, LeaderElectionType};
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
 use crate::tool_error::{ToolError, ToolResult};
@@ -27,12 +27,12 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 /// The bytes of all copies that were seen in progress.
 #[derive(Default)]
 struct ReassignmentCopyProgress {
-    to_brokers: BTreeMap<TopicPartitionReplica, ReplicaCopyBytes>,
-    to_log_dirs: BTreeMap<TopicPartitionReplica, ReplicaCopyBytes>,
+    to_brokers: BTreeMap<TopicPartitionReplica, ReplicaCopiedAndTotalBytes>,
+    to_log_dirs: BTreeMap<TopicPartitionReplica, ReplicaCopiedAndTotalBytes>,
 }
 
 #[derive(Clone, Copy, Default)]
-struct ReplicaCopyBytes {
+struct ReplicaCopiedAndTotalBytes {
     copied: u64,
     total: u64,
 }
@@ -42,7 +42,7 @@ pub fn wait_and_finish(
     client: &mut ToolClusterClient,
     plan: &ReassignmentJsonFile,
     options: &ReassignPartitionsCommandOptions,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     let status = wait(client, plan)?;
     status.print(out)?;
@@ -88,7 +88,7 @@ fn wait<'a>(
         } else if status.is_completed() || begin >= moved_at + METADATA_DELAY_MAX {
             return Ok(status);
         }
-        let ReplicaCopyBytes { copied, total } = progress.update(&status);
+        let ReplicaCopiedAndTotalBytes { copied, total } = progress.update(&status);
         let label = format!("Moving {moving} partition{}", plural(moving));
         if bar.is_hidden() && line_at.elapsed() >= LINE_INTERVAL {
             line_at = Instant::now();
@@ -140,10 +140,10 @@ fn add_logs(
 fn elect_preferred_leaders(
     client: &mut ToolClusterClient,
     status: &ReassignmentPlanStatus<'_>,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     let is_completed = |at: &&ClientTopicPartition| {
-        status.partition_state(at) == ReassignmentEntryState::Completed
+        status.partition_state(at) == ReassignmentPlanEntryStatus::Completed
     };
     let partitions: Vec<_> = status
         .plan
@@ -179,7 +179,7 @@ fn elect_preferred_leaders(
 fn clear_throttles(
     client: &mut ToolClusterClient,
     status: &ReassignmentPlanStatus<'_>,
-    out: &mut ReassignmentToolOutput,
+    out: &mut ReassignmentToolOutputWriter,
 ) -> ToolResult {
     if status.ongoing.is_empty() {
         return throttles::clear(client, status.plan, out);
@@ -198,7 +198,7 @@ fn clear_throttles(
 impl ReassignmentPlanStatus<'_> {
     fn is_completed(&self) -> bool {
         let mut states = self.partition_states().chain(self.log_dir_states());
-        states.all(|state| state == ReassignmentEntryState::Completed)
+        states.all(|state| state == ReassignmentPlanEntryStatus::Completed)
     }
 
     /// The number of the plan's partitions that are moving. A move on an `unavailable` broker continues when it is back.
@@ -210,7 +210,8 @@ impl ReassignmentPlanStatus<'_> {
             .filter(|at| self.ongoing.contains_key(at));
         let moves = self.plan.log_dirs.keys().zip(self.log_dir_states());
         let to_log_dirs = moves.filter(|(replica, state)| {
-            *state == ReassignmentEntryState::InProgress || unavailable.contains(&replica.broker)
+            *state == ReassignmentPlanEntryStatus::InProgress
+                || unavailable.contains(&replica.broker)
         });
         let to_log_dirs = to_log_dirs.map(|(replica, _)| &replica.at);
         BTreeSet::from_iter(to_brokers.chain(to_log_dirs)).len()
@@ -220,7 +221,7 @@ impl ReassignmentPlanStatus<'_> {
 impl ReassignmentCopyProgress {
     /// Returns the sum of all copies. One that has ended counts in full, and one whose size is not known at the
     /// moment as before.
-    fn update(&mut self, status: &ReassignmentPlanStatus<'_>) -> ReplicaCopyBytes {
+    fn update(&mut self, status: &ReassignmentPlanStatus<'_>) -> ReplicaCopiedAndTotalBytes {
         let sizes = log_dir_moves::partition_sizes(&status.logs);
         for (replica, copy) in &mut self.to_brokers {
             if !status.ongoing.contains_key(&replica.at) {
@@ -243,16 +244,20 @@ impl ReassignmentCopyProgress {
         for (replica, logs) in &status.logs {
             if let (Some(current), Some(future)) = (&logs.current, &logs.future) {
                 let (copied, total) = (future.bytes, current.bytes);
-                self.to_log_dirs
-                    .insert(replica.clone(), ReplicaCopyBytes { copied, total });
+                self.to_log_dirs.insert(
+                    replica.clone(),
+                    ReplicaCopiedAndTotalBytes { copied, total },
+                );
             } else if let Some(copy) = self.to_log_dirs.get_mut(replica) {
                 copy.copied = copy.total;
             }
         }
         let copies = self.to_brokers.values().chain(self.to_log_dirs.values());
-        copies.fold(ReplicaCopyBytes::default(), |sum, it| ReplicaCopyBytes {
-            copied: sum.copied.saturating_add(it.copied.min(it.total)),
-            total: sum.total.saturating_add(it.total),
+        copies.fold(ReplicaCopiedAndTotalBytes::default(), |sum, it| {
+            ReplicaCopiedAndTotalBytes {
+                copied: sum.copied.saturating_add(it.copied.min(it.total)),
+                total: sum.total.saturating_add(it.total),
+            }
         })
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::file_tree::{PackageFileTree, files_in, set_mode};
+use super::file_tree::{PackageStagingDirectory, files_in, set_mode};
 use super::output_of;
 use crate::step::{XtaskError, require, workspace_root};
 
@@ -38,7 +38,7 @@ log server that speaks Apache Kafka's protocol
  metrics for Prometheus, a web console and the command line tools.";
 
 /// What differs between two packages of the same source.
-pub struct DebianPackageContents<'c> {
+pub struct DebianPackageBuildInputs<'c> {
     /// The stripped command.
     pub binary: &'c Path,
     pub is_static: bool,
@@ -47,12 +47,15 @@ pub struct DebianPackageContents<'c> {
 }
 
 /// Builds the package in the directory `output`, and returns its path.
-pub fn build(contents: &DebianPackageContents<'_>, output: &Path) -> Result<PathBuf, XtaskError> {
+pub fn build(
+    contents: &DebianPackageBuildInputs<'_>,
+    output: &Path,
+) -> Result<PathBuf, XtaskError> {
     require(
         &["dpkg-deb", "--version"],
         "the Debian package is not built: dpkg-deb is not installed",
     )?;
-    let tree = PackageFileTree::create(output.join("debian"), "DEBIAN")?;
+    let tree = PackageStagingDirectory::create(output.join("debian"), "DEBIAN")?;
     tree.directory("DEBIAN")?;
     add_files(&tree, contents)?;
     add_man_pages(&tree, contents.binary)?;
@@ -93,8 +96,8 @@ pub fn build(contents: &DebianPackageContents<'_>, output: &Path) -> Result<Path
 }
 
 fn add_files(
-    tree: &PackageFileTree,
-    contents: &DebianPackageContents<'_>,
+    tree: &PackageStagingDirectory,
+    contents: &DebianPackageBuildInputs<'_>,
 ) -> Result<(), XtaskError> {
     let deploy = workspace_root().join("deploy");
     tree.copy(contents.binary, "usr/bin/chiplog")?;
@@ -120,7 +123,7 @@ fn add_files(
     Ok(())
 }
 
-fn add_man_pages(tree: &PackageFileTree, binary: &Path) -> Result<(), XtaskError> {
+fn add_man_pages(tree: &PackageStagingDirectory, binary: &Path) -> Result<(), XtaskError> {
     let directory = tree.directory("usr/share/man/man1")?;
     output_of(Command::new(binary).arg("man-pages").arg(&directory))?;
     output_of(Command::new("gzip").arg("-9n").args(files_in(&directory)?))?;
@@ -130,7 +133,7 @@ fn add_man_pages(tree: &PackageFileTree, binary: &Path) -> Result<(), XtaskError
 }
 
 /// Writes `conffiles` and `md5sums`, and returns the installed size in KiB.
-fn add_file_lists(tree: &PackageFileTree) -> Result<u64, XtaskError> {
+fn add_file_lists(tree: &PackageStagingDirectory) -> Result<u64, XtaskError> {
     let (mut conffiles, mut others, mut kib) = (String::new(), Vec::new(), 0);
     for file in files_in(tree.path())? {
         let relative = file
@@ -156,7 +159,7 @@ fn add_file_lists(tree: &PackageFileTree) -> Result<u64, XtaskError> {
 }
 
 /// The version of the binary. For dpkg, `1.0~rc1` is before `1.0`.
-fn version(contents: &DebianPackageContents<'_>) -> Result<String, XtaskError> {
+fn version(contents: &DebianPackageBuildInputs<'_>) -> Result<String, XtaskError> {
     let line = output_of(Command::new(contents.binary).arg("--version"))?;
     let not_chiplog = || XtaskError::new(format!("{} is not chiplog", contents.binary.display()));
     let version = line

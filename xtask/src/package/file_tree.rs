@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use crate::step::XtaskError;
 
 /// The root of such a directory.
-pub struct PackageFileTree(PathBuf);
+pub struct PackageStagingDirectory(PathBuf);
 
-impl PackageFileTree {
+impl PackageStagingDirectory {
     /// Creates an empty directory. An existing one is replaced only if it is empty or has `marker`, as that
     /// of an earlier run does.
-    pub fn create(path: PathBuf, marker: &str) -> Result<PackageFileTree, XtaskError> {
+    pub fn create(path: PathBuf, marker: &str) -> Result<PackageStagingDirectory, XtaskError> {
         if path.join(marker).exists() {
             fs::remove_dir_all(&path).map_err(XtaskError::at(&path))?;
         } else if path.exists() {
@@ -20,7 +20,7 @@ impl PackageFileTree {
         }
         fs::create_dir(&path).map_err(XtaskError::at(&path))?;
         set_mode(&path, 0o755)?;
-        Ok(PackageFileTree(path))
+        Ok(PackageStagingDirectory(path))
     }
 
     pub fn path(&self) -> &Path {

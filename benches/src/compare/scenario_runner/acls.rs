@@ -8,7 +8,7 @@ use benches::{BenchError, Result};
 use protocol::error::ErrorCode;
 
 use super::BenchScenarioRunner;
-use super::alternating_slices::{AlternatedBenchCosts, alternate};
+use super::alternating_slices::{BenchFeatureOverheadResult, alternate};
 use crate::broker::BenchBrokerExtraConfig;
 use crate::compared_server::BenchServerUnderTest;
 use crate::options::BenchScenario::{Acls, Small};
@@ -127,8 +127,8 @@ fn require_denial(
     }
 }
 
-fn figures(costs: &AlternatedBenchCosts) -> NamedMetrics {
-    let AlternatedBenchCosts { without, with, .. } = costs;
+fn figures(costs: &BenchFeatureOverheadResult) -> NamedMetrics {
+    let BenchFeatureOverheadResult { without, with, .. } = costs;
     vec![
         (
             "broker CPU-us/record without authorizer",

@@ -18,14 +18,14 @@ const TICKS_ERROR_SECONDS: f64 = 0.02;
 const READING_COST: &str = "reading a broker's cost";
 
 /// The costs of one load at a broker without a feature and at a broker with it.
-pub struct AlternatedBenchCosts {
+pub struct BenchFeatureOverheadResult {
     pub without: BenchRecordsAndCpuTime,
     pub with: BenchRecordsAndCpuTime,
     /// The standard error of `added_percent`, from the blocks of slices.
     pub standard_error_percent: f64,
 }
 
-impl AlternatedBenchCosts {
+impl BenchFeatureOverheadResult {
     /// The CPU time for a record that the feature adds.
     pub fn added_percent(&self) -> f64 {
         100.0 * (self.with.cpu_us_per_record() / self.without.cpu_us_per_record() - 1.0)
@@ -37,7 +37,7 @@ pub fn alternate(
     (without, to_without): (&BenchServerUnderTest, &mut PausableProduceBenchRun<'_>),
     (with, to_with): (&BenchServerUnderTest, &mut PausableProduceBenchRun<'_>),
     seconds: f64,
-) -> Result<AlternatedBenchCosts> {
+) -> Result<BenchFeatureOverheadResult> {
     to_without.run_for(SETTLE)?;
     to_with.run_for(SETTLE)?;
     let mut a = BenchBrokerCpuMeter::start(without)?;
@@ -50,7 +50,7 @@ pub fn alternate(
         let outer = first.plus(a.run_slice(to_without)?);
         ratios.push(middle.cpu_us_per_record() / outer.cpu_us_per_record());
     }
-    let costs = AlternatedBenchCosts {
+    let costs = BenchFeatureOverheadResult {
         without: a.finish()?,
         with: b.finish()?,
         standard_error_percent: 100.0 * standard_error(&ratios),

@@ -29,7 +29,7 @@ use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, FetchTopicIdentifierKind,
     RequestedFetchPartition,
 };
-use crate::metrics::requests::RequestMetricsKind;
+use crate::metrics::requests::RequestTypeMetricLabel;
 use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -95,7 +95,9 @@ pub async fn handle(
         is_follower: has_sessions && follower_of(&request, &body).is_some(),
     };
     if follower_of(&request, &body).is_some() {
-        request.metrics.count_as(RequestMetricsKind::FetchFollower);
+        request
+            .metrics
+            .count_as(RequestTypeMetricLabel::FetchFollower);
     }
     let authorizer = match follower_of(&request, &body) {
         None => authorizer,

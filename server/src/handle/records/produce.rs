@@ -20,7 +20,7 @@ use controller::topic_name;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::append::{AppendOrigin, RecordError};
 use protocol::batch::{BatchError, BatchHeader, Compression};
-use protocol::error::{ErrorCode, ErrorCodeCounts};
+use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
 use protocol::ids::PartitionIndex;
 use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
 use protocol::messages::produce::{
@@ -74,7 +74,7 @@ pub async fn handle(
         response.end_responses(&mut encoder, version);
         return request.finish_response(encoder);
     }
-    let mut codes = ErrorCodeCounts::default();
+    let mut codes = ResponseErrorCodeCounts::default();
     append(&shard, (&request, &authorizer), &body, acks, |step| {
         if let RequestTopicOrPartitionItem::Partition((_, outcome)) = step {
             codes.add(outcome.error.code());

@@ -22,7 +22,7 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{partition_key, txn_producer};
-use crate::metrics::requests::RequestMetricsKind;
+use crate::metrics::requests::RequestTypeMetricLabel;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -62,7 +62,7 @@ pub async fn handle(
         }],
     };
     if transactions.iter().all(|it| it.verify_only) {
-        let kind = RequestMetricsKind::AddPartitionsToTxnVerification;
+        let kind = RequestTypeMetricLabel::AddPartitionsToTxnVerification;
         request.metrics.count_as(kind);
     }
     let mut results = Vec::with_capacity(transactions.len());

@@ -20,7 +20,7 @@ use protocol::messages::offset_for_leader_epoch::{
     OffsetForLeaderTopic,
 };
 
-use super::{LeaderOffsetQuery, RemoteTopicOffsets};
+use super::{PartitionHighWatermarkQuery, PeerBrokerTopicHighWatermarks};
 use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT, error_of,
 };
@@ -40,7 +40,7 @@ pub async fn refresh(
     shard: &Shard,
     leader: BrokerId,
     connection: Option<BrokerConnection>,
-    queries: &[LeaderOffsetQuery],
+    queries: &[PartitionHighWatermarkQuery],
 ) -> Option<BrokerConnection> {
     static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
     // A leader that has just left the cluster has no address, and is about to be replaced.
@@ -76,13 +76,13 @@ pub async fn refresh(
 async fn list_offsets(
     shard: &Shard,
     connection: &BrokerConnection,
-    queries: &[LeaderOffsetQuery],
+    queries: &[PartitionHighWatermarkQuery],
 ) -> Result<(), BrokerConnectionError> {
     let asked = by_topic(queries, |topic| !topic.is_denied());
     if asked.is_empty() {
         return Ok(());
     }
-    let partition = |query: &LeaderOffsetQuery| ListOffsetsPartition {
+    let partition = |query: &PartitionHighWatermarkQuery| ListOffsetsPartition {
         partition_index: query.partition.0,
         current_leader_epoch: LeaderEpoch::NONE.0,
         timestamp: LATEST,
@@ -122,13 +122,13 @@ async fn list_offsets(
 async fn request_log_ends(
     shard: &Shard,
     connection: &BrokerConnection,
-    queries: &[LeaderOffsetQuery],
+    queries: &[PartitionHighWatermarkQuery],
 ) -> Result<(), BrokerConnectionError> {
-    let asked = by_topic(queries, RemoteTopicOffsets::is_denied);
+    let asked = by_topic(queries, PeerBrokerTopicHighWatermarks::is_denied);
     if asked.is_empty() {
         return Ok(());
     }
-    let partition = |query: &LeaderOffsetQuery| OffsetForLeaderPartition {
+    let partition = |query: &PartitionHighWatermarkQuery| OffsetForLeaderPartition {
         partition: query.partition.0,
         current_leader_epoch: query.leader_epoch.0,
         leader_epoch: query.leader_epoch.0,
@@ -165,15 +165,15 @@ async fn request_log_ends(
 
 /// The queries of the wanted topics, by name.
 fn by_topic(
-    queries: &[LeaderOffsetQuery],
-    is_wanted: impl Fn(&RemoteTopicOffsets) -> bool,
-) -> HashMap<&str, &[LeaderOffsetQuery]> {
+    queries: &[PartitionHighWatermarkQuery],
+    is_wanted: impl Fn(&PeerBrokerTopicHighWatermarks) -> bool,
+) -> HashMap<&str, &[PartitionHighWatermarkQuery]> {
     let topics = queries.chunk_by(|a, b| Arc::ptr_eq(&a.topic, &b.topic));
     let wanted = topics.filter(|it| is_wanted(&it[0].topic));
     wanted.map(|it| (&*it[0].topic.name, it)).collect()
 }
 
-impl RemoteTopicOffsets {
+impl PeerBrokerTopicHighWatermarks {
     fn is_denied(&self) -> bool {
         self.is_describe_denied.load(Ordering::Relaxed)
     }

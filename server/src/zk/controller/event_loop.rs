@@ -28,7 +28,7 @@ use super::input::{
     ControllerEventLoopInput, ControllerInputQueue, REQUESTS_MAX, ShardToControllerRequest,
     TopicZnodeOperation, push_later,
 };
-use super::publish_counts::ControllerCountPublisher;
+use super::publish_counts::ControllerPartitionGaugePublisher;
 use super::report_leaderless;
 use super::scoped_task::CancelOnDropTaskHandle;
 use super::single_reader_queue::SingleReaderQueue;
@@ -67,7 +67,7 @@ pub async fn run(
 ) -> ControllerLoopResult<Infallible> {
     let mut event_loop = ControllerEventLoop::take(config, listeners, fence, statistics).await?;
     let has_metrics = config.http.listener.is_some();
-    let mut counts = has_metrics.then(|| ControllerCountPublisher::new(statistics));
+    let mut counts = has_metrics.then(|| ControllerPartitionGaugePublisher::new(statistics));
     let _balancing =
         CancelOnDropTaskHandle::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
     loop {

@@ -11,16 +11,16 @@ use crate::node::event_counters::ZkControllerStatistics;
 const COUNT_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 /// Publishes the counts of one term, and resets them to 0 when it is dropped.
-pub struct ControllerCountPublisher<'a> {
+pub struct ControllerPartitionGaugePublisher<'a> {
     statistics: &'a ZkControllerStatistics,
     next_count_at: Instant,
     /// Whether the event loop will be woken at `next_count_at`.
     is_wakeup_scheduled: bool,
 }
 
-impl<'a> ControllerCountPublisher<'a> {
+impl<'a> ControllerPartitionGaugePublisher<'a> {
     pub fn new(statistics: &'a ZkControllerStatistics) -> Self {
-        ControllerCountPublisher {
+        ControllerPartitionGaugePublisher {
             statistics,
             next_count_at: ring::timer::now(),
             is_wakeup_scheduled: false,
@@ -48,7 +48,7 @@ impl<'a> ControllerCountPublisher<'a> {
     }
 }
 
-impl Drop for ControllerCountPublisher<'_> {
+impl Drop for ControllerPartitionGaugePublisher<'_> {
     fn drop(&mut self) {
         self.statistics
             .set_counts(ControllerPartitionCounts::default());

@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use protocol::ids::BrokerId;
 use test_rng::Rng;
 
-use super::ReassignmentPlanScope::{Balance, Drain};
+use super::ReassignmentDrainOrBalanceMode::{Balance, Drain};
 use super::*;
 
 const RACKS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Debug)]
 struct PlannerTestCluster {
-    partitions: Vec<PartitionToReassign>,
+    partitions: Vec<PartitionBeforeReassignment>,
     remaining: Vec<ReplicaPlacementBroker<'static>>,
-    scope: ReassignmentPlanScope,
+    scope: ReassignmentDrainOrBalanceMode,
 }
 
 fn broker(id: i32, rack: Option<&'static str>) -> ReplicaPlacementBroker<'static> {
@@ -22,9 +22,14 @@ fn broker(id: i32, rack: Option<&'static str>) -> ReplicaPlacementBroker<'static
     ReplicaPlacementBroker { id, rack }
 }
 
-fn partition(topic: &str, index: i32, replicas: Vec<i32>, bytes: u64) -> PartitionToReassign {
+fn partition(
+    topic: &str,
+    index: i32,
+    replicas: Vec<i32>,
+    bytes: u64,
+) -> PartitionBeforeReassignment {
     let at = ClientTopicPartition::new(topic, index);
-    PartitionToReassign {
+    PartitionBeforeReassignment {
         at,
         replicas,
         bytes,
@@ -91,7 +96,7 @@ impl PlannerTestCluster {
     }
 
     /// The sorted sets of replicas that a partition may have afterwards.
-    fn allowed(&self, partition: &PartitionToReassign) -> Vec<Vec<i32>> {
+    fn allowed(&self, partition: &PartitionBeforeReassignment) -> Vec<Vec<i32>> {
         let subsets = (0u32..1 << self.remaining.len()).map(|mask| {
             let brokers = self.remaining.iter().enumerate();
             let chosen = brokers.filter(|(bit, _)| (mask >> bit) & 1 == 1);
