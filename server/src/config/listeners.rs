@@ -121,10 +121,6 @@ fn parse_one(text: &str, protocols: &SecurityProtocolMap) -> Result<ListenerEndp
         None if host.contains(':') && !is_ipv6(host) => return Err(malformed()),
         None => host,
     };
-    // Clients would be sent to a variable that was not expanded, or to the placeholder of a template.
-    if let Some(letter) = host.chars().find(|it| "$({<\"' ".contains(*it)) {
-        return Err(format!("{}: a host has no {letter:?}", malformed()));
-    }
     let port = port.parse().map_err(|_| malformed())?;
     let is_name =
         |letter: u8| letter.is_ascii_alphanumeric() || matches!(letter, b'_' | b'-' | b'.');
@@ -204,9 +200,6 @@ mod tests {
             rejected("PLAINTEXT://localhost:9092:9093"),
             "Unable to parse PLAINTEXT://localhost:9092:9093 to a broker endpoint"
         );
-        for host in ["${HOST}", "$(POD_IP)", "{{host}}", "<host>", " a"] {
-            assert!(rejected(&format!("PLAINTEXT://{host}:1")).contains("a host has no"));
-        }
         let twice = "PLAINTEXT://:1,PLAINTEXT://:2";
         assert_eq!(
             rejected(twice),

@@ -139,6 +139,11 @@ fn rejected_by_kafka(values: &ValidatedConfigValues, inter_broker: &str) -> Vec<
             advertised.is_some_and(|text| text.trim().is_empty()),
             "advertised.listeners is empty: listeners are advertised instead",
         ),
+        (
+            advertised.is_some_and(|text| text.contains(['$', '{', '<'])),
+            "advertised.listeners has a variable or a placeholder, which is not expanded: clients \
+             cannot reach that host",
+        ),
     ];
     let found = cases.into_iter().filter(|(applies, _)| *applies);
     found.map(|(_, what)| what.to_owned()).collect()
@@ -152,7 +157,7 @@ mod tests {
 
     #[test]
     fn what_is_ignored_or_replaced_is_named() {
-        let cases: [(&[(&str, &str)], &str); 14] = [
+        let cases: [(&[(&str, &str)], &str); 15] = [
             (
                 &[(
                     "metric.reporters",
@@ -197,6 +202,10 @@ mod tests {
             (&[("log.cleaner.threads", "0")], "is taken for 1"),
             (&[("offsets.topic.compression.codec", "9")], "no codec"),
             (&[("advertised.listeners", " ")], "advertised instead"),
+            (
+                &[("advertised.listeners", "PLAINTEXT://${HOST}:9092")],
+                "is not expanded",
+            ),
         ];
         for (overrides, expected) in cases {
             let config = ServerConfig::local(overrides.iter().copied()).unwrap();

@@ -177,10 +177,11 @@ pub(super) async fn refresh_forever(shard: Rc<Shard>, monitor: Arc<NodeHealthAnd
             Some(watched) => queries_by_leader(&shard, &watched).await,
             None => HashMap::new(),
         };
-        let mut known = connections.borrow_mut();
-        known.retain(|leader, idle| idle.is_none() || queries.contains_key(leader));
+        connections
+            .borrow_mut()
+            .retain(|leader, idle| idle.is_none() || queries.contains_key(leader));
         for (leader, queries) in queries {
-            let connection = match known.insert(leader, None) {
+            let connection = match connections.borrow_mut().insert(leader, None) {
                 Some(None) => continue, // The last round has not ended.
                 idle => idle.flatten(),
             };
@@ -192,7 +193,6 @@ pub(super) async fn refresh_forever(shard: Rc<Shard>, monitor: Arc<NodeHealthAnd
                 };
             });
         }
-        drop(known);
         ring::timer::sleep(shard.config.http.metrics.lag_refresh_interval).await;
     }
 }
