@@ -36,7 +36,7 @@ use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::{ShardService, ShardServiceRegistry};
+use crate::shard::services::{PerShardService, PerShardServiceRegistry};
 use crate::shard::task_lock::ShardLocalAsyncMutex;
 
 /// The number of a shard, from 0.
@@ -78,7 +78,7 @@ pub struct Shard {
     /// The brokers that are not fenced, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<Partition>>>,
-    services: ShardServiceRegistry,
+    services: PerShardServiceRegistry,
     hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     stopping: Cell<bool>,
 }
@@ -90,7 +90,7 @@ impl Shard {
         node: Arc<SharedNodeState>,
         outbox: Rc<ShardOutbox>,
         image: Arc<MetadataImage>,
-        services: ShardServiceRegistry,
+        services: PerShardServiceRegistry,
         hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     ) -> Rc<Shard> {
         let config = node.config.clone();
@@ -134,7 +134,7 @@ impl Shard {
     }
 
     /// The service of this type, which another module of the server keeps on this shard.
-    pub fn service<T: ShardService>(&self) -> &T {
+    pub fn service<T: PerShardService>(&self) -> &T {
         self.services.get()
     }
 
@@ -142,7 +142,7 @@ impl Shard {
     /// service needs ZooKeeper.
     pub fn metadata_service<T>(&self) -> &T
     where
-        Option<T>: ShardService,
+        Option<T>: PerShardService,
     {
         let service = self.service::<Option<T>>().as_ref();
         service.unwrap_or_else(|| panic!("shard {} has no {}", self.id.0, type_name::<T>()))

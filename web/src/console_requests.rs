@@ -14,7 +14,7 @@ use server::monitor::NodeHealthAndMetricsSource;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::MissedTickBehavior;
 
-use crate::blocking_queue::{HttpBlockingWorkQueue, off_thread};
+use crate::blocking_limiter::{HttpBlockingWorkLimiter, off_thread};
 use crate::connection_table::HttpConnectionHandle;
 use crate::response;
 
@@ -32,7 +32,7 @@ const COMPRESSED_FROM_BYTES: usize = 1024;
 /// The console with its queue.
 pub struct WebConsoleRequestDispatcher {
     console: Arc<WebConsole>,
-    queue: HttpBlockingWorkQueue,
+    queue: HttpBlockingWorkLimiter,
     body_bytes: Semaphore,
 }
 
@@ -49,7 +49,11 @@ impl WebConsoleRequestDispatcher {
     pub fn new(monitor: Arc<NodeHealthAndMetricsSource>) -> WebConsoleRequestDispatcher {
         WebConsoleRequestDispatcher {
             console: Arc::new(WebConsole::new(monitor)),
-            queue: HttpBlockingWorkQueue::new("requests to the console", RUNNING_MAX, REQUESTS_MAX),
+            queue: HttpBlockingWorkLimiter::new(
+                "requests to the console",
+                RUNNING_MAX,
+                REQUESTS_MAX,
+            ),
             body_bytes: Semaphore::new(BODY_BYTES_MAX),
         }
     }

@@ -3,12 +3,12 @@
 //!
 //! One thread serves all connections, and never blocks: `/livez` and `/readyz` respond whatever else is going
 //! on. A request goes from `port` through `connection` and `routes` to `probes`, `scrape` or `console_requests`.
-//! What blocks or computes runs on other threads, each kind of work in a `blocking_queue` of its own.
+//! What blocks or computes runs on other threads, each kind of work in a `blocking_limiter` of its own.
 //! `connection_table` limits the number, time and memory of connections.
 //!
 //! Must not know shards: the node is reached through [`NodeHealthAndMetricsSource`].
 
-mod blocking_queue;
+mod blocking_limiter;
 mod connection;
 mod connection_table;
 mod console_requests;

@@ -8,7 +8,7 @@ use http::{Response, StatusCode};
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::monitor::NodeHealthAndMetricsSource;
 
-use crate::blocking_queue::{HttpBlockingWorkQueue, HttpRequestsSharingResult};
+use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
 use crate::response;
 
 /// For each of the two probes that read all partitions.
@@ -36,7 +36,7 @@ pub struct HealthProbeEndpoints {
 /// A probe that reads the metadata of all partitions, which takes too long for the thread of the port.
 struct PartitionWalkingHealthProbe {
     check: fn(&NodeHealthAndMetricsSource) -> HealthProbeResult,
-    queue: HttpBlockingWorkQueue,
+    queue: HttpBlockingWorkLimiter,
     waiting: HttpRequestsSharingResult<HealthProbeResult>,
 }
 
@@ -73,7 +73,7 @@ impl PartitionWalkingHealthProbe {
     ) -> PartitionWalkingHealthProbe {
         PartitionWalkingHealthProbe {
             check,
-            queue: HttpBlockingWorkQueue::new("probes", 1, REQUESTS_MAX),
+            queue: HttpBlockingWorkLimiter::new("probes", 1, REQUESTS_MAX),
             waiting: HttpRequestsSharingResult::default(),
         }
     }

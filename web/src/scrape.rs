@@ -12,7 +12,7 @@ use metrics::{
 use server::logging::text::QuotedTextForLogging;
 use server::monitor::{NodeHealthAndMetricsSource, ShardUnresponsiveError};
 
-use crate::blocking_queue::{HttpBlockingWorkQueue, HttpRequestsSharingResult};
+use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
 use crate::response;
 
 /// The scrapes that wait or run. Only one call collects at a time, so more clients cost the shards no more.
@@ -24,7 +24,7 @@ type MetricsPageResult = Result<Bytes, ShardUnresponsiveError>;
 pub struct MetricsScrapeEndpoint {
     monitor: Arc<NodeHealthAndMetricsSource>,
     default_names: PrometheusExporterNamingScheme,
-    queue: HttpBlockingWorkQueue,
+    queue: HttpBlockingWorkLimiter,
     /// For each naming scheme, the scrapes without and with gzip.
     waiting: [[HttpRequestsSharingResult<MetricsPageResult>; 2];
         PrometheusExporterNamingScheme::ALL.len()],
@@ -40,7 +40,7 @@ impl MetricsScrapeEndpoint {
             monitor,
             default_names: PrometheusExporterNamingScheme::from_name(default_names)
                 .unwrap_or_default(),
-            queue: HttpBlockingWorkQueue::new("scrapes", 1, REQUESTS_MAX),
+            queue: HttpBlockingWorkLimiter::new("scrapes", 1, REQUESTS_MAX),
             waiting: Default::default(),
         }
     }

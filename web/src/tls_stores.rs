@@ -8,7 +8,7 @@ use security::tls::{KeyAndTrustStoreDigests, TlsConfigError, TlsServerContext, T
 use server::config::http::HTTP_LISTENER_NAME;
 use server::monitor::NodeHealthAndMetricsSource;
 
-use crate::blocking_queue::off_thread;
+use crate::blocking_limiter::off_thread;
 
 /// How often the files are read. Changed files are loaded when two reads find the same contents, since a
 /// file that is half written may be valid too.

@@ -29,7 +29,7 @@ use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
 use crate::partition::OpenPartitionArgs;
 use crate::shard::messaging::ShardOutbox;
-use crate::shard::services::ShardServiceRegistry;
+use crate::shard::services::PerShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
 
 const ME: BrokerId = BrokerId(0);
@@ -93,7 +93,7 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
     ));
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let services = ShardServiceRegistry::default().with(ShardCoordinators::default());
+        let services = PerShardServiceRegistry::default().with(ShardCoordinators::default());
         let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
         let hooks: &[&dyn ReplicaRoleChangeListener] = &[&CoordinatorLeadershipListener];
         let shard = Shard::new(ShardId(0), node, outbox, Arc::new(image), services, hooks);

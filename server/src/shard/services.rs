@@ -5,21 +5,21 @@ use std::any::{Any, type_name};
 
 /// A type of which every shard has a value in every mode. For what only some shards have it is an
 /// `Option`. Only the list in `start/shard_service_list` implements it, so a request for another type does not compile.
-pub trait ShardService: 'static {}
+pub trait PerShardService: 'static {}
 
 /// A shard's services, looked up by type.
 #[derive(Default)]
-pub struct ShardServiceRegistry(Vec<Box<dyn Any>>);
+pub struct PerShardServiceRegistry(Vec<Box<dyn Any>>);
 
-impl ShardServiceRegistry {
+impl PerShardServiceRegistry {
     #[must_use]
-    pub fn with<T: ShardService>(mut self, service: T) -> ShardServiceRegistry {
+    pub fn with<T: PerShardService>(mut self, service: T) -> PerShardServiceRegistry {
         self.0.push(Box::new(service));
         self
     }
 
     /// Returns the service of a type. Panics if a test has built its shard without it.
-    pub fn get<T: ShardService>(&self) -> &T {
+    pub fn get<T: PerShardService>(&self) -> &T {
         let found = self.0.iter().find_map(|service| service.downcast_ref());
         found.unwrap_or_else(|| panic!("{} is missing on this shard", type_name::<T>()))
     }
@@ -29,12 +29,12 @@ impl ShardServiceRegistry {
 mod tests {
     use super::*;
 
-    impl ShardService for u8 {}
-    impl ShardService for &'static str {}
+    impl PerShardService for u8 {}
+    impl PerShardService for &'static str {}
 
     #[test]
     fn each_type_has_its_value() {
-        let services = ShardServiceRegistry::default().with(7_u8).with("text");
+        let services = PerShardServiceRegistry::default().with(7_u8).with("text");
         assert_eq!(
             (services.get::<u8>(), services.get::<&str>()),
             (&7, &"text")

@@ -15,7 +15,7 @@ pub struct DelayedFetchWakeupRegistry {
 }
 
 /// A waiting fetch; it is removed on drop.
-pub struct DelayedFetch<'a> {
+pub struct DelayedFetchWakeupHandle<'a> {
     waits: &'a DelayedFetchWakeupRegistry,
     /// The number of the fetch, for a [`shard_requests::fetch_watchers::DelayedFetchId`].
     pub number: u64,
@@ -24,12 +24,12 @@ pub struct DelayedFetch<'a> {
 }
 
 impl DelayedFetchWakeupRegistry {
-    pub fn register(&self) -> DelayedFetch<'_> {
+    pub fn register(&self) -> DelayedFetchWakeupHandle<'_> {
         let number = self.next.get();
         self.next.set(number + 1);
         let woken = Rc::new(LocalNotify::new());
         self.waiting.borrow_mut().insert(number, woken.clone());
-        DelayedFetch {
+        DelayedFetchWakeupHandle {
             waits: self,
             number,
             woken,
@@ -64,7 +64,7 @@ impl DelayedFetchWakeupRegistry {
     }
 }
 
-impl Drop for DelayedFetch<'_> {
+impl Drop for DelayedFetchWakeupHandle<'_> {
     fn drop(&mut self) {
         self.waits.waiting.borrow_mut().remove(&self.number);
     }

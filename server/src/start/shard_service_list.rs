@@ -17,7 +17,7 @@ use crate::metadata::producer_ids::ProducerIdManager;
 use crate::metadata::store::MetadataStore;
 use crate::node::SharedNodeState;
 use crate::shard::ShardId;
-use crate::shard::services::{ShardService, ShardServiceRegistry};
+use crate::shard::services::{PerShardService, PerShardServiceRegistry};
 use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
 use crate::shard_requests::fetch_watchers::DelayedFetchWakeConditions;
 use crate::shard_requests::follower_fetch_sessions::ShardFollowerFetchSessions;
@@ -28,11 +28,11 @@ use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
 use crate::zk::join_cluster::OwnZkSessionAndRegistration;
 
-/// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
+/// Makes each type a [`PerShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! services {
     ($($service:ty = $value:expr;)*) => {{
-        $(#[allow(non_local_definitions)] impl ShardService for $service {})*
-        ShardServiceRegistry::default()$(.with::<$service>($value))*
+        $(#[allow(non_local_definitions)] impl PerShardService for $service {})*
+        PerShardServiceRegistry::default()$(.with::<$service>($value))*
     }};
 }
 
@@ -42,7 +42,7 @@ pub fn of_shard(
     node: &SharedNodeState,
     store: Option<Box<dyn MetadataStore>>,
     joined: Option<&OwnZkSessionAndRegistration>,
-) -> ShardServiceRegistry {
+) -> PerShardServiceRegistry {
     let slots = node.config.max_incremental_fetch_session_cache_slots;
     let slots = slots.div_ceil(node.shards);
     let ids = |cache| FetchSessionIdAllocator::new(2 * id.0 + cache, 2 * node.shards);

@@ -31,7 +31,7 @@ use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partit
 use crate::partition::{Acks, OpenPartitionArgs, Partition};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
-use crate::shard::services::ShardServiceRegistry;
+use crate::shard::services::PerShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::zk::metadata_store::ZkMetadataStore;
@@ -47,7 +47,7 @@ const REGISTERED: BrokerEpoch = BrokerEpoch(70);
 /// The calls of hooks, as a service of the shard.
 type Observed = RefCell<Vec<String>>;
 
-impl crate::shard::services::ShardService for Observed {}
+impl crate::shard::services::PerShardService for Observed {}
 
 struct Recorder;
 
@@ -115,7 +115,7 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
         let zookeeper = InMemoryZooKeeper::new();
         let shared = Arc::new(zookeeper.clone());
         let store = ZkMetadataStore::new(shared.clone(), live.clone(), 1);
-        let services = ShardServiceRegistry::default()
+        let services = PerShardServiceRegistry::default()
             .with(Some(MetadataChangeQueue::new(Box::new(store))))
             .with(Some(ControlRequestQueue::new(
                 live.clone(),

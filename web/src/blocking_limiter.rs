@@ -10,7 +10,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The requests of one kind.
-pub struct HttpBlockingWorkQueue {
+pub struct HttpBlockingWorkLimiter {
     /// What they are, for messages.
     kind: &'static str,
     requests: Semaphore,
@@ -22,7 +22,7 @@ pub struct HttpBlockingWorkQueue {
 #[error("the node is busy with other {0}; try again later")]
 pub struct HttpWorkQueueFullError(&'static str);
 
-/// The requests that wait for the same result in [`HttpBlockingWorkQueue::run_shared`].
+/// The requests that wait for the same result in [`HttpBlockingWorkLimiter::run_shared`].
 pub struct HttpRequestsSharingResult<T>(Mutex<Weak<OnceCell<Result<T, HttpWorkQueueFullError>>>>);
 
 impl<T> Default for HttpRequestsSharingResult<T> {
@@ -31,10 +31,10 @@ impl<T> Default for HttpRequestsSharingResult<T> {
     }
 }
 
-impl HttpBlockingWorkQueue {
+impl HttpBlockingWorkLimiter {
     /// `requests_max` includes those that run.
     pub fn new(kind: &'static str, running_max: usize, requests_max: usize) -> Self {
-        HttpBlockingWorkQueue {
+        HttpBlockingWorkLimiter {
             kind,
             requests: Semaphore::new(requests_max),
             threads: Arc::new(Semaphore::new(running_max)),
@@ -128,7 +128,7 @@ mod tests {
     fn waiting_requests_share_the_next_call_and_too_many_are_rejected() {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         builder.enable_time().build().unwrap().block_on(async {
-            let queue = Arc::new(HttpBlockingWorkQueue::new("scrapes", 1, 4));
+            let queue = Arc::new(HttpBlockingWorkLimiter::new("scrapes", 1, 4));
             let group = Arc::new(HttpRequestsSharingResult::default());
             let calls = Arc::new(AtomicUsize::new(0));
             let request = |blocked_by: Option<mpsc::Receiver<()>>| {
