@@ -184,7 +184,7 @@ fn python_module() {
     };
     let mut wrong = start_after("export KAFKA_NUM_PARTITIONS=many".to_owned());
     assert_eq!(wrong.wait(), Some(2));
-    assert_eq!(wrong.output().matches("num.partitions").count(), 1);
+    assert_eq!(wrong.output().matches("Invalid value many").count(), 1);
     let mut with_zookeeper =
         image.start_with(&[], &["zookeeper-server-start", "zookeeper.properties"]);
     with_zookeeper.wait_for_line("with_kraft()");
