@@ -19,7 +19,7 @@ use crate::metrics_page::MetricsPageSample;
 const POLL: Duration = Duration::from_millis(200);
 
 /// A server that scrapes and evaluates its rules every second. It ends when it is dropped.
-pub struct Prometheus {
+pub struct PrometheusTestServer {
     child: Child,
     address: SocketAddr,
     directory: TempDir,
@@ -41,10 +41,14 @@ impl PrometheusTarget {
     }
 }
 
-impl Prometheus {
+impl PrometheusTestServer {
     /// Starts a server that asks for the names of `scheme`, with the text of a file of rules. It does
     /// not wait for the server.
-    pub fn start(targets: &[PrometheusTarget], scheme: &str, rules: Option<&str>) -> Prometheus {
+    pub fn start(
+        targets: &[PrometheusTarget],
+        scheme: &str,
+        rules: Option<&str>,
+    ) -> PrometheusTestServer {
         let directory = TempDir::new().expect("a temporary directory can be made");
         let write = |name, text: &str| fs::write(directory.path().join(name), text);
         let targets = targets.iter().map(|target| {
@@ -72,7 +76,7 @@ impl Prometheus {
             .stderr(File::create(directory.path().join("output.log")).expect("writable"))
             .spawn()
             .expect("the Debian package prometheus is installed");
-        Prometheus {
+        PrometheusTestServer {
             child,
             address,
             directory,
@@ -124,7 +128,7 @@ impl Prometheus {
     }
 }
 
-impl Drop for Prometheus {
+impl Drop for PrometheusTestServer {
     fn drop(&mut self) {
         // Both fail only if the process has already ended.
         let _ = self.child.kill();

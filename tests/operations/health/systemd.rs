@@ -50,7 +50,7 @@ impl SystemdNotifySocket {
 }
 
 #[test]
-fn systemd_is_told_of_the_start_the_stop_and_a_failure() {
+fn systemd_is_notified_of_the_start_the_stop_and_a_failure() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("notify");
     let address = SocketAddr::from_pathname(&path).unwrap();

@@ -34,14 +34,14 @@ mod long {
     use crate::metrics_page::MetricsPage;
     use crate::monitoring::page_format::with_tls_listener;
     use crate::monitoring::traffic::commit;
-    use crate::prometheus::{Prometheus, PrometheusTarget};
+    use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
     const FILE_LIMIT: usize = 500;
 
     /// Broker 1 is the only controller. Broker 2 has two directories, a certificate and a proxy to
     /// ZooKeeper. Broker 3 has a small disk and few file descriptors, and is never started again.
     struct ClusterWithAlerts {
-        prometheus: Prometheus,
+        prometheus: PrometheusTestServer,
         cluster: Cluster,
         to_zookeeper: TcpProxy,
         authority: CertificateAuthority,
@@ -101,7 +101,8 @@ mod long {
                 ..PrometheusTarget::of(&cluster[id])
             };
             let short = shortened(&rules);
-            let prometheus = Prometheus::start(&[1, 2, 3].map(target), "strimzi", Some(&short));
+            let prometheus =
+                PrometheusTestServer::start(&[1, 2, 3].map(target), "strimzi", Some(&short));
             prometheus.wait_for("sum(up) == 3");
             ClusterWithAlerts {
                 prometheus,

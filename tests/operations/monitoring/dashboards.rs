@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::traffic::cluster_after_traffic;
 use super::{NAMING_SCHEMES, parse_pairs, project_path, with_variables};
-use crate::prometheus::{Prometheus, PrometheusTarget};
+use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
 #[test]
 fn all_panels_and_variables_have_data_in_each_naming_scheme() {
@@ -17,7 +17,8 @@ fn all_panels_and_variables_have_data_in_each_naming_scheme() {
     assert!(expressions.len() > 50, "{expressions:?}");
     let cluster = cluster_after_traffic(&|setup| setup);
     let targets: Vec<_> = cluster.brokers().map(PrometheusTarget::of).collect();
-    let servers = NAMING_SCHEMES.map(|scheme| (scheme, Prometheus::start(&targets, scheme, None)));
+    let servers =
+        NAMING_SCHEMES.map(|scheme| (scheme, PrometheusTestServer::start(&targets, scheme, None)));
     for (scheme, prometheus) in servers {
         prometheus.wait_for("sum(up) == 3");
         let empty = prometheus.without_result(expressions.clone());

@@ -12,7 +12,7 @@ use chiplog_tests::cluster::Cluster;
 
 use super::traffic::cluster_after_traffic;
 use super::{NAMING_SCHEMES, parse_pairs, project_path, with_variables};
-use crate::prometheus::{Prometheus, PrometheusTarget};
+use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
 const LABELS: &str = "# Labels to give the scrape target:";
 const VARIABLES: &str = "# Values for $name and ${name}:";
@@ -94,7 +94,7 @@ impl PrometheusQueryFile {
         }
     }
 
-    fn scrape(&self, cluster: &Cluster) -> Prometheus {
+    fn scrape(&self, cluster: &Cluster) -> PrometheusTestServer {
         let mut targets: Vec<_> = cluster.brokers().map(PrometheusTarget::of).collect();
         for (number, target) in targets.iter_mut().enumerate() {
             target.labels.clone_from(&self.labels);
@@ -105,6 +105,6 @@ impl PrometheusQueryFile {
             }
         }
         let scheme = NAMING_SCHEMES.into_iter().find(|it| *it == self.name);
-        Prometheus::start(&targets, scheme.unwrap_or(NAMING_SCHEMES[0]), None)
+        PrometheusTestServer::start(&targets, scheme.unwrap_or(NAMING_SCHEMES[0]), None)
     }
 }
