@@ -39,7 +39,7 @@ pub struct SystemdNotifier {
     is_finished: Mutex<bool>,
 }
 
-/// What systemd is told about.
+/// What is reported to systemd.
 #[derive(Clone, Debug)]
 struct NodeConditionForSystemd {
     state: BrokerLifecycleState,
