@@ -67,6 +67,13 @@ impl IoDriver {
         )?)))
     }
 
+    /// Keeps the kernel's workers on the cores of threads that are not pinned.
+    pub(crate) fn confine_workers(&self) {
+        if let IoDriverBackend::Uring(uring) = &self.kernel {
+            uring.confine_workers();
+        }
+    }
+
     fn on(kernel: IoDriverBackend) -> Self {
         Self {
             in_flight: InFlightIoOperations::default(),

@@ -4,8 +4,8 @@
 //!
 //! Calls for one file system use the threads of its [`MountedFileSystem`](crate::Disk); the threads here are for
 //! calls that concern several or none. Lookups of host names, which wait for other machines, and
-//! computations have their own threads. A thread is started when a call finds none idle, and may run
-//! on any core. Long blocking background work uses its own [`LowPriorityThreadPool`], which only gets CPU time
+//! computations have their own threads. A thread is started when a call finds none idle, and is
+//! never pinned. Long blocking background work uses its own [`LowPriorityThreadPool`], which only gets CPU time
 //! that other threads leave.
 
 use crate::affinity;
@@ -35,7 +35,7 @@ static CONCURRENT: LazyLock<BlockingCallThreadPool> =
 static LOOKUPS: LazyLock<BlockingCallThreadPool> =
     LazyLock::new(|| BlockingCallThreadPool::new("name-lookups", LOOKUP_THREADS));
 static COMPUTING: LazyLock<BlockingCallThreadPool> = LazyLock::new(|| {
-    let threads = affinity::process_cores().map_or(1, |cores| cores.len() / 2);
+    let threads = affinity::shared_cores().map_or(1, |cores| cores.len() / 2);
     BlockingCallThreadPool::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
 });
 
@@ -202,12 +202,8 @@ impl BlockingCallThreadPool {
 
     fn add_thread(&self) -> std::io::Result<()> {
         let (queue, prepare) = (self.queue.clone(), self.prepare);
-        let thread = thread::Builder::new().name(self.name.clone());
-        let started = thread.spawn(move || {
+        let started = affinity::spawn_unpinned(&self.name, move || {
             prepare();
-            // The thread that started this one may be pinned to a core, which this one inherits. If
-            // unpinning fails, the two compete for that core.
-            let _ = affinity::unpin();
             while let Some(job) = queue.next() {
                 job();
             }

@@ -73,6 +73,15 @@ pub(crate) use zk_controller::ZkControllerSettings;
 pub(crate) use zookeeper::ZooKeeperSettings;
 pub(crate) use zookeeper_tls::ZooKeeperTlsSettings;
 
+/// Whether each shard is pinned to a CPU.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ShardPinningMode {
+    /// Where the node has its CPUs to itself.
+    Auto,
+    Always,
+    Never,
+}
+
 /// The configuration of a node. Field names are Kafka's keys; sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
@@ -113,6 +122,8 @@ pub struct ServerConfig {
 
     /// `num.shards`; `None` is one for each core.
     pub(crate) num_shards: Option<usize>,
+    /// `chiplog.pin.shards`.
+    pub(crate) pin_shards: ShardPinningMode,
     /// `chiplog.io`; `None` chooses the best available interface.
     pub(crate) kernel_interface: Option<ring::KernelIoInterfaceKind>,
     /// `chiplog.segment.writes=inline`: shards may wait for a disk when they append.

@@ -5,6 +5,7 @@ mod kernel_interface;
 mod load_listener_security;
 mod load_logs;
 pub(crate) mod log_loss_check;
+mod pin_shards;
 mod reconcile_standalone_logs;
 pub(crate) mod recover_zookeeper_command;
 #[cfg(test)]
@@ -47,6 +48,7 @@ use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
+use crate::start::pin_shards::ShardCpuAssignment;
 use crate::stop;
 use crate::transport::reload_stores;
 use crate::zk::control_requests::ControlRequestQueue;
@@ -196,7 +198,8 @@ fn start_and_run(
             }
         }
     };
-    run_shards(setups(prepared, monitor), interface, began, monitor)
+    let cpus = pin_shards::plan(&prepared.node);
+    run_shards(setups(prepared, monitor), cpus, interface, began, monitor)
 }
 
 fn setups(
@@ -239,6 +242,7 @@ fn setups(
 /// Runs a thread for each shard until all have ended, or one has failed.
 fn run_shards(
     setups: Vec<ShardThreadStartArgs>,
+    cpus: Option<ShardCpuAssignment>,
     interface: ring::KernelIoInterfaceKind,
     began: Instant,
     monitor: &Arc<NodeHealthAndMetricsSource>,
@@ -246,11 +250,11 @@ fn run_shards(
     let (ended, ends) = mpsc::channel();
     let mut threads = Vec::new();
     for setup in setups {
-        let (ended, monitor) = (ended.clone(), monitor.clone());
+        let (ended, cpus, monitor) = (ended.clone(), cpus.clone(), monitor.clone());
         let thread = thread::Builder::new()
             .name(format!("shard-{}", setup.id.0))
             .spawn(move || {
-                let result = run_shard(setup, interface, began, monitor);
+                let result = run_shard(setup, cpus, interface, began, monitor);
                 let _ = ended.send(result); // The main thread may have returned with an error.
             })
             .map_err(|source| BrokerStartOrRunError::System {
@@ -304,10 +308,15 @@ fn abort_on_panic() {
 
 fn run_shard(
     mut setup: ShardThreadStartArgs,
+    cpus: Option<ShardCpuAssignment>,
     interface: ring::KernelIoInterfaceKind,
     began: Instant,
     monitor: Arc<NodeHealthAndMetricsSource>,
 ) -> Result<(), BrokerStartOrRunError> {
+    // First, so that the ring and the buffers get memory of the CPU's NUMA node.
+    if let Some(cpus) = &cpus {
+        pin_shards::pin(cpus, setup.id);
+    }
     let budget = setup.node.memory_budget;
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
         interface,
@@ -332,6 +341,12 @@ fn run_shard(
             if let Some(joined) = joined {
                 ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));
                 ring::spawn(await_controller(shard.clone(), monitor.clone()));
+            }
+            if let Some(cpus) = cpus {
+                ring::spawn(pin_shards::follow_cpus_forever(
+                    shard.clone(),
+                    cpus.of_process,
+                ));
             }
             ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
             run_node(&shard, listeners, began, &monitor).await;

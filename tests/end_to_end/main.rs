@@ -50,6 +50,7 @@ mod record_formats;
 mod retention;
 mod round_trip;
 mod security;
+mod shard_cpus;
 mod short_settings;
 mod single_requests;
 mod static_members;

@@ -40,6 +40,17 @@ impl Sandbox {
         }
     }
 
+    /// Rejects changes of the CPU affinity with EPERM.
+    pub fn without_affinity() -> Sandbox {
+        Sandbox {
+            filters: vec![filter(
+                ALLOW,
+                &rejection(Errno::PERM),
+                &["sched_setaffinity"],
+            )],
+        }
+    }
+
     /// Rejects system calls that Linux 4.18 does not have with ENOSYS.
     pub fn of_linux_4_18() -> Sandbox {
         Sandbox {

@@ -59,6 +59,7 @@ fn in_node(source: &Source) -> bool {
 }
 
 fn bans() -> Vec<Ban> {
+    const UNPINNED: &str = "ring::affinity::spawn_unpinned: a thread inherits the CPU of its shard";
     let ban = |pieces: [&str; 2], instead, applies| Ban {
         piece: pieces.concat(),
         instead,
@@ -96,6 +97,7 @@ fn bans() -> Vec<Ban> {
                 "server/src/zk/zookeeper/security.rs",
                 "server/src/config/file.rs",
                 "server/src/node/memory_budget.rs",
+                "server/src/start/pin_shards/process_cpus.rs",
                 "server/src/monitor/process_samples.rs",
             ],
             ..ban(
@@ -103,6 +105,18 @@ fn bans() -> Vec<Ban> {
                 "use ring::file, or ring::offload for rare calls",
                 on_shards,
             )
+        },
+        Ban {
+            allowed_in_tests: true,
+            // Its caller blocks, so it is no shard.
+            except: &["server/src/listeners/advertised.rs"],
+            ..ban(["thread::", "spawn"], UNPINNED, on_shards)
+        },
+        Ban {
+            allowed_in_tests: true,
+            // The main thread starts the shards.
+            except: &["server/src/start.rs"],
+            ..ban(["thread::", "Builder"], UNPINNED, on_shards)
         },
         Ban {
             allowed_in_tests: true,

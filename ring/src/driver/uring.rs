@@ -7,6 +7,7 @@ mod chains;
 
 use super::IoDriverWaitTimeout;
 use super::syscall::{Syscall, read_if_cached};
+use crate::affinity;
 use crate::descriptor::SharedFd;
 use crate::in_flight::IoOperationKey;
 use crate::uring_setup::{UringSetupError, UringTaskWorkMode, set_up};
@@ -55,7 +56,7 @@ impl UringDriver {
         let _ = ring
             .submitter()
             .register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
-        Ok(Self {
+        let driver = Self {
             supports_poll_first: supports_poll_first(&ring),
             ring,
             chains: DiskOperationQueues::default(),
@@ -64,7 +65,18 @@ impl UringDriver {
             notifier,
             notifier_armed: false,
             notifier_count: Box::new(0),
-        })
+        };
+        driver.confine_workers();
+        Ok(driver)
+    }
+
+    /// Workers do not inherit the affinity of their thread. The kernel gives them all cores of the machine or of
+    /// the control group, also those that `taskset` has taken from the process.
+    pub(super) fn confine_workers(&self) {
+        if let Ok(cores) = affinity::shared_cores() {
+            // If this fails, they keep the kernel's default.
+            let _ = (self.ring.submitter()).register_iowq_aff(&affinity::set_of(&cores));
+        }
     }
 
     pub(super) fn submit(&mut self, key: IoOperationKey, descriptor: &SharedFd, call: Syscall) {

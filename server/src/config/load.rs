@@ -20,8 +20,9 @@ use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated
 use super::stored_passwords::DynamicConfigPasswordCodec;
 use super::{
     AuthorizerSettings, BatchValidationLevel, MetadataLogSettings, QuotaWindowDurations,
-    ReplicationSettings, ServerConfig, ValidatedConfigValues, ZkControllerSettings,
-    ZooKeeperSettings, cluster_id, keys, replication, unapplied_security, unsupported_features,
+    ReplicationSettings, ServerConfig, ShardPinningMode, ValidatedConfigValues,
+    ZkControllerSettings, ZooKeeperSettings, cluster_id, keys, replication, unapplied_security,
+    unsupported_features,
     warnings,
 };
 
@@ -319,6 +320,15 @@ pub(super) fn configured_id(values: &ValidatedConfigValues) -> Option<BrokerId> 
     (id >= 0).then_some(BrokerId(id as i32))
 }
 
+fn pin_shards(values: &ValidatedConfigValues) -> ShardPinningMode {
+    let mode = values.text("chiplog.pin.shards").unwrap_or_default();
+    match &*mode.to_ascii_lowercase() {
+        "true" => ShardPinningMode::Always,
+        "false" => ShardPinningMode::Never,
+        _ => ShardPinningMode::Auto,
+    }
+}
+
 fn kernel_interface(values: &ValidatedConfigValues) -> Option<ring::KernelIoInterfaceKind> {
     match &*values.text("chiplog.io")? {
         "io_uring" => Some(ring::KernelIoInterfaceKind::IoUring),
@@ -371,6 +381,7 @@ fn build(
         log_dirs,
         metadata_log: MetadataLogSettings::of(v),
         num_shards: v.whole_if_set("num.shards").map(|shards| shards as usize),
+        pin_shards: pin_shards(v),
         kernel_interface: kernel_interface(v),
         inline_segment_writes: matches!(v.value("chiplog.segment.writes"), ConfigValue::Text(how) if how == "inline"),
         validation: validation(v),

@@ -48,6 +48,7 @@ const MODULES: &[(&str, &str)] = &[
     ("replication", "server::partition::truncate_log"),
     ("ring", "server::listeners"),
     ("ring", "server::start::kernel_interface"),
+    ("ring", "server::start::pin_shards"),
 ];
 /// Kafka's levels, and those of this program's log.
 const LEVELS: [(&str, &str); 6] = [

@@ -11,9 +11,9 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::thread;
 use std::time::{Duration, Instant};
 
+use ring::affinity::spawn_unpinned;
 use ring::rate_limiter::RateLimiter;
 
 use crate::config::connections::ConnectionCountAndRateLimits;
@@ -67,7 +67,9 @@ pub fn change(limits: &Arc<ConnectionLimiter>, settings: &ConnectionLimitSetting
     if settings.per_ip_overrides != hosts_before {
         let limits = limits.clone();
         // The resolver may take long.
-        thread::spawn(move || limits.look_up_hosts());
+        if let Err(error) = spawn_unpinned("host-lookups", move || limits.look_up_hosts()) {
+            tracing::warn!(%error, "could not start a thread; connection limits of host names do not apply");
+        }
     }
 }
 

@@ -6,11 +6,11 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
 use controller::quotas::levels::connection_creation_rates;
+use ring::affinity::spawn_unpinned;
 
 use super::bucket::QuotaRateAndBurst;
 use super::bucket_registry::QuotaBucketRegistry;
@@ -73,7 +73,10 @@ impl PerIpConnectionRateLimiter {
         if !hosts.is_empty() {
             let this = self.clone();
             // The resolver may take long.
-            thread::spawn(move || hosts.into_iter().for_each(|host| this.look_up(host)));
+            let look_up = move || hosts.into_iter().for_each(|host| this.look_up(host));
+            if let Err(error) = spawn_unpinned("host-lookups", look_up) {
+                tracing::warn!(%error, "could not start a thread; connection rates of host names do not apply");
+            }
         }
     }
 

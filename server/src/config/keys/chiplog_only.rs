@@ -2,7 +2,7 @@
 
 use controller::config_key::ConfigKey;
 use controller::config_key::ConfigType::{Boolean, Int, List, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, OneOf};
+use controller::config_key::ConfigValidator::{Any, AtLeast, OneOf, OneOfAnyCase};
 
 use super::{READ_ONLY, row};
 
@@ -10,6 +10,8 @@ use super::{READ_ONLY, row};
 pub(super) const KEYS: &[ConfigKey] = &[
     row("num.shards", Int, None, AtLeast(1), READ_ONLY,
         "Threads that serve connections and partitions; one for every core if not set."),
+    row("chiplog.pin.shards", Text, Some("auto"), OneOfAnyCase(&["auto", "true", "false"]), READ_ONLY,
+        "Whether each shard stays on one CPU: with `auto` only where the node has its CPUs to itself."),
     row("chiplog.io", Text, Some("auto"), OneOf(&["auto", "io_uring", "epoll"]), READ_ONLY,
         "The kernel's interface for input and output: `auto` takes io_uring where it is allowed, else epoll."),
     row("chiplog.segment.writes", Text, Some("async"), OneOf(&["async", "inline"]), READ_ONLY,

@@ -1,8 +1,8 @@
 //! A thread with one job beside the shards. The session with ZooKeeper has one, so that it is kept alive
 //! while logs are recovered and while shards are busy. The controller has another.
 
+use std::io;
 use std::sync::mpsc;
-use std::{io, thread};
 
 use ring::mailbox::{MailboxSender, channel};
 
@@ -47,7 +47,7 @@ impl DedicatedNonShardThread {
                 std::future::pending::<()>().await;
             });
         };
-        thread::Builder::new().name(name.into()).spawn(run)?;
+        ring::affinity::spawn_unpinned(name, run)?;
         start.recv().expect("the thread reports its start")?;
         Ok(DedicatedNonShardThread { jobs })
     }
