@@ -18,6 +18,8 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
+/// Aligned to two cache lines, since each runtime writes its own in every turn.
+#[repr(align(128))]
 pub(crate) struct RuntimeNotifier {
     pub(crate) runtime: u16,
     eventfd: OwnedFd,

@@ -5,12 +5,12 @@
 
 use crate::executor::with_core_if_any;
 use crate::offload::BlockingCallThreadPool;
+use crate::pending_writes::{FileSystemPendingWrites, ThreadPendingWriteCounters};
 use std::cell::Cell;
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The kinds of blocking calls. Each has its own threads, since a frozen file system blocks changes
@@ -47,10 +47,6 @@ const THREADS: [(&str, usize); 8] = [
     ("file-closes", 4),
 ];
 
-/// The bits of `FileSystemThreadsAndWriteState::writes` that count writes. The others have milliseconds for 34 years.
-const COUNT_BITS: u32 = 24;
-const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
-
 /// One mounted file system.
 #[derive(Clone, Copy)]
 pub struct MountedFileSystem(&'static FileSystemThreadsAndWriteState);
@@ -60,14 +56,16 @@ struct FileSystemThreadsAndWriteState {
     device: u64,
     helpers: [BlockingCallThreadPool; THREADS.len()],
     created: Instant,
-    /// The number of pending writes, and the time of their last progress since `created`. One word,
-    /// so that no thread sees a new write together with the time of an old one.
-    writes: AtomicU64,
+    /// With times since `created`.
+    writes: FileSystemPendingWrites,
 }
 
 /// A write that counts for [`MountedFileSystem::stalled_for`] until it is dropped.
 #[derive(Debug)]
-pub struct DiskWriteStallTrackingGuard(MountedFileSystem);
+pub struct DiskWriteStallTrackingGuard {
+    disk: MountedFileSystem,
+    counters: &'static ThreadPendingWriteCounters,
+}
 
 /// All disks that were used. They are few, and never freed.
 static DISKS: Mutex<Vec<MountedFileSystem>> = Mutex::new(Vec::new());
@@ -95,7 +93,7 @@ impl MountedFileSystem {
             helpers: THREADS
                 .map(|(name, threads_max)| BlockingCallThreadPool::new(name, threads_max)),
             created: Instant::now(),
-            writes: AtomicU64::new(0),
+            writes: FileSystemPendingWrites::new(),
         })));
         disks.push(disk);
         disk
@@ -133,29 +131,20 @@ impl MountedFileSystem {
 
     /// Counts a write that begins at `now`, with all its steps.
     pub fn begin_write(self, now: Instant) -> DiskWriteStallTrackingGuard {
-        self.change_writes(|count, progress_ms| match count {
-            0 => (1, self.milliseconds(now)),
-            _ => (count + 1, progress_ms),
-        });
-        DiskWriteStallTrackingGuard(self)
+        DiskWriteStallTrackingGuard {
+            disk: self,
+            counters: self.0.writes.begin(self.milliseconds(now)),
+        }
     }
 
     /// How long writes have been pending without any of them ending, on all threads together.
     pub fn stalled_for(self, now: Instant) -> Duration {
-        let writes = self.0.writes.load(Ordering::Relaxed);
-        match writes & COUNT_MASK {
-            0 => Duration::ZERO,
-            _ => Duration::from_millis(self.milliseconds(now).saturating_sub(writes >> COUNT_BITS)),
+        match self.0.writes.stalled_since_ms() {
+            None => Duration::ZERO,
+            Some(since_ms) => {
+                Duration::from_millis(self.milliseconds(now).saturating_sub(since_ms))
+            }
         }
-    }
-
-    fn change_writes(self, change: impl Fn(u64, u64) -> (u64, u64)) {
-        let changed = |writes: u64| {
-            let (count, progress_ms) = change(writes & COUNT_MASK, writes >> COUNT_BITS);
-            Some(progress_ms << COUNT_BITS | count)
-        };
-        let writes = &self.0.writes;
-        let _ = writes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, changed);
     }
 
     fn milliseconds(self, time: Instant) -> u64 {
@@ -166,9 +155,7 @@ impl MountedFileSystem {
 impl Drop for DiskWriteStallTrackingGuard {
     fn drop(&mut self) {
         let now = with_core_if_any(|core| core.now.get()).unwrap_or_else(Instant::now);
-        let now_ms = self.0.milliseconds(now);
-        self.0
-            .change_writes(|count, progress_ms| (count - 1, progress_ms.max(now_ms)));
+        self.counters.end(self.disk.milliseconds(now));
     }
 }
 

@@ -41,6 +41,7 @@ pub mod mailbox;
 pub mod net;
 mod offload;
 mod page_cache;
+mod pending_writes;
 mod priority;
 pub mod rate_limiter;
 mod send_chunks;

@@ -190,7 +190,7 @@ pub async fn call_coordinators<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
     parts: Vec<(TopicIdAndPartitionIndex, C::Request)>,
 ) -> Vec<CoordinatorResult<C>> {
-    let mut scatter = PartitionsByShard::new(shard.count());
+    let mut scatter = PartitionsByShard::default();
     for (key, request) in parts {
         scatter.add(shard.owner(&key), (key, request));
     }

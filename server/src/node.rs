@@ -95,12 +95,17 @@ impl SharedNodeState {
         image: &MetadataImage,
     ) -> SharedNodeState {
         let cores = thread::available_parallelism().map_or(1, |n| n.get());
+        let shards = config.num_shards.unwrap_or(cores);
         let live = Arc::new(config.with_dynamic(image));
         SharedNodeState {
-            shards: config.num_shards.unwrap_or(cores),
+            shards,
             broker_id: config.node_id,
             metadata_mode,
-            memory_budget: NodeMemoryLimits::new(config.queued_max_request_bytes, Path::new("/")),
+            memory_budget: NodeMemoryLimits::new(
+                config.queued_max_request_bytes,
+                shards,
+                Path::new("/"),
+            ),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
             first_batches: RejectedFirstProducerBatchTracker::default(),

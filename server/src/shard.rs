@@ -111,7 +111,7 @@ impl Shard {
             ended: LocalNotify::new(),
             live: RefCell::new(Arc::new(config.with_dynamic(&image))),
             live_brokers: RefCell::new(live_brokers(&image)),
-            image: RefCell::new(image),
+            image: RefCell::new(own_image(id, image)),
             partitions: RefCell::default(),
             services,
             hooks,
@@ -153,7 +153,7 @@ impl Shard {
         let live_brokers = live_brokers(&image);
         self.quotas.set_image(&image);
         forget_deleted_topics(|id| image.topic_by_id(id).is_some());
-        *self.image.borrow_mut() = image;
+        *self.image.borrow_mut() = own_image(self.id, image);
         if live_brokers != *self.live_brokers.borrow() {
             for partition in self.partitions() {
                 partition.set_live_brokers(&live_brokers);
@@ -234,7 +234,7 @@ impl Shard {
         self.image.borrow().clone()
     }
 
-    /// The ACLs of the current metadata, without a change of the image's reference count, which all shards share.
+    /// The ACLs of the current metadata, without a change of the image's reference count.
     pub fn acls(&self) -> Ref<'_, AclIndex> {
         Ref::map(self.image.borrow(), |image| image.acls())
     }
@@ -242,6 +242,11 @@ impl Shard {
     /// The current configuration, including dynamic settings.
     pub fn live(&self) -> Arc<ServerConfig> {
         self.live.borrow().clone()
+    }
+
+    /// The same for the paths of records, without a change of the reference count, which all shards share.
+    pub fn borrow_live(&self) -> Ref<'_, ServerConfig> {
+        Ref::map(self.live.borrow(), |live| &**live)
     }
 
     /// The number of shards of the node.
@@ -280,6 +285,15 @@ impl Shard {
     /// Whether the shard rejects new work.
     pub fn is_stopping(&self) -> bool {
         self.stopping.get()
+    }
+}
+
+/// Most requests take a reference to the image, so each shard needs a reference count of its own. A copy shares all
+/// tables. The metadata shard keeps the original, whose address shows whether it was published.
+fn own_image(id: ShardId, image: Arc<MetadataImage>) -> Arc<MetadataImage> {
+    match id {
+        METADATA_SHARD => image,
+        _ => Arc::new(MetadataImage::clone(&image)),
     }
 }
 

@@ -27,7 +27,9 @@ pub(super) struct PooledBufferBlock {
 }
 
 /// The counters of a pool, and the list of blocks returned by other threads. One is leaked for each
-/// thread that ever used a buffer, since buffers may outlive threads.
+/// thread that ever used a buffer, since buffers may outlive threads. Aligned to two cache lines, since
+/// its thread writes it for every buffer.
+#[repr(align(128))]
 struct BufferPoolState {
     /// Changed only by the owning thread, so without atomic read-modify-write instructions.
     in_use_here_bytes: AtomicUsize,

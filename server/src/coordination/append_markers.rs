@@ -45,7 +45,7 @@ pub async fn write<'a>(
 ) -> Vec<ErrorCode> {
     let deadline = ring::timer::now() + shard.config.request_timeout;
     let image = shard.image();
-    let mut scatter = PartitionsByShard::new(shard.count());
+    let mut scatter = PartitionsByShard::default();
     for (marker, topic, partition) in markers {
         let known = image.topic(topic);
         match known.filter(|known| known.partition(partition).is_some()) {

@@ -93,7 +93,11 @@ async fn verified_origin(
     key: TopicIdAndPartitionIndex,
     transaction: &ProduceRequestTxnIdentity,
 ) -> Result<AppendOrigin, ErrorCode> {
-    if !shard.live().transactions.partition_verification_enable {
+    if !shard
+        .borrow_live()
+        .transactions
+        .partition_verification_enable
+    {
         return Ok(AppendOrigin::Coordinator);
     }
     let producer = transaction.producer;

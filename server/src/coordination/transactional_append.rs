@@ -97,7 +97,7 @@ pub async fn append(
     let rejections = rejections(shard, transaction, &attempts).await;
     let verification_time = ring::timer::latest().saturating_duration_since(before_verification);
     let mut placed_by = Vec::with_capacity(attempts.len());
-    let mut again = PartitionsByShard::new(shard.count());
+    let mut again = PartitionsByShard::default();
     for (attempt, rejection) in attempts.into_iter().zip(rejections) {
         placed_by.push(match attempt {
             TxnAppendFirstAttemptResult::Appending(number) => Some(number),

@@ -88,7 +88,7 @@ impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
     ) {
         let mut written = self.clone();
         loop {
-            let mut scatter = PartitionsByShard::new(shard.count());
+            let mut scatter = PartitionsByShard::default();
             let mut steps = 0;
             for step in self.by_ref().take(STEPS_MAX) {
                 plan(step, &mut scatter);

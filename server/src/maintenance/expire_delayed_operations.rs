@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::maintenance::failed_directories;
-use crate::shard::Shard;
+use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::unwritable_partitions;
 
 /// How often deadlines are checked.
@@ -17,6 +17,9 @@ pub async fn expire_forever(shard: Rc<Shard>) {
         ring::timer::sleep(CHECK_INTERVAL).await;
         failed_directories::check(&shard, &mut failed_directories);
         let now = ring::timer::now();
+        if shard.id == METADATA_SHARD {
+            shard.node.first_batches.expire(now);
+        }
         for partition in shard.partitions() {
             partition.expire(now);
             partition.report_hanging(now);

@@ -7,8 +7,11 @@ use std::path::Path;
 
 /// The maximum, on machines with much memory.
 const REQUESTS_BYTES_MAX: usize = 512 << 20;
-/// The maximum for unused buffers.
-const CACHED_BYTES_MAX: usize = 64 << 20;
+/// The maximum is at least this for each shard, so that a shard of many still has room for large frames, and keeps
+/// their buffers instead of mapping new ones.
+const SHARD_REQUESTS_BYTES_MAX: usize = 32 << 20;
+/// The maximum for unused buffers is the one for requests divided by this.
+const CACHED_SHARE_OF_MAX: usize = 8;
 /// The divisors of the available memory. Freed memory stays with the process for a while, and logs,
 /// groups and the page cache need the rest.
 const REQUESTS_SHARE: usize = 8;
@@ -30,12 +33,13 @@ pub struct NodeMemoryLimits {
 impl NodeMemoryLimits {
     /// Uses `requests_bytes` if it is set, otherwise a part of the available memory. `root` is `/`
     /// except in tests.
-    pub fn new(requests_bytes: Option<usize>, root: &Path) -> NodeMemoryLimits {
+    pub fn new(requests_bytes: Option<usize>, shards: usize, root: &Path) -> NodeMemoryLimits {
         let usable = usable_bytes(root).unwrap_or(usize::MAX);
+        let bytes_max = REQUESTS_BYTES_MAX.max(SHARD_REQUESTS_BYTES_MAX * shards);
         NodeMemoryLimits {
             requests_bytes: requests_bytes
-                .unwrap_or_else(|| REQUESTS_BYTES_MAX.min(usable / REQUESTS_SHARE)),
-            cached_bytes: CACHED_BYTES_MAX.min(usable / CACHED_SHARE),
+                .unwrap_or_else(|| bytes_max.min(usable / REQUESTS_SHARE)),
+            cached_bytes: (bytes_max / CACHED_SHARE_OF_MAX).min(usable / CACHED_SHARE),
         }
     }
 }
@@ -87,7 +91,7 @@ mod tests {
     type Files = [(&'static str, &'static str)];
 
     /// The budget with these files, on a machine with 16 GiB.
-    fn budget(files: &Files) -> NodeMemoryLimits {
+    fn budget(files: &Files, shards: usize) -> NodeMemoryLimits {
         let root = tempfile::tempdir().unwrap();
         let machine = [(
             "proc/meminfo",
@@ -98,7 +102,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        NodeMemoryLimits::new(None, root.path())
+        NodeMemoryLimits::new(None, shards, root.path())
     }
 
     #[test]
@@ -161,15 +165,24 @@ mod tests {
             ),
         ];
         for (name, files, requests_mib) in cases {
-            let budget = budget(files);
+            let budget = budget(files, 2);
             assert_eq!(budget.requests_bytes, requests_mib * MIB, "{name}");
             assert_eq!(budget.cached_bytes, requests_mib * MIB / 8, "{name}");
         }
     }
 
     #[test]
+    fn the_maximum_grows_with_many_shards() {
+        for (shards, requests_mib) in [(16, 512), (32, 1024), (64, 2048), (128, 2048)] {
+            let budget = budget(&[], shards);
+            assert_eq!(budget.requests_bytes, requests_mib * MIB, "{shards}");
+            assert_eq!(budget.cached_bytes, requests_mib * MIB / 8, "{shards}");
+        }
+    }
+
+    #[test]
     fn a_configured_limit_is_used() {
-        let given = NodeMemoryLimits::new(Some(7), Path::new("/"));
+        let given = NodeMemoryLimits::new(Some(7), 64, Path::new("/"));
         assert_eq!(given.requests_bytes, 7);
     }
 }

@@ -8,8 +8,8 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use protocol::batch::BatchHeader;
@@ -20,12 +20,17 @@ use protocol::ids::{PartitionIndex, ProducerId};
 const REMEMBERED_FOR: Duration = Duration::from_secs(30);
 /// With more rejections all earlier ones are forgotten.
 const REJECTIONS_MAX: usize = 50_000;
+const _: () = assert!(REJECTIONS_MAX <= u16::MAX as usize);
+/// The number of counters among which the hashes of rejections are divided.
+const BUCKETS: usize = 4096;
 
 /// The first batches that were rejected, and have not been accepted since.
-#[derive(Default)]
 pub struct RejectedFirstProducerBatchTracker {
-    /// Without rejections an append takes no lock.
+    /// Without rejections an append computes no hash.
     has_rejections: AtomicBool,
+    /// The number of rejections by the remainder of their hash, changed under the lock. An append takes the lock only
+    /// if its number is not 0, so that one rejected producer does not make all shards wait for each other.
+    buckets: [AtomicU16; BUCKETS],
     rejections: Mutex<RejectedFirstProducerBatchErrors>,
     hasher: RandomState,
 }
@@ -45,6 +50,17 @@ pub struct ProduceRequestPartitionBatch<'a> {
     pub bytes: &'a [u8],
 }
 
+impl Default for RejectedFirstProducerBatchTracker {
+    fn default() -> RejectedFirstProducerBatchTracker {
+        RejectedFirstProducerBatchTracker {
+            has_rejections: AtomicBool::new(false),
+            buckets: [const { AtomicU16::new(0) }; BUCKETS],
+            rejections: Mutex::default(),
+            hasher: RandomState::new(),
+        }
+    }
+}
+
 impl RejectedFirstProducerBatchTracker {
     /// A batch was rejected with an error after which producers send it again.
     pub fn on_rejected(
@@ -57,11 +73,13 @@ impl RejectedFirstProducerBatchTracker {
         let Some((key, _)) = first.filter(|(_, header)| header.base_sequence == 0) else {
             return;
         };
-        let mut rejections = self.rejections.lock().expect("lock poisoned");
+        let mut rejections = self.lock();
         if rejections.errors.len() == REJECTIONS_MAX {
-            rejections.errors.clear();
+            self.forget_all(&mut rejections);
         }
-        rejections.errors.insert(key, (error, now));
+        if rejections.errors.insert(key, (error, now)).is_none() {
+            self.bucket(key).fetch_add(1, Ordering::Relaxed);
+        }
         rejections.last = Some(now);
         self.has_rejections.store(true, Ordering::Release);
     }
@@ -80,21 +98,50 @@ impl RejectedFirstProducerBatchTracker {
         let Some((key, header)) = self.identify(batch) else {
             return Ok(());
         };
-        let is_recent = |at: Instant| now < at + REMEMBERED_FOR;
-        let mut rejections = self.rejections.lock().expect("lock poisoned");
+        if self.bucket(key).load(Ordering::Relaxed) == 0 {
+            return Ok(());
+        }
+        let mut rejections = self.lock();
         if let Some(&(error, at)) = rejections.errors.get(&key)
             && header.base_sequence != 0
-            && is_recent(at)
+            && now < at + REMEMBERED_FOR
             && !is_known(header.producer_id)
         {
             return Err(error);
         }
-        rejections.errors.remove(&key);
-        if rejections.errors.is_empty() || !rejections.last.is_some_and(is_recent) {
-            *rejections = RejectedFirstProducerBatchErrors::default();
-            self.has_rejections.store(false, Ordering::Release);
+        if rejections.errors.remove(&key).is_some() {
+            self.bucket(key).fetch_sub(1, Ordering::Relaxed);
+            if rejections.errors.is_empty() {
+                self.forget_all(&mut rejections);
+            }
         }
         Ok(())
+    }
+
+    /// Forgets the rejections once the last has expired. Their producers may never come back.
+    pub fn expire(&self, now: Instant) {
+        if !self.has_rejections.load(Ordering::Acquire) {
+            return;
+        }
+        let mut rejections = self.lock();
+        if rejections.last.is_some_and(|at| now >= at + REMEMBERED_FOR) {
+            self.forget_all(&mut rejections);
+        }
+    }
+
+    fn forget_all(&self, rejections: &mut RejectedFirstProducerBatchErrors) {
+        for key in std::mem::take(rejections).errors.into_keys() {
+            self.bucket(key).store(0, Ordering::Relaxed);
+        }
+        self.has_rejections.store(false, Ordering::Release);
+    }
+
+    fn bucket(&self, key: u64) -> &AtomicU16 {
+        &self.buckets[key as usize % BUCKETS]
+    }
+
+    fn lock(&self) -> MutexGuard<'_, RejectedFirstProducerBatchErrors> {
+        self.rejections.lock().expect("lock poisoned")
     }
 
     /// `None` unless the batch is of an idempotent producer.
@@ -166,5 +213,37 @@ mod tests {
             );
             assert!(!first_batches.has_rejections.load(Ordering::Acquire));
         }
+    }
+
+    #[test]
+    fn other_producers_take_no_lock_and_do_not_end_a_refusal() {
+        let (first_batches, now) = (RejectedFirstProducerBatchTracker::default(), Instant::now());
+        first_batches.on_rejected(to("t", &bytes(7, 0)), ERROR, now);
+        let is_in_other_bucket = |batch: &Vec<u8>| {
+            let (key, _) = first_batches.identify(to("t", batch)).unwrap();
+            first_batches.bucket(key).load(Ordering::Relaxed) == 0
+        };
+        let other = (8..)
+            .map(|producer| bytes(producer, 1))
+            .find(is_in_other_bucket);
+        let held = first_batches.lock();
+        assert_eq!(
+            first_batches.admit(to("t", &other.unwrap()), now, |_| false),
+            Ok(())
+        );
+        drop(held);
+        first_batches.expire(now);
+        assert_eq!(
+            first_batches.admit(to("t", &bytes(7, 1)), now, |_| false),
+            Err(ERROR)
+        );
+        first_batches.expire(now + REMEMBERED_FOR);
+        assert!(!first_batches.has_rejections.load(Ordering::Acquire));
+        assert!(
+            first_batches
+                .buckets
+                .iter()
+                .all(|it| it.load(Ordering::Relaxed) == 0)
+        );
     }
 }

@@ -104,6 +104,8 @@ pub struct ShardOutbox {
     own_id: ShardId,
     senders: Vec<MailboxSender<ShardMessage>>,
     waiting: Vec<RefCell<VecDeque<ShardMessage>>>,
+    /// The number of messages in `waiting`. It is read before every receive.
+    backlog: Cell<usize>,
     retrying: Cell<bool>,
     calls: RefCell<TrustedKeyMap<u64, Box<dyn Any>>>,
     next_call: Cell<u64>,
@@ -117,6 +119,7 @@ impl ShardOutbox {
             own_id,
             senders,
             waiting,
+            backlog: Cell::new(0),
             retrying: Cell::new(false),
             calls: RefCell::default(),
             next_call: Cell::new(0),
@@ -135,6 +138,7 @@ impl ShardOutbox {
             waiting.push_back(message);
         }
         drop(waiting);
+        self.backlog.update(|messages| messages + 1);
         ShardCounterKind::MessagesDelayedByMailbox.add(1);
         if !self.retrying.replace(true) {
             ring::spawn(self.clone().retry());
@@ -143,7 +147,7 @@ impl ShardOutbox {
 
     /// The number of messages that wait for a full mailbox. Connections are not read in the meantime.
     pub fn backlog(&self) -> usize {
-        self.waiting.iter().map(|queue| queue.borrow().len()).sum()
+        self.backlog.get()
     }
 
     async fn retry(self: Rc<Self>) {
@@ -156,6 +160,7 @@ impl ShardOutbox {
                         waiting.push_front(full.0);
                         break;
                     }
+                    self.backlog.update(|messages| messages - 1);
                 }
             }
         }
@@ -241,12 +246,18 @@ mod tests {
     fn messages_that_wait_for_a_full_mailbox_are_counted() {
         let runtime = ring::Runtime::new(ring::RuntimeOptions::default());
         runtime.unwrap().block_on(async {
-            let (sender, _mailbox) = ring::mailbox::channel(4);
+            let (sender, mut mailbox) = ring::mailbox::channel(4);
             let outbox = ShardOutbox::new(ShardId(1), vec![sender]);
             for _ in 0..7 {
                 outbox.post(ShardId(0), Box::new(|_| {}));
             }
             assert_eq!(ShardCounterKind::MessagesDelayedByMailbox.get(), 3);
+            assert_eq!(outbox.backlog(), 3);
+            let mut received = Vec::new();
+            while received.len() < 7 {
+                mailbox.recv_batch(&mut received).await;
+            }
+            assert_eq!(outbox.backlog(), 0);
         });
     }
 }

@@ -13,7 +13,7 @@ pub fn is_held_back(
     if !follower.is_some_and(|follower| partition.may_hold_back(follower.broker)) {
         return false;
     }
-    let rate_max = shard.live().replication.leader_throttled_rate;
+    let rate_max = shard.borrow_live().replication.leader_throttled_rate;
     let throttle = || shard.node.leader_throttle.lock().expect("lock poisoned");
     rate_max != u64::MAX && !throttle().pause(rate_max, ring::timer::now()).is_zero()
 }

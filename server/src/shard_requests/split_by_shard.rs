@@ -1,5 +1,5 @@
 //! Splits a request by the shards that own its partitions, and collects the results in the order of the
-//! request.
+//! request. The work does not grow with the shards that own none of them.
 
 use std::rc::Rc;
 
@@ -8,7 +8,8 @@ use crate::shard::{Shard, ShardId};
 
 /// The partitions of a request by owning shard. The results of some may be known without a shard.
 pub struct PartitionsByShard<P, A> {
-    by_shard: Vec<Vec<P>>,
+    /// Sorted by shard. Only those with partitions.
+    by_shard: Vec<(ShardId, Vec<P>)>,
     sources: Vec<KnownOrPendingPartitionResult<A>>,
 }
 
@@ -19,15 +20,16 @@ enum KnownOrPendingPartitionResult<A> {
     Shard(ShardId),
 }
 
-impl<P, A> PartitionsByShard<P, A> {
-    /// A request without partitions, on a node with `shards` shards.
-    pub fn new(shards: usize) -> PartitionsByShard<P, A> {
+impl<P, A> Default for PartitionsByShard<P, A> {
+    fn default() -> PartitionsByShard<P, A> {
         PartitionsByShard {
-            by_shard: (0..shards).map(|_| Vec::new()).collect(),
+            by_shard: Vec::new(),
             sources: Vec::new(),
         }
     }
+}
 
+impl<P, A> PartitionsByShard<P, A> {
     /// Adds a partition whose result is already known.
     pub fn add_result(&mut self, result: A) {
         self.sources
@@ -36,7 +38,11 @@ impl<P, A> PartitionsByShard<P, A> {
 
     /// Adds a partition for the shard `owner`. Nothing is sent yet.
     pub fn add(&mut self, owner: ShardId, requested: P) {
-        self.by_shard[owner.0].push(requested);
+        let place = place_of(&self.by_shard, owner).unwrap_or_else(|place| {
+            self.by_shard.insert(place, (owner, Vec::new()));
+            place
+        });
+        self.by_shard[place].1.push(requested);
         self.sources
             .push(KnownOrPendingPartitionResult::Shard(owner));
     }
@@ -59,7 +65,7 @@ impl<P, A> PartitionsByShard<P, A> {
 
     /// The number of shards with partitions.
     pub fn shard_count(&self) -> usize {
-        self.by_shard.iter().filter(|it| !it.is_empty()).count()
+        self.by_shard.len()
     }
 
     /// Sends each shard its request, and returns the results in the order of the partitions.
@@ -79,11 +85,9 @@ impl<P, A> PartitionsByShard<P, A> {
     where
         Q: ShardRequest<Response = Vec<A>>,
     {
-        let shards = self.by_shard.into_iter().enumerate();
-        let pending = shards.map(|(to, partitions)| match partitions.is_empty() {
-            true => None,
-            false => Some(shard.send_request(ShardId(to), request(partitions))),
-        });
+        let shards = self.by_shard.into_iter();
+        let pending =
+            shards.map(|(to, partitions)| (to, shard.send_request(to, request(partitions))));
         PendingShardResponses {
             pending: pending.collect(),
             sources: self.sources,
@@ -93,7 +97,8 @@ impl<P, A> PartitionsByShard<P, A> {
 
 /// The responses that a split request waits for.
 pub struct PendingShardResponses<A> {
-    pending: Vec<Option<PendingShardResponse<Vec<A>>>>,
+    /// Sorted by shard.
+    pending: Vec<(ShardId, PendingShardResponse<Vec<A>>)>,
     sources: Vec<KnownOrPendingPartitionResult<A>>,
 }
 
@@ -104,29 +109,33 @@ impl<A> PendingShardResponses<A> {
             return only.await;
         }
         let mut results = Vec::with_capacity(self.pending.len());
-        for pending in self.pending {
-            results.push(match pending {
-                Some(pending) => pending.await.into_iter(),
-                None => Vec::new().into_iter(),
-            });
+        for (shard, pending) in self.pending {
+            results.push((shard, pending.await.into_iter()));
         }
         let in_order = self.sources.into_iter().map(|source| match source {
             KnownOrPendingPartitionResult::Known(result) => result,
-            KnownOrPendingPartitionResult::Shard(shard) => results[shard.0]
-                .next()
-                .expect("every partition has a result"),
+            KnownOrPendingPartitionResult::Shard(shard) => {
+                let place = place_of(&results, shard).expect("the shard has responded");
+                results[place]
+                    .1
+                    .next()
+                    .expect("every partition has a result")
+            }
         });
         in_order.collect()
     }
 
     /// The response of the shard that owns all partitions, if there is one. Its results are in order already.
     fn take_only_response(&mut self) -> Option<PendingShardResponse<Vec<A>>> {
-        let shard_of = |source: &KnownOrPendingPartitionResult<A>| match source {
-            KnownOrPendingPartitionResult::Known(_) => None,
-            KnownOrPendingPartitionResult::Shard(shard) => Some(*shard),
+        let is_pending = |source: &KnownOrPendingPartitionResult<A>| {
+            matches!(source, KnownOrPendingPartitionResult::Shard(_))
         };
-        let first = shard_of(self.sources.first()?)?;
-        let is_only = self.sources.iter().all(|it| shard_of(it) == Some(first));
-        self.pending[first.0].take_if(|_| is_only)
+        let is_only = self.pending.len() == 1 && self.sources.iter().all(is_pending);
+        self.pending.pop_if(|_| is_only).map(|(_, only)| only)
     }
+}
+
+/// The index of a shard's entry, or else the index at which to insert it.
+fn place_of<T>(entries: &[(ShardId, T)], shard: ShardId) -> Result<usize, usize> {
+    entries.binary_search_by_key(&shard, |(id, _)| *id)
 }

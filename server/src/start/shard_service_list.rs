@@ -43,8 +43,9 @@ pub fn of_shard(
     store: Option<Box<dyn MetadataStore>>,
     joined: Option<&OwnZkSessionAndRegistration>,
 ) -> PerShardServiceRegistry {
-    let slots = node.config.max_incremental_fetch_session_cache_slots;
-    let slots = slots.div_ceil(node.shards);
+    // Each shard of a follower has a session, so the sessions of followers on a shard do not get fewer with more shards.
+    let follower_slots = node.config.max_incremental_fetch_session_cache_slots;
+    let slots = follower_slots.div_ceil(node.shards);
     let ids = |cache| FetchSessionIdAllocator::new(2 * id.0 + cache, 2 * node.shards);
     let is_metadata_shard = store.is_some();
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
@@ -60,7 +61,7 @@ pub fn of_shard(
         DelayedFetchWakeConditions = DelayedFetchWakeConditions::default();
         ShardFollowerFetchSessions = ShardFollowerFetchSessions::default();
         RefCell<FetchSessionCache> = RefCell::new(FetchSessionCache::new(slots, ids(0)));
-        RefCell<FollowerFetchSessionCache> = RefCell::new(FollowerFetchSessionCache::new(slots, ids(1)));
+        RefCell<FollowerFetchSessionCache> = RefCell::new(FollowerFetchSessionCache::new(follower_slots, ids(1)));
         // On the metadata shard.
         Option<AlterPartitionManager> = is_metadata_shard.then(|| AlterPartitionManager::new(notifier));
         Option<TlsKeystoreReloader> = is_metadata_shard.then(TlsKeystoreReloader::default);

@@ -28,7 +28,7 @@ const FUTURE_SUFFIX_BYTES: usize = ".".len() + 32 + "-future".len();
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterReplicaLogDirsRequest::decode)?;
     let image = shard.image();
-    let mut scatter = PartitionsByShard::new(shard.count());
+    let mut scatter = PartitionsByShard::default();
     for dir in &body.dirs {
         let (directories, path) = (&shard.node.directories, Path::new(&*dir.path));
         let state = directories.path_state(&shard.config.log_dirs, path);

@@ -94,7 +94,7 @@ fn plan(
     PartitionsByShard<TopicIdAndPartitionIndex, ActiveProducersResult>,
     HashSet<(Uuid, i32)>,
 ) {
-    let mut scatter = PartitionsByShard::new(shard.count());
+    let mut scatter = PartitionsByShard::default();
     let mut messages = ErrorMessageBudget::default();
     let mut requested = HashSet::new();
     for topic in &body.topics {

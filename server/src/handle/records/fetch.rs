@@ -356,7 +356,7 @@ async fn read_once(
     limits: &FetchParams,
     (attempt, watch): (FirstOrRepeatedFetchRead, Option<(DelayedFetchId, u64)>),
 ) -> Vec<LogReadResult> {
-    let mut scatter = PartitionsByShard::new(shard.count());
+    let mut scatter = PartitionsByShard::default();
     for (part, rejected) in partitions.iter().zip(fixed) {
         match (rejected, part.target.key(shard)) {
             (Some(error), _) => scatter.add_result(LogReadResult::failed(*error)),

@@ -239,7 +239,12 @@ fn origin_of(
     accepted: &Result<(Acks, Option<ProduceRequestTxnIdentity>), ErrorCode>,
 ) -> AppendOrigin {
     match accepted {
-        Ok((_, Some(_))) if !shard.live().transactions.partition_verification_enable => {
+        Ok((_, Some(_)))
+            if !shard
+                .borrow_live()
+                .transactions
+                .partition_verification_enable =>
+        {
             AppendOrigin::VerifiedClient
         }
         _ => AppendOrigin::Client,

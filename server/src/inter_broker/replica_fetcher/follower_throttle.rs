@@ -9,7 +9,7 @@ use crate::shard::Shard;
 impl ReplicaFetcher {
     /// Pauses throttled replicas while more is fetched of them than allowed.
     pub(super) fn hold_back_throttled(&self, shard: &Shard) {
-        let rate_max = shard.live().replication.follower_throttled_rate;
+        let rate_max = shard.borrow_live().replication.follower_throttled_rate;
         if rate_max == u64::MAX {
             return;
         }

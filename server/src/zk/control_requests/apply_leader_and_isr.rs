@@ -40,7 +40,7 @@ impl ControlRequestQueue {
         let image = self.image.newest();
         let mut keys = Vec::new();
         let mut seen = HashSet::new();
-        let mut scatter = PartitionsByShard::new(shard.count());
+        let mut scatter = PartitionsByShard::default();
         for (at_topic, topic) in topics.iter().enumerate() {
             let topic_id = self.id_for(shard, &image, topic).await;
             for (at, assigned) in topic.partitions.iter().enumerate() {

@@ -22,7 +22,7 @@ impl ControlRequestQueue {
     ) -> Vec<ErrorCode> {
         self.topics.load(shard).await;
         let mut seen = HashSet::new();
-        let mut scatter = PartitionsByShard::new(shard.count());
+        let mut scatter = PartitionsByShard::default();
         for (at, stopped) in partitions.iter().enumerate() {
             let found = self.topics.find(&stopped.topic, stopped.index);
             match found.filter(|key| seen.insert(*key)) {

@@ -44,24 +44,20 @@ pub struct FetchPartitionKey {
 }
 
 /// Returns the name and id of the topic in a fetch. The name is empty if the id is unknown, and the
-/// id is zero if the request has the name.
+/// id is zero if the request has the name. The name is a copy: it is cloned for each partition of each fetch, and
+/// all shards would share the reference count of the image's.
 pub fn topic_of(
     shard: &Shard,
     name: &str,
     id: Uuid,
     naming: FetchTopicIdentifierKind,
 ) -> (Arc<str>, Uuid) {
-    let image = shard.image();
     match naming {
-        FetchTopicIdentifierKind::ByName => {
-            let known = image.topic(name);
-            let name = known.map_or_else(|| name.into(), |topic| topic.name.clone());
-            (name, Uuid::ZERO)
-        }
+        FetchTopicIdentifierKind::ByName => (name.into(), Uuid::ZERO),
         FetchTopicIdentifierKind::ById => {
-            let known = image.topic_by_id(id);
-            let name = known.map_or_else(|| "".into(), |topic| topic.name.clone());
-            (name, id)
+            let image = shard.image();
+            let name = image.topic_by_id(id).map_or("", |topic| &*topic.name);
+            (name.into(), id)
         }
     }
 }
@@ -74,7 +70,7 @@ pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedFetchPa
         if target.topic.is_empty()
             && let Some(topic) = image.topic_by_id(target.topic_id)
         {
-            target.topic = topic.name.clone();
+            target.topic = Arc::from(&*topic.name);
         }
     }
 }
