@@ -74,14 +74,13 @@ impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
         let gather = async |scatter: PartitionsByShard<_, _>| {
             scatter.gather(shard, &mut shard_request).await
         };
-        self.send_request_with(shard, plan, gather, write).await;
+        self.send_request_with(plan, gather, write).await;
     }
 
     /// For each partition `plan` adds one request or one result to the scatter, and `gather` sends the
     /// requests. `write` gets the same steps, with the result of each partition.
     pub async fn send_request_with<S, A>(
         mut self,
-        shard: &Rc<Shard>,
         mut plan: impl FnMut(RequestTopicOrPartitionItem<T, P>, &mut PartitionsByShard<S, A>),
         mut gather: impl AsyncFnMut(PartitionsByShard<S, A>) -> Vec<A>,
         mut write: impl FnMut(RequestTopicOrPartitionItem<T, (P, A)>),

@@ -187,8 +187,7 @@ async fn append<'a>(
         }
         write(step);
     };
-    walk.send_request_with(shard, plan, gather, log_and_write)
-        .await;
+    walk.send_request_with(plan, gather, log_and_write).await;
 }
 
 fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome: &AppendOutcome) {
