@@ -323,6 +323,10 @@ series! {
         "Time of one turn of a shard's event loop, in which its other work waits.";
     ShardMailboxFull = counter("chiplog_shard_mailbox_full_total"), [shard],
         "Messages of a shard that waited because another shard's mailbox was full.";
+    ShardReplicas = gauge("chiplog_shard_replicas"), [shard],
+        "Online replicas that a shard owns, with those that it leads.";
+    ShardLeaders = gauge("chiplog_shard_leaders"), [shard],
+        "Partitions that a shard leads.";
     RequestMemoryBytes = gauge("chiplog_request_memory_bytes"), [shard],
         "Memory of the requests in progress.";
     RequestMemoryLimitBytes = gauge("chiplog_request_memory_limit_bytes"), [shard],

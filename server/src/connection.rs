@@ -251,7 +251,7 @@ impl ClientConnection {
                 && sasl.is_complete()
                 && let [request] = &frames[..]
             {
-                match shard_affinity::shard_affinity_of(request, shard.count()) {
+                match shard_affinity::shard_affinity_of(request, |key| shard.owner_if_placed(key)) {
                     ConnectionShardPreference::Unknown => {}
                     ConnectionShardPreference::Owner(owner) if owner != shard.id => {
                         self.reader_state.set(Some(MovedConnectionRequestAndLogin {

@@ -3,14 +3,17 @@
 
 pub(crate) mod connection_limits;
 pub(crate) mod event_counters;
+pub(crate) mod integer_hash_map;
 pub(crate) mod listener_names;
 pub(crate) mod listener_security;
 pub(crate) mod memory_budget;
 pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
+pub(crate) mod partition_owners;
 pub(crate) mod published_metadata;
 pub(crate) mod recent_durations;
 pub(crate) mod rejected_first_batches;
+pub(crate) mod shard_placement;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -35,8 +38,10 @@ use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
+use crate::node::partition_owners::PartitionOwnerTable;
 use crate::node::published_metadata::PublishedMetadataAndConfig;
 use crate::node::rejected_first_batches::RejectedFirstProducerBatchTracker;
+use crate::node::shard_placement::ShardPlacementPlanner;
 use crate::partition::offline::OfflinePartitions;
 use crate::quota::address_rates::PerIpConnectionRateLimiter;
 use crate::quota::bucket_registry::QuotaBucketRegistry;
@@ -45,6 +50,8 @@ pub struct SharedNodeState {
     pub config: Arc<ServerConfig>,
     /// The number of shards.
     pub shards: usize,
+    /// Which shard owns each replica. Requests do not take this lock: shards have their own tables.
+    placement: Mutex<ShardPlacementPlanner>,
     pub broker_id: BrokerId,
     /// Standalone or ZooKeeper mode, which decides who assigns the roles of partitions.
     pub metadata_mode: MetadataMode,
@@ -99,6 +106,7 @@ impl SharedNodeState {
         let live = Arc::new(config.with_dynamic(image));
         SharedNodeState {
             shards,
+            placement: Mutex::new(ShardPlacementPlanner::new(config.node_id, shards)),
             broker_id: config.node_id,
             metadata_mode,
             memory_budget: NodeMemoryLimits::new(
@@ -123,6 +131,22 @@ impl SharedNodeState {
             events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),
         }
+    }
+
+    /// Changes the placement, and returns the owners after that. Running shards do not learn of them: see
+    /// `shard/partition_ownership`.
+    pub fn change_placement(
+        &self,
+        change: impl FnOnce(&mut ShardPlacementPlanner),
+    ) -> PartitionOwnerTable {
+        let mut planner = self.placement.lock().expect("lock poisoned");
+        change(&mut planner);
+        planner.owners()
+    }
+
+    /// The newest owners, for a shard that starts and for threads that are no shards. Waits for a change in progress.
+    pub fn partition_owners(&self) -> PartitionOwnerTable {
+        self.placement.lock().expect("lock poisoned").owners()
     }
 
     /// Returns the brokers that have an endpoint for the listener with this number.

@@ -108,7 +108,7 @@ impl TopicIdAndPartitionIndex {
     }
 }
 
-/// Hashed as one integer, for `shard/integer_hash_map`: topic ids are random.
+/// Hashed as one integer, for `node/integer_hash_map`: topic ids are random.
 impl Hash for TopicIdAndPartitionIndex {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let partition = self.partition.0 as u64;

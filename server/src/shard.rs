@@ -3,12 +3,12 @@
 //! A shard runs on one thread, where it is shared by `Rc`. Other shards reach it by messages only (see
 //! `messaging`). The configuration and the image are immutable and shared by all shards.
 //!
-//! Invariant: a partition is on the shard that `owner` returns, and on no other.
+//! Invariant: a partition is on the shard that owns it (`partition_ownership`), and on no other.
 
-pub(crate) mod integer_hash_map;
 pub(crate) mod memory_admission;
 pub(crate) mod messaging;
 pub(crate) mod partition_lifecycle;
+mod partition_ownership;
 pub(crate) mod role_change_hooks;
 pub(crate) mod services;
 pub(crate) mod task_lock;
@@ -29,10 +29,11 @@ use ring::event::LocalNotify;
 use crate::config::ServerConfig;
 use crate::metrics::topics::forget_deleted_topics;
 use crate::node::SharedNodeState;
+use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::node::metadata_mode::MetadataMode;
+use crate::node::partition_owners::PartitionOwnerTable;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::quota::shard_quotas::ShardQuotas;
-use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
@@ -78,6 +79,7 @@ pub struct Shard {
     /// The brokers that are not fenced, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<Partition>>>,
+    owners: RefCell<PartitionOwnerTable>,
     services: PerShardServiceRegistry,
     hooks: &'static [&'static dyn ReplicaRoleChangeListener],
     stopping: Cell<bool>,
@@ -101,6 +103,7 @@ impl Shard {
         let quotas = ShardQuotas::new(node.quota_buckets.clone(), config.quota_windows, &image);
         Rc::new(Shard {
             id,
+            owners: RefCell::new(node.partition_owners()),
             node,
             config: config.clone(),
             outbox,
@@ -259,12 +262,6 @@ impl Shard {
         (0..self.count()).map(ShardId)
     }
 
-    /// The shard that owns a partition. The partitions of a topic are assigned to shards in turn,
-    /// beginning with one that depends on the topic's id.
-    pub fn owner(&self, key: &TopicIdAndPartitionIndex) -> ShardId {
-        owner(key, self.node.shards)
-    }
-
     pub fn partition(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<Partition>> {
         self.partitions.borrow().get(key).cloned()
     }
@@ -300,10 +297,4 @@ fn own_image(id: ShardId, image: Arc<MetadataImage>) -> Arc<MetadataImage> {
 fn live_brokers(image: &MetadataImage) -> Rc<[(BrokerId, BrokerEpoch)]> {
     let live = image.brokers().filter(|broker| !broker.fenced);
     live.map(|broker| (broker.id, broker.epoch)).collect()
-}
-
-/// See [`Shard::owner`].
-pub fn owner(key: &TopicIdAndPartitionIndex, shards: usize) -> ShardId {
-    let turn = key.topic_number().wrapping_add(key.partition.0 as u64);
-    ShardId((turn % shards as u64) as usize)
 }

@@ -4,6 +4,7 @@ mod cluster;
 mod consumer_lag;
 mod coordinators;
 mod disks;
+mod shard_placement;
 mod standalone;
 
 use chiplog_tests::cluster::POLL;

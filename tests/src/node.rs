@@ -154,6 +154,13 @@ impl Node {
         command_line::chiplog_words(&place, &self.setup).split_off(2)
     }
 
+    /// Restarts the node with another value of a setting.
+    pub fn start_again_with(&mut self, key: &str, value: &str) {
+        self.setup.settings.retain(|(known, _)| known != key);
+        self.setup.settings.push((key.into(), value.into()));
+        self.start_again_as(self.target);
+    }
+
     /// Starts another broker with the same port and directory.
     pub fn start_again_as(&mut self, target: Target) {
         self.target = target;

@@ -1,6 +1,11 @@
 //! Chooses the shard that serves a follower's connection. chiplog fetches over one connection for each of its
-//! shards. If both brokers have equally many shards, all partitions of such a connection also belong to one
-//! shard here, which then serves the fetches alone.
+//! shards. Where both brokers have placed them alike (`node/shard_placement`), all partitions of such a connection
+//! also belong to one shard here, which then serves the fetches alone.
+//!
+//! Otherwise the connection moves only to a shard with more than half of its partitions. Kafka fetches everything
+//! over one connection, and those of all its brokers would else meet on one shard.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use protocol::api::ApiKey;
@@ -10,7 +15,7 @@ use protocol::messages::header::RequestHeader;
 use protocol::wire::WireDecoder;
 
 use crate::partition::TopicIdAndPartitionIndex;
-use crate::shard::{ShardId, owner};
+use crate::shard::ShardId;
 
 /// The first version that identifies topics by id and has the follower in `replica_state`.
 const VERSION_MIN: i16 = 15;
@@ -24,12 +29,16 @@ pub enum ConnectionShardPreference {
     Unknown,
     /// Any shard may serve the connection.
     Any,
-    /// This shard owns all partitions of the connection.
+    /// This shard owns most partitions of the connection.
     Owner(ShardId),
 }
 
-/// Where the connection of the request in `frame` belongs on a node with `shards`.
-pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> ConnectionShardPreference {
+/// Where the connection of the request in `frame` belongs. `owner_of` returns `None` for a partition of which the node
+/// has no replica.
+pub fn shard_affinity_of(
+    frame: &Bytes,
+    owner_of: impl Fn(&TopicIdAndPartitionIndex) -> Option<ShardId>,
+) -> ConnectionShardPreference {
     let Some(request) = fetch_in(frame) else {
         return ConnectionShardPreference::Unknown;
     };
@@ -39,20 +48,21 @@ pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> ConnectionShardPrefere
     if request.session_epoch != FULL {
         return ConnectionShardPreference::Unknown;
     }
-    let mut owners = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(move |part| {
-            let key = TopicIdAndPartitionIndex {
-                topic_id: topic.topic_id,
-                partition: PartitionIndex(part.partition),
-            };
-            owner(&key, shards)
-        })
-    });
-    match owners.next() {
-        Some(first) if owners.all(|owner| owner == first) => {
-            ConnectionShardPreference::Owner(first)
+    let mut counts: BTreeMap<ShardId, usize> = BTreeMap::new();
+    for topic in request.topics.iter() {
+        for part in topic.partitions.iter() {
+            let key = TopicIdAndPartitionIndex::new(topic.topic_id, PartitionIndex(part.partition));
+            if let Some(owner) = owner_of(&key) {
+                *counts.entry(owner).or_default() += 1;
+            }
         }
-        _ => ConnectionShardPreference::Any,
+    }
+    let total: usize = counts.values().sum();
+    match counts.into_iter().find(|(_, count)| *count > total / 2) {
+        Some((owner, _)) => ConnectionShardPreference::Owner(owner),
+        // A follower may learn of a new topic before its leader. It gets no session, and sends a full fetch again.
+        None if total == 0 => ConnectionShardPreference::Unknown,
+        None => ConnectionShardPreference::Any,
     }
 }
 
@@ -77,7 +87,10 @@ mod tests {
 
     use super::*;
 
-    const SHARDS: usize = 2;
+    /// The node has the partitions below 10, on three shards.
+    fn owner_of(key: &TopicIdAndPartitionIndex) -> Option<ShardId> {
+        (key.partition.0 < 10).then_some(ShardId(key.partition.0 as usize % 3))
+    }
 
     fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ConnectionShardPreference {
         let part = |partition: &i32| FetchPartition {
@@ -105,23 +118,18 @@ mod tests {
         let mut encoder = WireEncoder::new();
         header.encode(&mut encoder, 2).unwrap();
         request.encode(&mut encoder, VERSION_MIN).unwrap();
-        shard_affinity_of(&encoder.finish().bytes.into(), SHARDS)
+        shard_affinity_of(&encoder.finish().bytes.into(), owner_of)
     }
 
     #[test]
-    fn a_followers_connection_belongs_to_the_owner_of_all_its_partitions() {
-        let (ConnectionShardPreference::Owner(even), ConnectionShardPreference::Owner(odd)) =
-            (fetch(2, FULL, &[0]), fetch(2, FULL, &[1]))
-        else {
-            panic!("one partition has one owner");
-        };
-        assert_ne!(even, odd);
-        assert_eq!(
-            fetch(2, FULL, &[0, 4, 2]),
-            ConnectionShardPreference::Owner(even)
-        );
-        assert_eq!(fetch(2, FULL, &[0, 1]), ConnectionShardPreference::Any);
-        assert_eq!(fetch(2, FULL, &[]), ConnectionShardPreference::Any);
+    fn a_followers_connection_belongs_to_the_owner_of_most_of_its_partitions() {
+        let second = ConnectionShardPreference::Owner(ShardId(1));
+        for partitions in [&[1][..], &[1, 7, 4], &[0, 1, 4], &[10, 11, 1]] {
+            assert_eq!(fetch(2, FULL, partitions), second, "{partitions:?}");
+        }
+        for partitions in [&[0, 1][..], &[0, 1, 2, 4]] {
+            assert_eq!(fetch(2, FULL, partitions), ConnectionShardPreference::Any);
+        }
         for session_epoch in [FULL, -1, 5] {
             assert_eq!(
                 fetch(-1, session_epoch, &[0]),
@@ -138,17 +146,23 @@ mod tests {
             ConnectionShardPreference::Unknown,
             "part of a session"
         );
+        for partitions in [&[][..], &[10, 11]] {
+            assert_eq!(
+                fetch(2, FULL, partitions),
+                ConnectionShardPreference::Unknown
+            );
+        }
         let api_versions = Bytes::from_static(&[0, 18, 0, 3, 0, 0, 0, 1]);
         assert_eq!(
-            shard_affinity_of(&api_versions, SHARDS),
+            shard_affinity_of(&api_versions, owner_of),
             ConnectionShardPreference::Unknown
         );
         assert_eq!(
-            shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), SHARDS),
+            shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), owner_of),
             ConnectionShardPreference::Unknown
         );
         assert_eq!(
-            shard_affinity_of(&Bytes::new(), SHARDS),
+            shard_affinity_of(&Bytes::new(), owner_of),
             ConnectionShardPreference::Unknown
         );
     }

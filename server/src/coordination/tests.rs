@@ -115,6 +115,7 @@ fn open(shard: &Rc<Shard>, topic: &str, key: TopicIdAndPartitionIndex) -> Rc<Par
         log,
         settings: &settings,
     };
+    shard.place_on_only_shard(key);
     shard.open_partition(opening, &unassigned_partition())
 }
 

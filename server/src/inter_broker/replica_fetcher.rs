@@ -30,9 +30,9 @@ use std::rc::Rc;
 use protocol::ids::BrokerId;
 
 use crate::inter_broker::replica_fetcher::fetch_loop::ReplicaFetcher;
+use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
-use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 
 /// The fetchers of a shard.

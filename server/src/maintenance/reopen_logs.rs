@@ -24,7 +24,7 @@ pub async fn reopen_forever(shard: Rc<Shard>) {
     loop {
         ring::timer::sleep(INTERVAL).await;
         let mut keys = shard.node.offline.keys();
-        keys.retain(|key| shard.owner(key) == shard.id && shard.partition(key).is_none());
+        keys.retain(|key| shard.owns(key) && shard.partition(key).is_none());
         if keys.is_empty() {
             continue;
         }
@@ -52,7 +52,7 @@ pub async fn reopen_forever(shard: Rc<Shard>) {
 /// Creates or opens the log of a partition, unless the partition was deleted or is no longer offline: other tasks
 /// get the lock between two partitions of a round.
 async fn reopen(shard: &Rc<Shard>, key: TopicIdAndPartitionIndex) -> Result<(), LogOpenError> {
-    if !shard.node.offline.contains(&key) || shard.partition(&key).is_some() {
+    if !shard.owns(&key) || !shard.node.offline.contains(&key) || shard.partition(&key).is_some() {
         return Ok(());
     }
     let image = shard.image();
@@ -89,6 +89,7 @@ mod tests {
                 topic_id: shard.image().topic("t").unwrap().id,
                 partition: PartitionIndex(0),
             };
+            shard.place_on_only_shard(key);
             reopen(shard, key).await.unwrap();
             assert!(shard.partition(&key).is_none());
             shard.node.offline.add(key);

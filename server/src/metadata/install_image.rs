@@ -128,7 +128,7 @@ async fn create_partitions(
             continue;
         };
         let key = TopicIdAndPartitionIndex::new(topic_id, *index);
-        if shard.owner(&key) != shard.id || !state.replicas.contains(&shard.node.broker_id) {
+        if !shard.owns(&key) || !state.replicas.contains(&shard.node.broker_id) {
             continue;
         }
         if let Some(partition) = shard.partition(&key) {

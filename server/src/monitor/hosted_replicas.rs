@@ -11,7 +11,6 @@ use super::shard_snapshot::ShardStateMetricsSnapshot;
 use crate::node::SharedNodeState;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
-use crate::shard::owner;
 
 /// A replica that the image assigns to this node.
 pub(super) struct HostedReplicaForMetrics<'a> {
@@ -37,7 +36,7 @@ impl HostedReplicaForMetrics<'_> {
 
 impl<'a> HostedReplicasForMetrics<'a> {
     pub fn list(node: &SharedNodeState, image: &'a MetadataImage) -> HostedReplicasForMetrics<'a> {
-        let mut replicas = Vec::new();
+        let (mut replicas, owners) = (Vec::new(), node.partition_owners());
         for topic in image.topics() {
             for (index, metadata) in &topic.partitions {
                 if metadata.replicas.contains(&node.broker_id) {
@@ -49,7 +48,8 @@ impl<'a> HostedReplicasForMetrics<'a> {
                         snapshot: None,
                         is_offline: false,
                         is_assigned_leader: metadata.leader == Some(node.broker_id),
-                        shard: owner(&key, node.shards).0,
+                        // Without an owner, any shard reports that it has no log.
+                        shard: owners.shard_of(&key).unwrap_or(0),
                     });
                 }
             }

@@ -19,6 +19,7 @@ pub(super) fn add(
 ) {
     add_replica_manager(samples, node, &replicas.0);
     add_fetchers(samples, shards);
+    add_placement(samples, shards);
     let detail = node.config.http.metrics.detail;
     match detail {
         MetricsDetailLevel::Partition => {
@@ -79,6 +80,15 @@ fn add_replica_manager(
         &[],
         events.leaderships_taken.get(),
     );
+}
+
+fn add_placement(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {
+    for (number, shard) in shards.iter().enumerate() {
+        let (labels, online) = ([number.into()], shard.replicas.iter().flatten());
+        let leaders = online.clone().filter(|it| it.leader.is_some());
+        samples.add(MetricSeries::ShardReplicas, &labels, online.count());
+        samples.add(MetricSeries::ShardLeaders, &labels, leaders.count());
+    }
 }
 
 fn add_fetchers(samples: &mut MetricSamplesOfScrape, shards: &[ShardStateMetricsSnapshot]) {

@@ -19,7 +19,7 @@ use ring::event::{OneshotReceiver, OneshotSender, oneshot};
 use ring::mailbox::MailboxSender;
 
 use crate::metrics::scalars::ShardCounterKind;
-use crate::shard::integer_hash_map::TrustedKeyMap;
+use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
 /// A request to another shard. `serve` runs on that shard. It may respond at once or later, but must not

@@ -68,6 +68,13 @@ impl Shard {
         opening: OpenPartitionArgs<'_>,
         metadata: &PartitionImage,
     ) -> Rc<Partition> {
+        assert!(
+            self.owns(&opening.key),
+            "shard {} opens {}, whose owner is {:?}",
+            self.id.0,
+            opening.log.topic_partition(),
+            self.owner_if_placed(&opening.key)
+        );
         let partition = Partition::open(opening, self.node.broker_id, metadata);
         partition.set_live_brokers(&self.live_brokers.borrow());
         self.let_lead_alone(&partition);

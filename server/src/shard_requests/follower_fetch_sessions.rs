@@ -11,11 +11,11 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::metrics::topics::{FollowerPartitionFetchCountGuard, FollowerSessionFetchCounter};
+use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::partition::fetch_session_changes::{
     FetchSessionChangedPartitions, FetchSessionPartitionDirtyFlag,
 };
-use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
@@ -276,7 +276,12 @@ impl ShardFollowerFetchSession {
         let has_changed = read.is_urgent() || known.sent != Some(bounds);
         // After an error the partition is in the response again once the error ends.
         known.sent = (read.error == ErrorCode::None).then_some(bounds);
-        if read.is_urgent() || requested.fetch_offset < read.upper_bound {
+        if read.error != ErrorCode::None && !shard.owns(&requested.key) {
+            // The follower's next requests about the partition may go to another shard, so nothing would remove
+            // it here. It names the partition again after the error.
+            known.mark.clear();
+            self.partitions.remove(&requested.key);
+        } else if read.is_urgent() || requested.fetch_offset < read.upper_bound {
             known.mark.set();
         } else if let Some(partition) = shard.partition(&requested.key) {
             partition.mark_for_joining();

@@ -63,6 +63,11 @@ impl<P, A> PartitionsByShard<P, A> {
         }
     }
 
+    /// The shards with partitions.
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> {
+        self.by_shard.iter().map(|(shard, _)| *shard)
+    }
+
     /// The number of shards with partitions.
     pub fn shard_count(&self) -> usize {
         self.by_shard.len()

@@ -17,8 +17,8 @@ use crate::config::topic_log::topic_settings;
 use crate::directories::{LogDirectories, LogDirectoriesError};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;
+use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::TopicIdAndPartitionIndex;
-use crate::shard::owner;
 
 /// The number of topics that a line of the log names.
 const NAMED_MAX: usize = 10;
@@ -81,13 +81,16 @@ impl LoadedLogs {
         node: &SharedNodeState,
         image: &MetadataImage,
     ) -> Vec<Vec<ShardAssignedLog>> {
-        let (mut assigned, directories) = (empty(node), &node.directories);
+        let (mut logs, directories) = (Vec::new(), &node.directories);
+        let mut replicas = ReplicasToPlaceOnShards::default();
         for topic in image.topics() {
             for (index, state) in &topic.partitions {
                 if !state.replicas.contains(&node.broker_id) {
                     continue;
                 }
                 let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+                // The metadata of a former cluster may name other replicas.
+                replicas.add(key, &[node.broker_id]);
                 let partition = TopicPartition::new(&topic.name, *index);
                 let create = || {
                     let config = Arc::new(node.topic_settings(image, &topic.name).log);
@@ -97,11 +100,7 @@ impl LoadedLogs {
                     Ok(mut log) => {
                         directories.restore_topic_id(&mut log, topic.id);
                         let copy = self.copies.remove(&partition);
-                        assigned[owner(&key, node.shards).0].push(ShardAssignedLog {
-                            key,
-                            log,
-                            copy,
-                        });
+                        logs.push(ShardAssignedLog { key, log, copy });
                     }
                     Err(error) => {
                         tracing::error!(
@@ -114,7 +113,7 @@ impl LoadedLogs {
                 }
             }
         }
-        assigned
+        place_on_shards(node, replicas, logs)
     }
 
     /// The logs with records that a new partition would continue: those of partitions that their topic does not
@@ -147,7 +146,12 @@ impl LoadedLogs {
         image: &MetadataImage,
     ) -> Vec<Vec<ShardAssignedLog>> {
         let unknown = self.unknown_topics(image);
-        let mut assigned = empty(node);
+        let mut logs = Vec::new();
+        let mut replicas = ReplicasToPlaceOnShards::in_cluster_of(image);
+        // After an outage the other brokers are not registered yet.
+        for state in image.topics().flat_map(|topic| topic.partitions.values()) {
+            replicas.add_brokers(&state.replicas);
+        }
         for (partition, mut log) in self.logs {
             let known = image.topic(&partition.topic).map(|topic| topic.id);
             let own =
@@ -168,10 +172,13 @@ impl LoadedLogs {
             }
             if let Some(log) = log {
                 let copy = self.copies.remove(&partition);
-                assigned[owner(&key, node.shards).0].push(ShardAssignedLog { key, log, copy });
+                let topic = image.topic(&partition.topic);
+                let state = topic.and_then(|topic| topic.partition(key.partition));
+                replicas.add(key, state.map_or(&[], |state| &state.replicas[..]));
+                logs.push(ShardAssignedLog { key, log, copy });
             }
         }
-        assigned
+        place_on_shards(node, replicas, logs)
     }
 
     /// Reports the topics of logs that the image does not have, and returns them with their ids.
@@ -197,8 +204,18 @@ impl LoadedLogs {
     }
 }
 
-fn empty(node: &SharedNodeState) -> Vec<Vec<ShardAssignedLog>> {
-    (0..node.shards).map(|_| Vec::new()).collect()
+/// Places the replicas, among which are those of `logs`, and returns the logs of each shard.
+fn place_on_shards(
+    node: &SharedNodeState,
+    replicas: ReplicasToPlaceOnShards,
+    logs: Vec<ShardAssignedLog>,
+) -> Vec<Vec<ShardAssignedLog>> {
+    let owners = node.change_placement(|planner| planner.place(replicas));
+    let mut by_shard: Vec<_> = (0..node.shards).map(|_| Vec::new()).collect();
+    for log in logs {
+        by_shard[owners.shard_of(&log.key).expect("it was placed")].push(log);
+    }
+    by_shard
 }
 
 /// Whether a log belongs to a replica of this node. A log without a topic id is identified by name:

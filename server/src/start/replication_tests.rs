@@ -54,6 +54,7 @@ use crate::inter_broker;
 use crate::metadata::store;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
+use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdAndPartitionIndex};
 use crate::request::frame::FrameReader;
@@ -107,6 +108,9 @@ impl TestNode {
         let name = TopicPartition::new("t", KEY.partition);
         let log_config = Arc::new(node.topic_settings(image, "t").log);
         let log = node.directories.create_log(&name, TOPIC, log_config);
+        let mut replicas = ReplicasToPlaceOnShards::default();
+        replicas.add(KEY, &[]);
+        node.change_placement(|planner| planner.place(replicas));
         let (sender, mailbox) = ring::mailbox::channel(MAILBOX_MESSAGES_MAX);
         let setup = ShardThreadStartArgs {
             id: METADATA_SHARD,

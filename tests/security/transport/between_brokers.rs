@@ -8,7 +8,7 @@ use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::fetched::{Isolation, fetch};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
-use chiplog_tests::raw::{Body, FETCH};
+use chiplog_tests::raw::{Body, CREATE_TOPICS, FETCH};
 use chiplog_tests::state::{SOON, reach, reach_in_steps};
 
 use super::run_time::alter;
@@ -59,7 +59,7 @@ fn replicating(kinds: [BrokerKind; 2]) -> Cluster {
         adapt: &|_, setup| secured(setup),
         ..ClusterOptions::default()
     });
-    // Followers' connections move to the shard of their partitions, which depends on the topic's id.
+    // Followers' connections move to the shard of their partitions, and each leader has one on both shards.
     let topics = [("a", 1), ("b", 2), ("c", 1), ("d", 2)];
     for (topic, leader) in topics {
         cluster.create_topic_on(topic, &[leader, 3 - leader], 2);
@@ -124,6 +124,14 @@ fn a_connection_that_moves_to_another_shard_keeps_its_keys_and_its_login() {
         ("num.shards", "2"),
     ];
     let _node = Node::start_with(super::setup(port, &settings).of(Target::Chiplog));
+    let mut admin = TlsClient::of(port, None);
+    log_in(&mut admin);
+    // Version 7 returns the id of the topic, `t`, after its name.
+    let topic = Body::new().raw(&[0, 2, 2, b't']).i32(2).i16(1);
+    let create = topic.raw(&[1, 1, 0]).i32(30_000).raw(&[0, 0]);
+    let created = admin.ask(CREATE_TOPICS, 7, &create).unwrap();
+    let (topic_id, error) = (&created[8..24], &created[24..26]);
+    assert_eq!((created[7], error), (b't', &[0, 0][..]));
     // The two partitions belong to different shards, and so do two connections in a row.
     for partition in [0, 0, 1, 1] {
         let mut client = TlsClient::of(port, None);
@@ -139,7 +147,7 @@ fn a_connection_that_moves_to_another_shard_keeps_its_keys_and_its_login() {
             .i32(0);
         let fetch = fetch
             .i8(2)
-            .raw(&[7; 16])
+            .raw(topic_id)
             .i8(2)
             .i32(partition)
             .i32(-1)

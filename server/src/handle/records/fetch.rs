@@ -250,11 +250,11 @@ async fn read_until_enough(
         connection_shard: shard.id,
         number: waiting.number,
     };
-    let _watching = may_wait.then(|| DelayedFetchWatchGuard::new(shard, partitions, ticket));
+    let mut watching = DelayedFetchWatchGuard::new(shard, ticket);
     let mut missing = may_wait.then_some(limits.min_bytes as u64);
     let mut attempt = FirstOrRepeatedFetchRead::First;
     loop {
-        let watch = missing.map(|bytes| (ticket, bytes));
+        let watch = missing.map(|bytes| (&mut watching, bytes));
         let reads = read_once(shard, partitions, &fixed, limits, (attempt, watch)).await;
         attempt = FirstOrRepeatedFetchRead::Repeated;
         let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
@@ -303,20 +303,20 @@ struct DelayedFetchWatchGuard {
 }
 
 impl DelayedFetchWatchGuard {
-    fn new(
-        shard: &Rc<Shard>,
-        partitions: &[RequestedFetchPartition],
-        ticket: DelayedFetchId,
-    ) -> Self {
-        let keys = partitions.iter().filter_map(|part| part.target.key(shard));
-        let mut owners: Vec<ShardId> = keys.map(|key| shard.owner(&key)).collect();
-        owners.sort_unstable();
-        owners.dedup();
+    fn new(shard: &Rc<Shard>, ticket: DelayedFetchId) -> Self {
         DelayedFetchWatchGuard {
             shard: shard.clone(),
-            owners,
+            owners: Vec::new(),
             ticket,
         }
+    }
+
+    /// These shards are about to watch for the fetch. They differ between its reads if a replica is deleted.
+    fn add(&mut self, owners: impl Iterator<Item = ShardId>) -> DelayedFetchId {
+        self.owners.extend(owners);
+        self.owners.sort_unstable();
+        self.owners.dedup();
+        self.ticket
     }
 }
 
@@ -354,7 +354,10 @@ async fn read_once(
     partitions: &[RequestedFetchPartition],
     fixed: &[Option<ErrorCode>],
     limits: &FetchParams,
-    (attempt, watch): (FirstOrRepeatedFetchRead, Option<(DelayedFetchId, u64)>),
+    (attempt, watch): (
+        FirstOrRepeatedFetchRead,
+        Option<(&mut DelayedFetchWatchGuard, u64)>,
+    ),
 ) -> Vec<LogReadResult> {
     let mut scatter = PartitionsByShard::default();
     for (part, rejected) in partitions.iter().zip(fixed) {
@@ -368,6 +371,7 @@ async fn read_once(
     }
     // With several shards, one is expected to contribute only its share of `min.bytes`.
     let shards = scatter.shard_count().max(1) as u64;
+    let watch = watch.map(|(guard, needed)| (guard.add(scatter.shards()), needed.div_ceil(shards)));
     let reads = scatter.gather(shard, |partitions| FetchShardRequest {
         partitions,
         isolation: limits.isolation,
@@ -377,7 +381,7 @@ async fn read_once(
         supports: limits.supports,
         max_bytes: limits.max_bytes,
         first_batch: limits.first_batch,
-        watch: watch.map(|(ticket, needed)| (ticket, needed.div_ceil(shards))),
+        watch,
     });
     let mut reads = reads.await;
     let mut allowance = FetchByteBudget::new(limits.max_bytes as u32, limits.first_batch);

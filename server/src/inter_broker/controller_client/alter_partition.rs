@@ -27,8 +27,8 @@ use super::{ControllerClient, ControllerRequestError, isr_updates};
 use crate::config::request_versions::ALTER_PARTITION_MAX;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
+use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::TopicIdAndPartitionIndex;
-use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
 /// The first version that identifies topics by id.

@@ -21,9 +21,9 @@ use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,
 };
 use crate::inter_broker::endpoint::endpoint_of;
+use crate::node::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
-use crate::shard::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
 
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);

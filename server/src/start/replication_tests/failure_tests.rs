@@ -27,6 +27,7 @@ impl TestNode {
             high_watermark: None,
             settings: &settings,
         };
+        self.shard.place_on_only_shard(SECOND);
         self.shard.open_partition(opening, assignment)
     }
 

@@ -112,6 +112,28 @@ async fn fetch_in_session(
     (failed.map(|it| it.key).collect(), response.partitions)
 }
 
+/// Its follower would otherwise get the error with every fetch, also after another shard has got the replica.
+#[test]
+fn a_partition_without_an_owner_leaves_the_session_with_its_error() {
+    run(async || {
+        let pair = Pair::start(&[]).await;
+        pair.until_in_sync().await;
+        let shard = &pair.one.shard;
+        let absent = TopicIdAndPartitionIndex::new(TOPIC, PartitionIndex(1));
+        assert_eq!(
+            fetch_in_session(shard, &[KEY, absent], &[]).await,
+            (vec![absent], 1)
+        );
+        assert_eq!(fetch_in_session(shard, &[], &[]).await, (vec![], 1));
+
+        shard.delete_partition(&KEY).await.unwrap();
+        assert_eq!(fetch_in_session(shard, &[], &[]).await, (vec![KEY], 1));
+        shard.release_replicas(vec![KEY]).await;
+        assert_eq!(fetch_in_session(shard, &[], &[]).await, (vec![KEY], 0));
+        assert_eq!(fetch_in_session(shard, &[], &[]).await, (vec![], 0));
+    });
+}
+
 #[test]
 fn a_follower_may_forget_a_partition_whose_closing_waits_for_a_write() {
     run(async || {

@@ -21,6 +21,7 @@ use super::{ControlRequestQueue, replica};
 use crate::directories::disk_stalls::STALL;
 use crate::logging::repeated;
 use crate::node::metadata_mode::ZkBrokerStatus;
+use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
@@ -40,7 +41,8 @@ impl ControlRequestQueue {
         let image = self.image.newest();
         let mut keys = Vec::new();
         let mut seen = HashSet::new();
-        let mut scatter = PartitionsByShard::default();
+        let mut roles = Vec::new();
+        let mut replicas = ReplicasToPlaceOnShards::in_cluster_of(&image);
         for (at_topic, topic) in topics.iter().enumerate() {
             let topic_id = self.id_for(shard, &image, topic).await;
             for (at, assigned) in topic.partitions.iter().enumerate() {
@@ -48,13 +50,22 @@ impl ControlRequestQueue {
                     topic_id,
                     partition: assigned.index,
                 };
-                keys.push((&topic.name, key));
-                let role = PartitionIndexInLeaderAndIsr { at_topic, at, key };
-                match seen.insert(key) {
-                    true => scatter.add(shard.owner(&key), role),
-                    // The same epoch again.
-                    false => scatter.add_result(ErrorCode::StaleControllerEpoch),
+                let is_first = seen.insert(key);
+                let had_no_owner = is_first && shard.owner_if_placed(&key).is_none();
+                keys.push((&topic.name, key, had_no_owner));
+                roles.push(is_first.then_some(PartitionIndexInLeaderAndIsr { at_topic, at, key }));
+                if is_first && assigned.state.replicas.contains(&shard.node.broker_id) {
+                    replicas.add(key, &assigned.state.replicas);
                 }
+            }
+        }
+        shard.place_replicas(replicas).await;
+        let mut scatter = PartitionsByShard::default();
+        for role in roles {
+            match role {
+                Some(role) => scatter.add(shard.owner(&role.key), role),
+                // The same epoch again.
+                None => scatter.add_result(ErrorCode::StaleControllerEpoch),
             }
         }
         let shard_request = |roles| ApplyLeaderAndIsrShardRequest {
@@ -63,12 +74,16 @@ impl ControlRequestQueue {
             roles,
         };
         let results = scatter.gather(shard, shard_request).await;
-        for ((topic, key), result) in keys.into_iter().zip(&results) {
+        let mut refused = Vec::new();
+        for ((topic, key, had_no_owner), result) in keys.into_iter().zip(&results) {
             // A log that could not be created is retried.
             if matches!(result, ErrorCode::None | ErrorCode::KafkaStorageError) {
                 self.topics.add(topic, key);
+            } else if had_no_owner {
+                refused.push(key);
             }
         }
+        shard.release_replicas(refused).await;
         if shard.node.directories.on_roles_taken() {
             shard.node.directories.store_replica_checkpoints().await;
         }

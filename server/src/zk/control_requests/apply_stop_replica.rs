@@ -21,11 +21,13 @@ impl ControlRequestQueue {
         partitions: &Arc<[PartitionToStop]>,
     ) -> Vec<ErrorCode> {
         self.topics.load(shard).await;
-        let mut seen = HashSet::new();
+        let (mut seen, mut keys) = (HashSet::new(), Vec::new());
         let mut scatter = PartitionsByShard::default();
         for (at, stopped) in partitions.iter().enumerate() {
             let found = self.topics.find(&stopped.topic, stopped.index);
-            match found.filter(|key| seen.insert(*key)) {
+            let found = found.filter(|key| seen.insert(*key));
+            keys.push(found);
+            match found {
                 Some(key) => scatter.add(shard.owner(&key), (at, key)),
                 None => scatter.add_result(ErrorCode::None),
             }
@@ -35,11 +37,17 @@ impl ControlRequestQueue {
             stopped,
         };
         let results = scatter.gather(shard, shard_request).await;
-        for (stopped, result) in partitions.iter().zip(&results) {
-            if stopped.is_deleted && *result == ErrorCode::None {
+        let mut deleted = Vec::new();
+        for ((stopped, key), result) in partitions.iter().zip(keys).zip(&results) {
+            if let Some(key) = key
+                && stopped.is_deleted
+                && *result == ErrorCode::None
+            {
                 self.topics.remove(&stopped.topic, stopped.index);
+                deleted.push(key);
             }
         }
+        shard.release_replicas(deleted).await;
         results
     }
 }

@@ -1,5 +1,5 @@
 //! Assigns an id to a topic that had none, after the controller was upgraded to a version with topic
-//! ids (KIP-516). A partition's shard depends on the id, so its log moves there.
+//! ids (KIP-516). Partitions are known by the id, so their logs are closed, placed on shards and opened again.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use protocol::ids::{Offset, Uuid};
 
 use super::ControlRequestQueue;
 use crate::node::metadata_mode::unassigned_partition;
+use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::{OpenPartitionArgs, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -22,12 +23,24 @@ impl ControlRequestQueue {
         topic: &Arc<str>,
         topic_id: Uuid,
     ) {
-        for before in self.topics.partitions(topic) {
-            let release = TakeLogShardRequest(before);
-            let released = shard.send_request(shard.owner(&before), release).await;
+        let (image, former_keys) = (self.image.newest(), self.topics.partitions(topic));
+        let mut replicas = ReplicasToPlaceOnShards::in_cluster_of(&image);
+        let mut logs = Vec::new();
+        for before in &former_keys {
+            let take = TakeLogShardRequest(*before);
+            let taken = shard.send_request(shard.owner(before), take).await;
             self.topics.remove(topic, before.partition);
-            let key = TopicIdAndPartitionIndex { topic_id, ..before };
-            if let Some((log, high_watermark)) = released {
+            let key = TopicIdAndPartitionIndex::new(topic_id, before.partition);
+            let state = image
+                .topic(topic)
+                .and_then(|it| it.partition(key.partition));
+            replicas.add(key, state.map_or(&[], |state| &state.replicas[..]));
+            logs.push((key, taken));
+        }
+        shard.release_replicas(former_keys).await;
+        shard.place_replicas(replicas).await;
+        for (key, taken) in logs {
+            if let Some((log, high_watermark)) = taken {
                 let opened = ReopenWithTopicIdShardRequest {
                     topic: topic.clone(),
                     key,

@@ -26,11 +26,12 @@ impl ControlRequestQueue {
                 return false;
             }
         }
-        for key in partitions {
-            let shard_request = MarkLogStrayShardRequest(key);
-            shard.send_request(shard.owner(&key), shard_request).await;
+        for key in &partitions {
+            let shard_request = MarkLogStrayShardRequest(*key);
+            shard.send_request(shard.owner(key), shard_request).await;
             self.topics.remove(topic, key.partition);
         }
+        shard.release_replicas(partitions).await;
         true
     }
 }

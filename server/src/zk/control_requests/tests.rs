@@ -194,6 +194,7 @@ impl Broker {
             high_watermark: None,
             settings: &settings,
         };
+        self.shard.place_on_only_shard(key);
         self.shard.open_partition(opening, &unassigned_partition());
     }
 

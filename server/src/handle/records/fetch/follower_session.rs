@@ -22,9 +22,9 @@ use super::session::{
 };
 use super::{FetchParams, limit, read_part, reject};
 use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
+use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
     FirstOrRepeatedFetchRead, LogReadResult, PartitionToFetch,

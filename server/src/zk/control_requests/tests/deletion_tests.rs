@@ -28,6 +28,61 @@ fn replicas_stop_and_are_deleted() {
     });
 }
 
+#[test]
+fn only_replicas_that_the_node_has_keep_a_shard() {
+    with_broker(async |broker, _| {
+        let is_placed = |topic_id, partition| {
+            let key = TopicIdAndPartitionIndex::new(topic_id, PartitionIndex(partition));
+            broker.shard.owns(&key)
+        };
+        assert_eq!(broker.assign(Uuid::ZERO, vec![state(0, ME, 3)]).await, [0]);
+        let substitute = controller::zk_broker::substitute_id("t");
+        assert!(is_placed(substitute, 0));
+        let states = vec![
+            state(0, ME, 4),
+            state(1, ME, 4),
+            state(1, ME, 4),
+            state(2, ME, -1),
+        ];
+        assert_eq!(broker.assign(TOPIC, states).await, [0, 0, 11, 11]);
+        assert!(!is_placed(substitute, 0));
+        assert_eq!(
+            [0, 1, 2].map(|it| is_placed(TOPIC, it)),
+            [true, true, false]
+        );
+        assert_eq!(broker.assign(TOPIC, vec![state(0, ME, 4)]).await, [11]);
+        assert_eq!(broker.stop(1, 4, false).await, 0);
+
+        // The first entry of a partition counts, and it is refused.
+        let entry = |leader_epoch| StopReplicaPartitionState {
+            partition_index: 0,
+            leader_epoch,
+            delete_partition: true,
+        };
+        let request = StopReplicaRequest {
+            controller_epoch: 1,
+            topic_states: vec![StopReplicaTopicState {
+                topic_name: "t".into(),
+                partition_states: vec![entry(3), entry(4)],
+            }],
+            ..Default::default()
+        };
+        let stop = QueueStopReplicaShardRequest {
+            epochs: ControlRequestEpochs::from(&request),
+            partitions: stopped_partitions(&request).into(),
+        };
+        let results = broker.shard.send_request(METADATA_SHARD, stop).await;
+        assert_eq!(
+            results,
+            Ok(vec![ErrorCode::FencedLeaderEpoch, ErrorCode::None])
+        );
+        assert_eq!([0, 1].map(|it| is_placed(TOPIC, it)), [true, true]);
+
+        assert_eq!(broker.stop(0, 4, true).await, 0);
+        assert_eq!([0, 1].map(|it| is_placed(TOPIC, it)), [false, true]);
+    });
+}
+
 /// KAFKA-9235: coordinators end with the leadership, also if no LeaderAndIsr ends it.
 #[test]
 fn kafka_9235_a_leader_that_is_reassigned_away_resigns() {

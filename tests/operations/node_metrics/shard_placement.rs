@@ -1,0 +1,202 @@
+//! Leaders and replicas are even over the shards, and logs are opened with any number of shards.
+
+use std::fs;
+use std::ops::Range;
+
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
+use chiplog_tests::node::Node;
+use chiplog_tests::raw::{Body, Connection, DELETE_TOPICS, PRODUCE, batch, try_end_offset};
+use chiplog_tests::state::{SOON, reach_in_steps};
+use tempfile::NamedTempFile;
+
+use super::standalone;
+use crate::http::with_http_port;
+use crate::metrics_page::MetricsPage;
+
+const CREATE_PARTITIONS: i16 = 37;
+
+/// Waits until the shards have these numbers of leaders and of replicas, each in ascending order.
+fn wait_for_placement(node: &Node, leaders: &[usize], replicas: &[usize]) {
+    let mut reported: [Vec<usize>; 2] = Default::default();
+    reach_in_steps(POLL, "the shards have their partitions", SOON, || {
+        let page = MetricsPage::of(node);
+        let found = ["chiplog_shard_leaders", "chiplog_shard_replicas"].map(|name| {
+            let samples = page.samples(name).into_iter();
+            let mut counts: Vec<_> = samples.map(|it| it.value as usize).collect();
+            counts.sort_unstable();
+            counts
+        });
+        let is_reached = found[0] == leaders && found[1] == replicas;
+        if !is_reached && found != reported {
+            eprintln!("expected {leaders:?}, {replicas:?}; found {found:?}");
+            reported = found;
+        }
+        is_reached.then_some(())
+    });
+}
+
+/// The even shares of `count`, in ascending order.
+fn shares(count: usize, shards: usize) -> Vec<usize> {
+    (0..shards).map(|shard| (count + shard) / shards).collect()
+}
+
+/// Appends one record with acks=all, and returns the error code.
+fn append(client: &mut Connection, topic: &str, partition: i32) -> i16 {
+    let head = Body::new().i16(-1).i16(-1).i32(30_000).i32(1).string(topic);
+    let request = head.i32(1).i32(partition).bytes(&batch(&[b"record"]));
+    let mut response = client.ask(PRODUCE, 7, &request);
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, partition));
+    response.i16()
+}
+
+fn delete(node: &Node, topic: &str) {
+    let request = Body::new().i32(1).string(topic).i32(30_000);
+    let mut response = node.connect().ask(DELETE_TOPICS, 1, &request);
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!(response.i16(), 0, "{topic} is deleted");
+}
+
+#[test]
+fn a_standalone_node_is_even_and_opens_its_logs_with_any_number_of_shards() {
+    let mut node = standalone(&[("num.shards", "6")]);
+    let mut client = node.connect();
+    let mut partitions: Vec<(String, i32)> = Vec::new();
+    let mut append_to_new = |topic: &str, new: Range<i32>| {
+        for partition in new {
+            assert_eq!(
+                append(&mut client, topic, partition),
+                0,
+                "the first attempt"
+            );
+            partitions.push((topic.into(), partition));
+        }
+    };
+    // If it still counted, the next topics would avoid its shards.
+    node.create_topic("deleted", 3);
+    delete(&node, "deleted");
+    for number in 0..12 {
+        let topic = format!("single-{number}");
+        node.create_topic(&topic, 1);
+        append_to_new(&topic, 0..1);
+    }
+    wait_for_placement(&node, &[2; 6], &[2; 6]);
+
+    node.create_topic("grown", 5);
+    append_to_new("grown", 0..5);
+    let grow = Body::new().i32(1).string("grown").i32(12).i32(-1);
+    node.connect()
+        .ask(CREATE_PARTITIONS, 1, &grow.i32(30_000).i8(0));
+    append_to_new("grown", 5..12);
+    wait_for_placement(&node, &[4; 6], &[4; 6]);
+
+    for (records, shards) in (1..).zip([4, 1, 7]) {
+        assert!(node.stop().success());
+        node.start_again_with("num.shards", &shards.to_string());
+        wait_for_placement(&node, &shares(24, shards), &shares(24, shards));
+        let mut client = node.connect();
+        for (topic, partition) in &partitions {
+            assert_eq!(try_end_offset(&mut client, topic, *partition), Ok(records));
+            assert_eq!(append(&mut client, topic, *partition), 0);
+        }
+    }
+}
+
+/// Appends a record to each partition of `t`, and checks that this is its record number `count`.
+fn append_to_all(cluster: &Cluster, count: i64) {
+    cluster.wait_until_settled();
+    let described = cluster[1].describe().expect("the broker responds");
+    for partition in described.partitions.iter().filter(|it| it.topic == "t") {
+        let mut client = cluster[partition.leader].connect();
+        reach_in_steps(POLL, "the leader takes records", SOON, || {
+            (append(&mut client, "t", partition.number) == 0).then_some(())
+        });
+        assert_eq!(
+            try_end_offset(&mut client, "t", partition.number),
+            Ok(count)
+        );
+    }
+}
+
+/// Assigns the partitions of `t`, and waits until all brokers know that the reassignment is complete.
+fn reassign(cluster: &Cluster, assignment: &[(i32, Vec<i32>)]) {
+    let entry = |(partition, replicas): &(i32, Vec<i32>)| {
+        format!(r#"{{"topic":"t","partition":{partition},"replicas":{replicas:?}}}"#)
+    };
+    let entries = assignment.iter().map(entry).collect::<Vec<_>>().join(",");
+    let plan = NamedTempFile::new().unwrap();
+    fs::write(
+        &plan,
+        format!(r#"{{"version":1,"partitions":[{entries}]}}"#),
+    )
+    .unwrap();
+    let execute = "reassign-partitions --execute --wait --reassignment-json-file";
+    cluster
+        .run(1, &format!("{execute} {}", plan.path().display()))
+        .succeeded();
+    cluster.wait_until_all_say("the partitions are reassigned", |described| {
+        let mut partitions = described.partitions.iter();
+        partitions.all(|it| assignment.contains(&(it.number, it.replicas.clone())))
+    });
+}
+
+#[test]
+fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
+    let mut cluster = Cluster::start(ClusterOptions {
+        brokers: BrokerKind::Chiplog.with_ids(1..=3),
+        settings: &[
+            ("num.shards", "6"),
+            ("auto.leader.rebalance.enable", "false"),
+            ("replica.fetch.backoff.ms", "50"),
+            ("zookeeper.session.timeout.ms", "60000"),
+        ],
+        adapt: &|_, setup| with_http_port(setup),
+        ..ClusterOptions::default()
+    });
+    let wait_for_all = |cluster: &Cluster, leaders: usize, replicas: usize| {
+        for broker in cluster.brokers() {
+            wait_for_placement(broker, &[leaders; 6], &[replicas; 6]);
+        }
+    };
+    cluster.create_topic("t", 36);
+    wait_for_all(&cluster, 2, 6);
+    append_to_all(&cluster, 1);
+
+    // Broker 3 gives up all its replicas while the others fetch from it, and gets them back.
+    let described = cluster[1]
+        .describe()
+        .expect("the broker responds")
+        .partitions;
+    let original: Vec<_> = described
+        .into_iter()
+        .map(|it| (it.number, it.replicas))
+        .collect();
+    let mut drained = original.clone();
+    drained.iter_mut().for_each(|it| it.1.retain(|id| *id != 3));
+    reassign(&cluster, &drained);
+    wait_for_placement(&cluster[3], &[0; 6], &[0; 6]);
+    append_to_all(&cluster, 2);
+    reassign(&cluster, &original);
+    let elect = "leader-election --election-type preferred --all-topic-partitions";
+    cluster.run(1, elect).succeeded();
+    wait_for_all(&cluster, 2, 6);
+    append_to_all(&cluster, 3);
+
+    // It starts as a follower of everything, and is even for the partitions that it will lead.
+    assert!(cluster[3].stop().success());
+    cluster[3].start_again_with("num.shards", "4");
+    cluster.wait_until_all_say("all replicas are in sync", |described| {
+        described.partitions.iter().all(|it| it.in_sync.len() == 3)
+    });
+    cluster.run(1, elect).succeeded();
+    wait_for_placement(&cluster[3], &[3; 4], &[9; 4]);
+    append_to_all(&cluster, 4);
+    cluster.assert_replicas_are_equal();
+}
