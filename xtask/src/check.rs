@@ -100,6 +100,8 @@ fn download(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
         StandardOrFullTestSuite::Standard => Ok(()),
         StandardOrFullTestSuite::Full => {
             system_packages::install_missing(system_packages::FOR_FULL_CHECK)?;
+            let repeat_with = "cargo xtask peers kafka-4";
+            timed("Kafka 4's jars", repeat_with, peers::run_with_kafka_4)?;
             clients::download()
         }
     }

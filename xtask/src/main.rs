@@ -43,7 +43,9 @@ usage: cargo xtask <chore>
   console [--write]
                  format, lints and types of the console's scripts (needs Node.js and npm); --write
                  formats them, and renews the vendored files
-  peers          bring Apache Kafka's jars into target/peers (needs Java and Maven)
+  peers [kafka-4]
+                 bring Apache Kafka's jars into target/peers (needs Java and Maven); with kafka-4 also
+                 those of Kafka 4, for the benchmarks
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
@@ -75,6 +77,7 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
         ["console"] => console::run(WebConsoleAssetLintMode::Check),
         ["console", "--write"] => console::run(WebConsoleAssetLintMode::Write),
         ["peers"] => peers::run(),
+        ["peers", "kafka-4"] => peers::run_with_kafka_4(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),
         ["gen-messages", "--check"] => gen_messages::run(CodegenMode::Check, None),

@@ -4,7 +4,7 @@
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
 //! their classes, with which the JVMs of tests start sooner. jmx_exporter has a pom and a folder of
-//! its own below both.
+//! its own below both. So has Kafka 4, which only the benchmarks run: `cargo xtask peers kafka-4`.
 
 use std::fs;
 use std::path::Path;
@@ -21,6 +21,13 @@ pub fn run() -> Result<(), XtaskError> {
     let exporter = "jmx-exporter";
     resolve_if_changed(&poms.join(exporter).join("pom.xml"), &peers.join(exporter))?;
     archive_classes(&peers)
+}
+
+/// Like [`run`], and also downloads the jars of Kafka 4. The benchmarks take ZooKeeper from the others.
+pub fn run_with_kafka_4() -> Result<(), XtaskError> {
+    run()?;
+    let pom = workspace_root().join("tests/peers/kafka-4/pom.xml");
+    resolve_if_changed(&pom, &target_directory().join("peers/kafka-4"))
 }
 
 /// Downloads the dependencies of `pom` to `libs` in `directory`, unless that has a copy of the pom.
