@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::clock::Nanos;
 
 /// Ten minutes, which is more than any timeout.
-const LATENCY_NS_MAX: u64 = 600_000_000_000;
+pub(crate) const LATENCY_NS_MAX: u64 = 600_000_000_000;
 
 #[derive(Clone)]
 pub(crate) struct LatencyHistogram(Histogram<u64>);
@@ -37,6 +37,12 @@ impl LatencyHistogram {
         self.0
             .add(&other.0)
             .expect("all histograms have the same bounds");
+    }
+
+    /// The highest latency and the count of each bucket that is not empty, in ascending order.
+    pub fn recorded(&self) -> impl Iterator<Item = (Nanos, u64)> {
+        let buckets = self.0.iter_recorded();
+        buckets.map(|it| (Nanos(it.value_iterated_to()), it.count_at_value()))
     }
 
     pub fn summary(&self) -> LatencyPercentiles {

@@ -52,9 +52,14 @@ pub fn set_progress_bar_shown(is_shown: bool) {
 /// too, since they would look like other rows and columns.
 pub fn cell(text: &str) -> Cow<'_, str> {
     match *IS_STDOUT_TERMINAL {
-        true => escaped(text, controls_terminal),
+        true => single_line(text),
         false => Cow::Borrowed(text),
     }
+}
+
+/// Escapes all control characters, wherever the text goes.
+pub fn single_line(text: &str) -> Cow<'_, str> {
+    escaped(text, controls_terminal)
 }
 
 impl<W: Write> Write for TerminalEscapingWriter<W> {

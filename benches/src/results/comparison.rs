@@ -1,0 +1,104 @@
+//! The conclusions from several runs: a comparison of targets, and a search for the highest rate.
+
+use serde::{Deserialize, Serialize};
+
+/// How targets compare over interleaved rounds. The first target is the baseline.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BenchComparison {
+    /// The name of the workload.
+    pub workload: String,
+    /// The number of measured rounds that all targets completed.
+    pub rounds: u32,
+    /// The targets, in the order of the command line.
+    pub targets: Vec<BenchComparedTarget>,
+    /// The rows of the comparison.
+    pub metrics: Vec<BenchComparedMetric>,
+    /// Sentences on the method, and on what limits the conclusions.
+    pub notes: Vec<String>,
+}
+
+/// A cluster in a comparison.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BenchComparedTarget {
+    /// The name that the user gave it.
+    pub name: String,
+    /// The number of rounds before the measured ones.
+    pub warm_up_rounds: u32,
+    /// Whether its figures were steady after these.
+    pub is_steady: bool,
+}
+
+/// One figure of all targets.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BenchComparedMetric {
+    /// Such as "publish latency p99".
+    pub name: String,
+    /// Such as "ms".
+    pub unit: String,
+    /// The figure over the rounds, for each target.
+    pub values: Vec<BenchMedianAndRange>,
+    /// For each target after the first; `None` if there is no ratio, as to a baseline of 0.
+    pub ratios: Vec<Option<BenchRatioToBaseline>>,
+}
+
+/// A figure and its spread.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BenchMedianAndRange {
+    /// The median.
+    pub median: f64,
+    /// The lower end of the spread.
+    pub low: f64,
+    /// The upper end of the spread.
+    pub high: f64,
+}
+
+/// A target's figure divided by the baseline's.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct BenchRatioToBaseline {
+    /// The ratio over the rounds.
+    pub ratio: BenchMedianAndRange,
+    /// What follows from it.
+    pub verdict: BenchComparisonVerdict,
+}
+
+/// What a ratio says about a target beside the baseline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BenchComparisonVerdict {
+    /// The target is better.
+    Better,
+    /// The target is worse.
+    Worse,
+    /// The rounds scatter too much to show a difference.
+    Noise,
+    /// The figure is the load generator's, not the cluster's.
+    GeneratorLimited,
+    /// There are too few rounds for a verdict.
+    TooFewRounds,
+}
+
+/// A search for the highest rate within a limit on the 99th percentile of latency.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BenchRateSearch {
+    /// The name of the target.
+    pub target: String,
+    /// The limit.
+    pub p99_ms_max: f64,
+    /// The rates that were tried, in order.
+    pub steps: Vec<BenchRateSearchStep>,
+    /// The highest rate that passed; `None` if none did.
+    pub highest_records_per_second: Option<f64>,
+}
+
+/// One rate that a search tried.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct BenchRateSearchStep {
+    /// The fixed rate; `None` for a run at the highest rate.
+    pub intended_records_per_second: Option<f64>,
+    /// The rate of acknowledged records.
+    pub records_per_second: f64,
+    /// The 99th percentile that the limit applies to.
+    pub p99_ms: f64,
+    /// Why the step did not pass, such as "p99 above the limit"; `None` if it passed.
+    pub failure: Option<String>,
+}
