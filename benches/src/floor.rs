@@ -2,7 +2,7 @@
 //! generator and run as separate processes, so that their cost is measured in the same way.
 //!
 //! - `receive` reads Produce requests, computes the CRC-32C of each, appends it to a file, and
-//!   responds with only the correlation id.
+//!   responds with only the correlation id. For real clients it counts records and sends whole responses.
 //!
 //! - `sendfile` serves Fetch requests with parts of files that contain the same batches.
 //!
@@ -12,4 +12,5 @@
 pub mod handshake;
 mod listener;
 pub mod receive;
+pub mod segments;
 pub mod sendfile;

@@ -102,9 +102,18 @@ impl BenchAdminClient {
     /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the
     /// partitions that acknowledged it.
     pub fn write_once(&mut self, partitions: &[&PartitionName]) -> Result<Vec<PartitionName>> {
+        self.write_value_once(partitions, &[0; 100])
+    }
+
+    /// Like [`BenchAdminClient::write_once`], with another value.
+    pub fn write_value_once(
+        &mut self,
+        partitions: &[&PartitionName],
+        value: &[u8],
+    ) -> Result<Vec<PartitionName>> {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         batch.append(&NewRecord {
-            value: Some(&[0; 100]),
+            value: Some(value),
             ..NewRecord::default()
         });
         let batch = batch.finish();

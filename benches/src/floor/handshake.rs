@@ -1,11 +1,13 @@
 //! Handles the requests that a client sends first: API versions, metadata with one broker that
-//! leads all partitions, and offsets.
+//! leads all partitions, offsets, and a producer id.
 
 use std::net::SocketAddr;
 
 use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
+use protocol::messages::init_producer_id::InitProducerIdResponse;
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
@@ -20,12 +22,13 @@ use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, Result};
 
 /// The supported APIs, each with its only version.
-const SUPPORTED: [(ApiKey, i16); 5] = [
+const SUPPORTED: [(ApiKey, i16); 6] = [
     (ApiKey::Produce, 9),
     (ApiKey::Fetch, 12),
     (ApiKey::ListOffsets, 7),
     (ApiKey::Metadata, 9),
     (ApiKey::ApiVersions, 3),
+    (ApiKey::InitProducerId, 4),
 ];
 
 /// The beginning of a request header.
@@ -69,7 +72,7 @@ impl RequestHeaderPrefix {
     }
 }
 
-/// Returns the response to ApiVersions, Metadata or ListOffsets as a frame.
+/// Returns the response to ApiVersions, Metadata, ListOffsets or InitProducerId as a frame.
 pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Result<Vec<u8>> {
     let head = RequestHeaderPrefix::of(frame)?;
     let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
@@ -87,6 +90,23 @@ pub fn respond(frame: &[u8], cluster: &MinimalBenchServerClusterMetadata) -> Res
             let request = body(frame, key, version, ListOffsetsRequest::decode)?;
             let response = list_offsets(&request, cluster);
             write(key, head, |out| response.encode(out, version))
+        }
+        Some((key @ ApiKey::InitProducerId, version)) => {
+            // Sequences are not checked, so all producers can have the same id.
+            let response = InitProducerIdResponse {
+                producer_id: 0,
+                ..InitProducerIdResponse::default()
+            };
+            write(key, head, |out| response.encode(out, version))
+        }
+        // A newer client then asks again in a listed version (KIP-511).
+        None if head.key == ApiKey::ApiVersions.code() => {
+            let response = ApiVersionsResponse {
+                error_code: ErrorCode::UnsupportedVersion.code(),
+                ..api_versions()
+            };
+            let head = RequestHeaderPrefix { version: 0, ..head };
+            write(ApiKey::ApiVersions, head, |out| response.encode(out, 0))
         }
         _ => {
             return Err(BenchError::Broken(format!(

@@ -1,0 +1,130 @@
+//! The files of one partition of the bare loop, with segments and retention by size if they are asked for.
+
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::thread::{self, JoinHandle};
+
+use crate::{BenchError, IoErrorContextExt, Result};
+
+/// When a bare loop begins a new file, and how much it keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct MinimalBenchServerRetention {
+    /// `segment.bytes`.
+    pub segment_bytes: u64,
+    /// `retention.bytes`: a segment is deleted if at least this much remains.
+    pub retention_bytes: u64,
+}
+
+/// The files to which one partition's requests are appended.
+pub(super) struct MinimalBenchServerLog {
+    first_path: PathBuf,
+    retention: Option<MinimalBenchServerRetention>,
+    active: File,
+    active_path: PathBuf,
+    active_bytes: u64,
+    /// The other segments with their sizes, oldest first.
+    closed: VecDeque<(PathBuf, u64)>,
+    rolls: u64,
+    deletion: Option<JoinHandle<Result<()>>>,
+}
+
+impl MinimalBenchServerLog {
+    pub fn create(
+        dir: &Path,
+        partition: usize,
+        retention: Option<MinimalBenchServerRetention>,
+    ) -> Result<Self> {
+        let path = dir.join(format!("{partition}.frames"));
+        Ok(Self {
+            retention,
+            active: create(&path)?,
+            active_path: path.clone(),
+            first_path: path,
+            active_bytes: 0,
+            closed: VecDeque::new(),
+            rolls: 0,
+            deletion: None,
+        })
+    }
+
+    pub fn append(&mut self, frame: &[u8]) -> Result<()> {
+        let written = self.active.write_all_at(frame, self.active_bytes);
+        written.context("writing")?;
+        self.active_bytes += frame.len() as u64;
+        match self.retention {
+            Some(retention) if self.active_bytes >= retention.segment_bytes => {
+                self.roll()?;
+                self.delete_beyond(retention.retention_bytes)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn roll(&mut self) -> Result<()> {
+        self.rolls += 1;
+        let extension = format!("{}.frames", self.rolls);
+        let path = self.first_path.with_extension(extension);
+        self.active = create(&path)?;
+        let full = std::mem::replace(&mut self.active_path, path);
+        self.closed.push_back((full, self.active_bytes));
+        self.active_bytes = 0;
+        Ok(())
+    }
+
+    /// Deletes on another thread, as brokers do: freeing a file's pages takes tens of milliseconds, and a pause of
+    /// the bare loop must be one that no server can avoid.
+    fn delete_beyond(&mut self, retention_bytes: u64) -> Result<()> {
+        if self.deletion.as_ref().is_some_and(|it| !it.is_finished()) {
+            return Ok(());
+        }
+        if let Some(finished) = self.deletion.take() {
+            let panicked = |_| BenchError::Unusable("deleting segments panicked".to_owned());
+            finished.join().map_err(panicked)??;
+        }
+        let mut bytes: u64 = self.closed.iter().map(|(_, bytes)| bytes).sum();
+        let mut expired = Vec::new();
+        while let Some((_, oldest_bytes)) = self.closed.front()
+            && bytes - oldest_bytes >= retention_bytes
+        {
+            bytes -= oldest_bytes;
+            expired.extend(self.closed.pop_front().map(|(path, _)| path));
+        }
+        let delete =
+            |path: PathBuf| fs::remove_file(&path).context(format!("removing {}", path.display()));
+        let delete_all = move || expired.into_iter().try_for_each(delete);
+        let thread = thread::Builder::new().spawn(delete_all);
+        self.deletion = Some(thread.context("starting to delete segments")?);
+        Ok(())
+    }
+}
+
+fn create(path: &Path) -> Result<File> {
+    File::create(path).context(format!("creating {}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_segments_beyond_the_retention_are_deleted() {
+        let dir = tempfile::tempdir().expect("directory");
+        let retention = MinimalBenchServerRetention {
+            segment_bytes: 100,
+            retention_bytes: 150,
+        };
+        let mut log = MinimalBenchServerLog::create(dir.path(), 3, Some(retention)).expect("log");
+        for _ in 0..11 {
+            log.append(&[0; 50]).expect("written");
+            if let Some(deletion) = log.deletion.take() {
+                deletion.join().expect("no panic").expect("deleted");
+            }
+        }
+        let files = fs::read_dir(dir.path()).expect("directory");
+        let mut names: Vec<_> = files.map(|it| it.expect("file").file_name()).collect();
+        names.sort();
+        assert_eq!(names, ["3.3.frames", "3.4.frames", "3.5.frames"]);
+    }
+}
