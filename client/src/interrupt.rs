@@ -23,7 +23,7 @@ pub const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// For calls that cannot be interrupted, such as a write to a pipe that is not read.
 const END_WITHIN: Duration = Duration::from_secs(4);
 /// Shells report this plus the number of the signal that ended a process.
-const SIGNAL_STATUS_BASE: i32 = 128;
+pub const SIGNAL_STATUS_BASE: i32 = 128;
 
 /// The number of the signal, or 0.
 static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
