@@ -2,13 +2,17 @@
 //! offsets, producer ids. It uses one blocking connection with one request at a time.
 
 mod access;
+mod leader_map;
 mod leaders;
 mod topics;
 
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
+use client::ToolClientRequest;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
@@ -26,6 +30,7 @@ use crate::endpoint::{BrokerConnector, SOCKET_TIMEOUT};
 use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, IoErrorContextExt, Result};
 pub use access::{BenchAclPermissionType, BenchTopicAcl};
+pub(crate) use leader_map::BenchLeaderMap;
 pub use leaders::{LiveBrokersView, PartitionLeaderStatus, PartitionName};
 pub use topics::BenchTopicSpec;
 
@@ -88,10 +93,20 @@ impl BenchTopicWithLeaders {
 impl BenchAdminClient {
     /// Connects to the first reachable broker of a comma-separated list of `host:port`.
     pub fn connect(bootstrap: &str, connector: &ClientSecurityConnector) -> Result<Self> {
+        Self::connect_within(bootstrap, connector, SOCKET_TIMEOUT)
+    }
+
+    /// Like [`BenchAdminClient::connect`], with this timeout for each broker and each response.
+    pub fn connect_within(
+        bootstrap: &str,
+        connector: &ClientSecurityConnector,
+        timeout: Duration,
+    ) -> Result<Self> {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
         let names = bootstrap.split(',').map(str::trim);
         for name in names.filter(|name| !name.is_empty()) {
-            match BrokerConnector::resolve(name, connector).and_then(Self::connect_to) {
+            let broker = BrokerConnector::resolve(name, connector);
+            match broker.and_then(|it| Self::connect_to(it.with_timeout(timeout))) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) => last = error,
             }
@@ -138,6 +153,13 @@ impl BenchAdminClient {
         )))
     }
 
+    /// Sends a request in the newest version that both sides support, and returns the response.
+    pub fn call<R: ToolClientRequest>(&mut self, request: &R) -> Result<R::Response> {
+        let api = self.negotiate(R::KEY, R::OLDEST..=R::NEWEST)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        api.read_response(&frame.bytes, frame.correlation, R::decode)
+    }
+
     /// Waits until all partitions of a topic have leaders, and returns the topic.
     pub fn topic(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {
         retry(Nanos::now(), || self.topic_now(name))
@@ -162,6 +184,7 @@ impl BenchAdminClient {
         };
         BenchError::rejected(doing, topic.error_code)?;
         let mut leaders = vec![None; topic.partitions.len()];
+        let mut resolved = BTreeMap::new();
         for partition in &topic.partitions {
             BenchError::rejected(doing, partition.error_code)?;
             let mut brokers = response.brokers.iter();
@@ -169,7 +192,11 @@ impl BenchAdminClient {
                 let (doing, code) = (doing(), ErrorCode::LeaderNotAvailable.code());
                 return Err(BenchError::Rejected { doing, code });
             };
-            let leader = self.broker.peer(&leader.host, leader.port)?;
+            let leader = match resolved.remove(&leader.node_id) {
+                Some(known) => known,
+                None => self.broker.peer(&leader.host, leader.port)?,
+            };
+            resolved.insert(partition.leader_id, leader.clone());
             let hole = || BenchError::Broken(format!("{name} has a hole in its partitions"));
             let place = leaders.get_mut(partition.partition_index as usize);
             *place.ok_or_else(hole)? = Some(leader);
@@ -285,9 +312,14 @@ impl BenchAdminClient {
         {
             stream.reauthenticate(&|_| false).context(doing())?;
         }
-        stream.send_frame(&request.bytes).context(doing())?;
+        let timeout = Nanos::from_seconds(self.broker.timeout().as_secs_f64());
+        let failed = |error: io::Error| match error.kind() {
+            ErrorKind::WouldBlock => BenchError::timed_out(doing(), timeout),
+            _ => BenchError::io(doing(), error),
+        };
+        stream.send_frame(&request.bytes).map_err(failed)?;
         let bytes = stream.receive_frame(RESPONSE_BYTES_MAX, &|_| false);
-        let bytes = bytes.context(doing())?;
+        let bytes = bytes.map_err(failed)?;
         Ok(UndecodedAdminResponse {
             bytes,
             api,
@@ -309,30 +341,16 @@ impl UndecodedAdminResponse {
     }
 }
 
-/// Repeats a request while it fails with a temporary error, until `LEADERS_WITHIN` after `begun`.
+/// Repeats a request while it is rejected with a retriable error, until `LEADERS_WITHIN` after `begun`.
 fn retry<T>(begun: Nanos, mut request: impl FnMut() -> Result<T>) -> Result<T> {
     loop {
         match request() {
-            Err(BenchError::Rejected { code, .. })
-                if is_temporary(code) && begun.elapsed() < LEADERS_WITHIN =>
+            Err(error @ BenchError::Rejected { .. })
+                if error.is_retriable() && begun.elapsed() < LEADERS_WITHIN =>
             {
                 POLL_INTERVAL.pause()
             }
             other => return other,
         }
     }
-}
-
-/// Temporary errors, while a topic is new or a broker is starting.
-fn is_temporary(code: i16) -> bool {
-    matches!(
-        ErrorCode::from_code(code),
-        Some(
-            ErrorCode::UnknownTopicOrPartition
-                | ErrorCode::LeaderNotAvailable
-                | ErrorCode::NotLeaderOrFollower
-                | ErrorCode::CoordinatorLoadInProgress
-                | ErrorCode::CoordinatorNotAvailable
-        )
-    )
 }

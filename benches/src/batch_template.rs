@@ -9,16 +9,15 @@
 //! records. A batch of 3 is a header with the count 3 and about the first 3 x 1,010 bytes.
 
 use std::sync::{Arc, OnceLock};
-use std::time::UNIX_EPOCH;
 
 use protocol::batch::{
-    BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchBuilder, BatchOptions, CRC_AT,
-    CRC_COVERS_FROM, Compression, MAX_TIMESTAMP_AT, NewRecord, PRODUCER_EPOCH_AT, PRODUCER_ID_AT,
-    sequence_after,
+    ATTRIBUTES_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchAttributes,
+    BatchBuilder, BatchOptions, CRC_AT, CRC_COVERS_FROM, Compression, MAX_TIMESTAMP_AT, NewRecord,
+    PRODUCER_EPOCH_AT, PRODUCER_ID_AT, sequence_after,
 };
 use protocol::checksum::{crc32c, crc32c_append};
 
-use crate::clock::Nanos;
+use crate::clock::{Nanos, unix_millis};
 use crate::payload::PayloadRng;
 
 /// Below this size a CRC is computed from the start, which is faster than combining.
@@ -77,6 +76,25 @@ pub(crate) struct BenchProducerSequenceState {
     records_keyed: u64,
 }
 
+/// What the header of a batch says about its producer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BenchBatchProducerFields {
+    pub id: i64,
+    pub epoch: i16,
+    pub base_sequence: i32,
+    pub is_transactional: bool,
+}
+
+impl BenchBatchProducerFields {
+    /// Those of a producer that is not idempotent.
+    pub const NONE: Self = Self {
+        id: -1,
+        epoch: -1,
+        base_sequence: -1,
+        is_transactional: false,
+    };
+}
+
 /// A batch to send: its header, and a prefix of shared records.
 pub(crate) struct BenchOutgoingRecordBatch {
     pub header: [u8; BATCH_OVERHEAD],
@@ -103,13 +121,18 @@ impl BenchProducerSequenceState {
     }
 
     /// The producer id, epoch and base sequence of the next batch for a partition.
-    fn next(&mut self, partition: usize, records: u32) -> (i64, i16, i32) {
-        let Some((producer_id, epoch)) = self.identity else {
-            return (-1, -1, -1);
+    fn next(&mut self, partition: usize, records: u32) -> BenchBatchProducerFields {
+        let Some((id, epoch)) = self.identity else {
+            return BenchBatchProducerFields::NONE;
         };
-        let sequence = self.sequences[partition];
-        self.sequences[partition] = sequence_after(sequence, records as i32);
-        (producer_id, epoch, sequence)
+        let base_sequence = self.sequences[partition];
+        self.sequences[partition] = sequence_after(base_sequence, records as i32);
+        BenchBatchProducerFields {
+            id,
+            epoch,
+            base_sequence,
+            is_transactional: false,
+        }
     }
 }
 
@@ -117,11 +140,21 @@ impl BenchRecordBatchTemplate {
     /// Builds the records of the largest batch.
     pub fn new(shape: BenchBatchTemplateOptions) -> Self {
         let mut noise = PayloadRng::new(shape.seed);
+        Self::with_values(shape, || {
+            noise.value(shape.record_bytes, shape.random_ratio)
+        })
+    }
+
+    /// Like [`BenchRecordBatchTemplate::new`], with the caller's values, which have `shape.record_bytes` each.
+    pub(crate) fn with_values(
+        shape: BenchBatchTemplateOptions,
+        mut next_value: impl FnMut() -> Vec<u8>,
+    ) -> Self {
         let mut values = Vec::new();
         let mut ends = vec![0];
         let mut builder = BatchBuilder::new(BatchOptions::default());
         loop {
-            let value = noise.value(shape.record_bytes, shape.random_ratio);
+            let value = next_value();
             builder.append(&record(&value, shape.keys));
             let fits = builder.size_uncompressed() <= shape.batch_bytes_max;
             if !values.is_empty() && !fits {
@@ -149,6 +182,11 @@ impl BenchRecordBatchTemplate {
         self.values.len() as u32
     }
 
+    /// The values of the largest batch.
+    pub(crate) fn values(&self) -> &[Vec<u8>] {
+        &self.values
+    }
+
     /// The maximum size of a record in a batch, before compression.
     pub fn record_bytes_max(&self) -> usize {
         let sizes = self.ends.windows(2).map(|pair| pair[1] - pair[0]);
@@ -167,12 +205,25 @@ impl BenchRecordBatchTemplate {
         sender: &mut BenchProducerSequenceState,
         partition: usize,
     ) -> BenchOutgoingRecordBatch {
-        if self.shape.keys > 0 {
-            return self.keyed_batch(records, sender, partition);
+        let producer = sender.next(partition, records);
+        if self.shape.keys == 0 {
+            return self.batch_of(records, producer);
         }
+        let first = sender.records_keyed;
+        sender.records_keyed += u64::from(records);
+        let key = |record: u64| (first + record).wrapping_mul(KEY_STEP) % self.shape.keys;
+        self.keyed_batch(records, producer, key)
+    }
+
+    /// A batch of a template without keys, with the current time as the timestamp.
+    pub(crate) fn batch_of(
+        &self,
+        records: u32,
+        producer: BenchBatchProducerFields,
+    ) -> BenchOutgoingRecordBatch {
         let sized = self.sized(records);
         let mut header = sized.header;
-        patch(&mut header, sender.next(partition, records));
+        patch(&mut header, producer);
         let covered = &header[CRC_COVERS_FROM..];
         let crc = match &sized.header_bits {
             Some(bits) => combine(bits, crc32c(covered)) ^ sized.records_crc,
@@ -195,25 +246,23 @@ impl BenchRecordBatchTemplate {
         partition: usize,
         stamp: impl Fn(u64) -> Nanos,
     ) -> BenchOutgoingRecordBatch {
-        self.patched_batch(records, sender, partition, |bytes, record, value_at| {
+        let producer = sender.next(partition, records);
+        self.patched_batch(records, producer, |bytes, record, value_at| {
             bytes[value_at..][..8].copy_from_slice(&stamp(record).0.to_be_bytes());
         })
     }
 
-    /// A batch whose records have keys.
-    fn keyed_batch(
+    /// An uncompressed batch of a template with keys. `key` returns the key of each record.
+    pub(crate) fn keyed_batch(
         &self,
         records: u32,
-        sender: &mut BenchProducerSequenceState,
-        partition: usize,
+        producer: BenchBatchProducerFields,
+        key: impl Fn(u64) -> u64,
     ) -> BenchOutgoingRecordBatch {
-        let first = sender.records_keyed;
-        sender.records_keyed += u64::from(records);
         let length_bytes = varint_bytes(self.shape.record_bytes);
-        self.patched_batch(records, sender, partition, |bytes, record, value_at| {
+        self.patched_batch(records, producer, |bytes, record, value_at| {
             // The key precedes the value's length.
-            let key = (first + record).wrapping_mul(KEY_STEP) % self.shape.keys;
-            bytes[value_at - length_bytes - 8..][..8].copy_from_slice(&key.to_be_bytes());
+            bytes[value_at - length_bytes - 8..][..8].copy_from_slice(&key(record).to_be_bytes());
         })
     }
 
@@ -222,24 +271,24 @@ impl BenchRecordBatchTemplate {
     fn patched_batch(
         &self,
         records: u32,
-        sender: &mut BenchProducerSequenceState,
-        partition: usize,
+        producer: BenchBatchProducerFields,
         change: impl Fn(&mut [u8], u64, usize),
     ) -> BenchOutgoingRecordBatch {
         let mut header = self.sized(records).header;
-        patch(&mut header, sender.next(partition, records));
+        patch(&mut header, producer);
         let records_bytes = self.ends[records as usize];
-        let mut bytes = self.plain[..records_bytes].to_vec();
+        let mut copy: Arc<[u8]> = self.plain[..records_bytes].into();
+        let bytes = Arc::get_mut(&mut copy).expect("the copy is not shared yet");
         for record in 0..records as usize {
             // A record ends with its value and one byte for the number of headers, which is 0.
             let value_at = self.ends[record + 1] - 1 - self.shape.record_bytes;
-            change(&mut bytes, record as u64, value_at);
+            change(bytes, record as u64, value_at);
         }
-        let crc = crc32c_append(crc32c(&header[CRC_COVERS_FROM..]), &bytes);
+        let crc = crc32c_append(crc32c(&header[CRC_COVERS_FROM..]), bytes);
         header[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
         BenchOutgoingRecordBatch {
             header,
-            records: bytes.into(),
+            records: copy,
             records_bytes,
         }
     }
@@ -297,19 +346,30 @@ fn varint_bytes(length: usize) -> usize {
 }
 
 /// Writes the time and producer fields of a header.
-fn patch(header: &mut [u8; BATCH_OVERHEAD], (id, epoch, sequence): (i64, i16, i32)) {
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-    let millis = (now.as_millis() as i64).to_be_bytes();
+fn patch(header: &mut [u8; BATCH_OVERHEAD], producer: BenchBatchProducerFields) {
+    let millis = unix_millis().to_be_bytes();
+    if producer.is_transactional {
+        let attributes = i16::from_be_bytes([header[ATTRIBUTES_AT], header[ATTRIBUTES_AT + 1]]);
+        let attributes = BatchAttributes(attributes).transactional();
+        header[ATTRIBUTES_AT..][..2].copy_from_slice(&attributes.0.to_be_bytes());
+    }
     header[BASE_TIMESTAMP_AT..][..8].copy_from_slice(&millis);
     header[MAX_TIMESTAMP_AT..][..8].copy_from_slice(&millis);
-    header[PRODUCER_ID_AT..][..8].copy_from_slice(&id.to_be_bytes());
-    header[PRODUCER_EPOCH_AT..][..2].copy_from_slice(&epoch.to_be_bytes());
-    header[BASE_SEQUENCE_AT..][..4].copy_from_slice(&sequence.to_be_bytes());
+    header[PRODUCER_ID_AT..][..8].copy_from_slice(&producer.id.to_be_bytes());
+    header[PRODUCER_EPOCH_AT..][..2].copy_from_slice(&producer.epoch.to_be_bytes());
+    header[BASE_SEQUENCE_AT..][..4].copy_from_slice(&producer.base_sequence.to_be_bytes());
 }
 
 /// The contribution of each bit of a CRC after `len` more bytes.
 fn header_bits(len: usize) -> [u32; 32] {
-    std::array::from_fn(|bit| crc32c::crc32c_combine(1 << bit, 0, len))
+    /// CRC-32C's polynomial, reflected.
+    const POLYNOMIAL: u32 = 0x82f6_3b78;
+    // Combining is slow. The highest bit stands for x^0, and each lower one for x times the one above.
+    let mut bits = [crc32c::crc32c_combine(1 << 31, 0, len); 32];
+    for bit in (0..31).rev() {
+        bits[bit] = (bits[bit + 1] >> 1) ^ ((bits[bit + 1] & 1) * POLYNOMIAL);
+    }
+    bits
 }
 
 fn combine(bits: &[u32; 32], crc: u32) -> u32 {

@@ -3,6 +3,8 @@
 //! It is the same for all threads and processes of a machine, so a consumer can compare its time
 //! with the one that a producer wrote to a record.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
 
@@ -11,9 +13,21 @@ use serde::Serialize;
 pub struct Nanos(pub u64);
 
 impl Nanos {
+    /// A time that is never reached.
+    pub const NEVER: Nanos = Nanos(u64::MAX);
+
     /// The current time of CLOCK_MONOTONIC.
     pub fn now() -> Nanos {
-        let now = clock_gettime(ClockId::Monotonic);
+        Self::of(ClockId::Monotonic)
+    }
+
+    /// The CPU time that the calling thread has used.
+    pub fn thread_cpu_time() -> Nanos {
+        Self::of(ClockId::ThreadCPUTime)
+    }
+
+    fn of(clock: ClockId) -> Nanos {
+        let now = clock_gettime(clock);
         Nanos(now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64)
     }
 
@@ -49,11 +63,22 @@ impl Nanos {
 
     /// Sleeps for this duration; the measuring process has nothing else to do.
     pub fn pause(self) {
-        std::thread::sleep(std::time::Duration::from_nanos(self.0));
+        std::thread::sleep(self.into());
     }
 
     /// The duration since `earlier`; 0 if `earlier` is later.
     pub fn since(self, earlier: Nanos) -> Nanos {
         Nanos(self.0.saturating_sub(earlier.0))
     }
+}
+
+impl From<Nanos> for Duration {
+    fn from(span: Nanos) -> Duration {
+        Duration::from_nanos(span.0)
+    }
+}
+
+/// The wall clock's time in milliseconds since 1970, for timestamps.
+pub fn unix_millis() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }

@@ -91,6 +91,11 @@ impl BenchConnection {
         now >= self.reauthenticate_at
     }
 
+    /// From when on [`BenchConnection::must_reauthenticate`] holds.
+    pub fn reauthenticate_at(&self) -> Nanos {
+        self.reauthenticate_at
+    }
+
     /// Renews the SASL session, and blocks meanwhile. No request may be queued or in flight.
     pub fn reauthenticate(&mut self) -> io::Result<()> {
         self.stream.socket().set_nonblocking(false)?;
@@ -233,7 +238,7 @@ impl AsFd for BenchConnection {
 }
 
 fn reauthenticate_at(stream: &PlaintextOrTlsClientStream) -> Nanos {
-    stream.reauthenticate_at().map_or(Nanos(u64::MAX), |due| {
+    stream.reauthenticate_at().map_or(Nanos::NEVER, |due| {
         let left = due.saturating_duration_since(Instant::now());
         Nanos::now().plus(Nanos::from_seconds(left.as_secs_f64()))
     })

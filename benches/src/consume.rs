@@ -6,7 +6,7 @@
 mod load;
 mod options;
 mod report;
-mod request;
+pub(crate) mod request;
 pub(crate) mod tail;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,6 +54,7 @@ pub fn run_observed(
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
         check_crc: options.check_crc,
+        is_read_committed: false,
     };
     let window = BenchMeasurementWindow::new(Nanos::now(), options.broker_pid.clone());
     let mut total = ConsumeBenchThreadStats::default();

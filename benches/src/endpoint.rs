@@ -11,7 +11,7 @@ use security::connector::{ClientSecurityConnector, PlaintextOrTlsClientStream, h
 use crate::frames::CLIENT_ID;
 use crate::{BenchError, IoErrorContextExt, Result};
 
-/// The timeout of connecting, and of each read and write while a socket is blocking.
+/// The default timeout of connecting, and of each read and write while a socket is blocking.
 pub(crate) const SOCKET_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A listener of a broker. One that is created from an address has no TLS and no SASL.
@@ -22,6 +22,7 @@ pub struct BrokerConnector {
     /// The name that the broker's certificate must have.
     host: Arc<str>,
     connector: ClientSecurityConnector,
+    timeout: Duration,
 }
 
 impl BrokerConnector {
@@ -36,12 +37,26 @@ impl BrokerConnector {
             address: first.ok_or_else(|| BenchError::Unusable(format!("{name} has no address")))?,
             host: host_of(name).into(),
             connector: connector.clone(),
+            timeout: SOCKET_TIMEOUT,
         })
     }
 
     /// Another broker of the cluster, as this one advertises it.
     pub(crate) fn peer(&self, host: &str, port: i32) -> Result<Self> {
-        Self::resolve(&format!("{host}:{port}"), &self.connector)
+        let peer = Self::resolve(&client::host_and_port(host, port), &self.connector)?;
+        Ok(peer.with_timeout(self.timeout))
+    }
+
+    /// The same listener with another timeout of connecting, and of blocking reads and writes.
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self {
+            timeout,
+            ..self.clone()
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     /// Connects, and completes the TLS handshake and the login. The socket is blocking.
@@ -59,10 +74,10 @@ impl BrokerConnector {
 
     /// Connects, and sends nothing.
     pub(crate) fn socket(&self) -> io::Result<TcpStream> {
-        let socket = TcpStream::connect_timeout(&self.address, SOCKET_TIMEOUT)?;
+        let socket = TcpStream::connect_timeout(&self.address, self.timeout)?;
         socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(SOCKET_TIMEOUT))?;
-        socket.set_write_timeout(Some(SOCKET_TIMEOUT))?;
+        socket.set_read_timeout(Some(self.timeout))?;
+        socket.set_write_timeout(Some(self.timeout))?;
         Ok(socket)
     }
 }
@@ -73,7 +88,15 @@ impl From<SocketAddr> for BrokerConnector {
             address,
             host: address.ip().to_string().into(),
             connector: ClientSecurityConnector::default(),
+            timeout: SOCKET_TIMEOUT,
         }
+    }
+}
+
+/// Connectors are equal if they lead to the same listener.
+impl PartialEq for BrokerConnector {
+    fn eq(&self, other: &Self) -> bool {
+        self.address == other.address && self.host == other.host
     }
 }
 

@@ -1,10 +1,12 @@
-//! Errors of the benchmark. Nothing is retried, because a retry would invalidate the results.
+//! Errors of the benchmarks, and which of them Kafka's clients retry.
 
 use std::io;
 use std::net::SocketAddr;
 
+use client::ToolClientError;
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, EncodeError};
+use security::connector::ClientSideAuthenticationError;
 
 use crate::clock::Nanos;
 
@@ -75,6 +77,23 @@ impl BenchError {
 
     pub(crate) fn io(doing: String, source: io::Error) -> Self {
         Self::Io { doing, source }
+    }
+
+    /// Kafka's error code, if the broker returned a known one.
+    pub fn code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::Rejected { code, .. } => ErrorCode::from_code(*code),
+            _ => None,
+        }
+    }
+
+    /// Whether the same request may succeed later.
+    pub fn is_retriable(&self) -> bool {
+        match self {
+            Self::Io { source, .. } => ClientSideAuthenticationError::of(source).is_none(),
+            Self::TimedOut { .. } => true,
+            _ => (self.code()).is_some_and(|code| ToolClientError::of(code).is_retriable()),
+        }
     }
 
     /// Returns an error if the code is not 0.

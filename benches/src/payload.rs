@@ -23,7 +23,8 @@ impl PayloadRng {
         value
     }
 
-    fn next(&mut self) -> u64 {
+    /// Returns the next random number.
+    pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -7,7 +7,7 @@ mod feed;
 mod load;
 mod options;
 mod report;
-mod request;
+pub(crate) mod request;
 mod slices;
 
 use std::sync::Mutex;
@@ -172,6 +172,7 @@ fn wire(
 ) -> Result<BenchProduceSettings> {
     Ok(BenchProduceSettings {
         topic: topic.name.clone(),
+        transactional_id: None,
         acks: options.acks()?,
         timeout_ms: (options.timeout * 1e3) as i32,
         api: cluster.negotiate(ApiKey::Produce, 3..=11)?,

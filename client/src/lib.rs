@@ -22,6 +22,7 @@ mod list_offsets;
 mod metadata;
 mod note;
 pub mod partitioner;
+pub mod range_assignor;
 mod request_versions;
 mod send_to_leaders;
 pub mod terminal;

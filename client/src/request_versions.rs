@@ -85,6 +85,7 @@ macro_rules! exchanges {
 }
 
 exchanges! {
+    add_partitions_to_txn::AddPartitionsToTxnRequest<'_> => AddPartitionsToTxnResponse<'static>, AddPartitionsToTxn, 0..=3;
     alter_client_quotas::AlterClientQuotasRequest<'_> => AlterClientQuotasResponse<'static>, AlterClientQuotas, 0..=1;
     alter_partition_reassignments::AlterPartitionReassignmentsRequest<'_> => AlterPartitionReassignmentsResponse<'static>, AlterPartitionReassignments, 0..=0;
     alter_replica_log_dirs::AlterReplicaLogDirsRequest<'_> => AlterReplicaLogDirsResponse<'static>, AlterReplicaLogDirs, 0..=2;
@@ -109,6 +110,7 @@ exchanges! {
     describe_transactions::DescribeTransactionsRequest<'_> => DescribeTransactionsResponse<'static>, DescribeTransactions, 0..=0;
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest<'_> => DescribeUserScramCredentialsResponse<'static>, DescribeUserScramCredentials, 0..=0;
     elect_leaders::ElectLeadersRequest<'_> => ElectLeadersResponse<'static>, ElectLeaders, 1..=2;
+    end_txn::EndTxnRequest<'_> => EndTxnResponse, EndTxn, 0..=3;
     expire_delegation_token::ExpireDelegationTokenRequest<'_> => ExpireDelegationTokenResponse, ExpireDelegationToken, 0..=2;
     fetch::FetchRequest<'_> => FetchResponse<'static>, Fetch, 4..=12, throttled_by throttle_time_ms;
     find_coordinator::FindCoordinatorRequest<'_> => FindCoordinatorResponse<'static>, FindCoordinator, 0..=3;

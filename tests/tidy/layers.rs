@@ -43,7 +43,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     // The load harness uses the protocol; micro-benchmarks measure single layers.
     (
         "benches",
-        &["text", "protocol", "security", "ring", "engine"],
+        &["text", "protocol", "security", "ring", "engine", "client"],
     ),
     (
         "tools",
@@ -64,6 +64,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     // End-to-end tests must not share code with the node.
     ("tests", &[]),
+    // These tests call the load generator directly.
+    (
+        "tests/load_generator",
+        &["protocol", "security", "benches", "tests"],
+    ),
     // These tests call the engine's compaction directly.
     ("tests/cleaner", &["protocol", "engine", "tests"]),
     ("tests/chaos", &["tests"]),
@@ -80,7 +85,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// Folders with a crate that only their tests may use: the simulated cluster has the real controller.
-const FOR_TESTS: &[(&str, &str)] = &[("replication", "controller")];
+const FOR_TESTS: &[(&str, &str)] = &[("benches", "tests"), ("replication", "controller")];
 
 /// Crates inside the folder of another crate. They may depend on that crate and on its
 /// dependencies.

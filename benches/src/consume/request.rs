@@ -24,6 +24,7 @@ pub struct BenchFetchSettings {
     pub min_bytes: i32,
     /// Otherwise only the headers of batches are read.
     pub check_crc: bool,
+    pub is_read_committed: bool,
 }
 
 /// The position of a consumer in a partition.
@@ -41,12 +42,30 @@ pub struct ConsumeBenchPartitionPosition {
 /// A fetch session (KIP-227), with which requests contain only changes.
 #[derive(Default)]
 pub struct ConsumeBenchFetchSession {
-    /// 0 before the first response.
-    id: i32,
-    /// The epoch of the next request.
-    epoch: i32,
+    position: BenchFetchSessionPosition,
     /// The partitions and offsets of the last request.
     known: Vec<(usize, i64)>,
+}
+
+/// What the next request says about its session. With the epoch 0 it must contain all partitions.
+#[derive(Clone, Copy, Default)]
+pub struct BenchFetchSessionPosition {
+    /// 0 while the broker has no session.
+    pub id: i32,
+    pub epoch: i32,
+}
+
+impl BenchFetchSessionPosition {
+    const WITHOUT_SESSION: Self = Self { id: 0, epoch: -1 };
+
+    /// Follows a response with this session id.
+    pub fn advance(&mut self, id: i32) {
+        self.id = id;
+        self.epoch = match id {
+            0 => 0,
+            _ => self.epoch.checked_add(1).unwrap_or(1),
+        };
+    }
 }
 
 /// The number of records in a response.
@@ -69,18 +88,34 @@ pub fn write(
     correlation: i32,
 ) -> Result<EncodedFrame> {
     let wanted = cursors.iter().filter(|cursor| cursor.next < cursor.end);
-    let (session_id, session_epoch, named, forgotten) = match session {
-        None => (0, -1, wanted.copied().collect(), Vec::new()),
-        Some(ConsumeBenchFetchSession { id, epoch, known }) => {
-            let wanted: Vec<ConsumeBenchPartitionPosition> = wanted.copied().collect();
+    let wanted: Vec<ConsumeBenchPartitionPosition> = wanted.copied().collect();
+    let (position, named, forgotten) = match session {
+        None => (
+            BenchFetchSessionPosition::WITHOUT_SESSION,
+            wanted,
+            Vec::new(),
+        ),
+        Some(ConsumeBenchFetchSession { position, known }) => {
             let (named, forgotten) = difference(known, &wanted);
             *known = wanted.iter().map(|it| (it.partition, it.next)).collect();
-            (*id, *epoch, named, forgotten)
+            (*position, named, forgotten)
         }
     };
-    let partitions = named.iter().map(|cursor| FetchPartition {
-        partition: cursor.partition as i32,
-        fetch_offset: cursor.next,
+    let named = named.iter().map(|cursor| (cursor.partition, cursor.next));
+    encode(wire, position, named, forgotten, correlation)
+}
+
+/// Encodes a request that names partitions with their offsets, and removes others from the session.
+pub fn encode(
+    wire: &BenchFetchSettings,
+    session: BenchFetchSessionPosition,
+    named: impl Iterator<Item = (usize, i64)>,
+    forgotten: Vec<i32>,
+    correlation: i32,
+) -> Result<EncodedFrame> {
+    let partitions = named.map(|(partition, fetch_offset)| FetchPartition {
+        partition: partition as i32,
+        fetch_offset,
         partition_max_bytes: wire.partition_max_bytes,
         ..FetchPartition::default()
     });
@@ -99,8 +134,9 @@ pub fn write(
         max_wait_ms: wire.max_wait_ms,
         min_bytes: wire.min_bytes,
         max_bytes: wire.max_bytes,
-        session_id,
-        session_epoch,
+        isolation_level: wire.is_read_committed.into(),
+        session_id: session.id,
+        session_epoch: session.epoch,
         topics: vec![fetched],
         forgotten_topics_data: vec![forgotten_topic],
         ..FetchRequest::default()
@@ -130,12 +166,9 @@ pub fn read_response(
         || format!("fetching from {}", wire.topic.name),
         response.error_code,
     )?;
-    if let Some(ConsumeBenchFetchSession { id, epoch, known }) = session {
-        *id = response.session_id;
-        *epoch = (*epoch + 1) & i32::MAX;
-        if *id == 0 {
-            // The broker has no session, so the next request must contain all partitions.
-            *epoch = 0;
+    if let Some(ConsumeBenchFetchSession { position, known }) = session {
+        position.advance(response.session_id);
+        if position.epoch == 0 {
             known.clear();
         }
     }

@@ -37,6 +37,7 @@ pub fn follow(
         max_wait_ms: 500,
         min_bytes: 1,
         check_crc: false,
+        is_read_committed: false,
     };
     let window = BenchMeasurementWindow::new(opens_at, Vec::new());
     let so_far = AtomicU64::new(0);

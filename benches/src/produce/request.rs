@@ -7,6 +7,7 @@ use protocol::wire::Records;
 
 use crate::Result;
 use crate::batch_template::BenchOutgoingRecordBatch;
+use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk};
 use crate::frames::VersionedApi;
 use crate::produce::feed::ProduceBenchPlannedBatch;
@@ -19,6 +20,7 @@ const COPY_BELOW_BYTES: usize = 4096;
 /// The properties of requests.
 pub struct BenchProduceSettings {
     pub topic: String,
+    pub transactional_id: Option<String>,
     /// -1, 0 or 1.
     pub acks: i16,
     pub timeout_ms: i32,
@@ -39,8 +41,8 @@ pub struct ProduceBenchPartitionResponse {
     pub base_offset: i64,
 }
 
-/// Queues a request on a connection, and returns its size on the wire.
-pub fn queue(
+/// Builds the batches of a request, queues it on a connection, and returns its size on the wire.
+pub(super) fn queue(
     connection: &mut BenchConnection,
     plan: &ProduceBenchSharedState,
     producer: &mut BenchProducer,
@@ -49,32 +51,43 @@ pub fn queue(
 ) -> Result<usize> {
     let ProduceBenchSharedState { wire, template, .. } = plan;
     let BenchProducer { feed, sender } = producer;
-    let mut batches: Vec<BenchOutgoingRecordBatch> = Vec::with_capacity(specs.len());
+    let mut batches = Vec::with_capacity(specs.len());
     for spec in specs {
         let (records, partition) = (spec.records, spec.partition);
-        batches.push(match wire.stamps_send_time {
+        let batch = match wire.stamps_send_time {
             false => template.batch(records, sender, partition),
             true => template.stamped_batch(records, sender, partition, |record| {
                 let local = spec.first_local + record * spec.stride;
                 feed.intended(local).unwrap_or_default()
             }),
-        });
+        };
+        batches.push((partition, batch));
     }
-    let partition_data = (0..batches.len()).map(|at| {
-        let (token, len) = (at as u64, batches[at].bytes() as u32);
+    queue_batches(connection, wire, &batches, correlation)
+}
+
+/// Queues a request with these batches and their partitions, and returns its size on the wire.
+pub fn queue_batches(
+    connection: &mut BenchConnection,
+    wire: &BenchProduceSettings,
+    batches: &[(usize, BenchOutgoingRecordBatch)],
+    correlation: i32,
+) -> Result<usize> {
+    let partition_data = batches.iter().enumerate().map(|(at, (partition, batch))| {
+        let (token, len) = (at as u64, batch.bytes() as u32);
         PartitionProduceData {
-            index: specs[at].partition as i32,
+            index: *partition as i32,
             records: Some(Records::External { token, len }),
         }
     });
     let request = ProduceRequest {
+        transactional_id: wire.transactional_id.as_deref().map(Into::into),
         acks: wire.acks,
         timeout_ms: wire.timeout_ms,
         topic_data: vec![TopicProduceData {
             name: wire.topic.as_str().into(),
             partition_data: partition_data.collect(),
         }],
-        ..ProduceRequest::default()
     };
     let api = wire.api;
     let frame = api.write_request(correlation, |out| request.encode(out, api.version))?;
@@ -84,7 +97,7 @@ pub fn queue(
     for splice in &frame.splices {
         piece.extend_from_slice(&frame.bytes[written..splice.at]);
         written = splice.at;
-        let batch = &batches[splice.token as usize];
+        let (_, batch) = &batches[splice.token as usize];
         piece.extend_from_slice(&batch.header);
         if batch.records_bytes < COPY_BELOW_BYTES {
             piece.extend_from_slice(&batch.records[..batch.records_bytes]);
@@ -99,18 +112,19 @@ pub fn queue(
     Ok(wire_bytes)
 }
 
-/// Decodes the response to the request `correlation`, and replaces the content of `responses`.
+/// Decodes the response to the request `correlation`, and replaces the content of `responses`. Returns the
+/// throttle time.
 pub fn read_response(
     frame: &[u8],
     wire: &BenchProduceSettings,
     correlation: i32,
     responses: &mut Vec<ProduceBenchPartitionResponse>,
-) -> Result<()> {
+) -> Result<Nanos> {
     responses.clear();
     let api = wire.api;
     api.read_response(frame, correlation, |decoder, version| {
         if wire.is_bare_loop {
-            return Ok(());
+            return Ok(Nanos(0));
         }
         let response = ProduceResponse::decode(decoder, version)?;
         let topics = response.responses.iter();
@@ -121,6 +135,6 @@ pub fn read_response(
                 base_offset: partition.base_offset,
             });
         }
-        Ok(())
+        Ok(Nanos::from_millis(response.throttle_time_ms.into()))
     })
 }

@@ -189,7 +189,7 @@ pub struct BenchGeneratorLoad {
     pub threads: u32,
     /// The CPU time of these threads.
     pub cpu_seconds: f64,
-    /// The share of the time that the busiest of them used a core, from 0 to 1.
+    /// The share of the time that the busiest of them did not wait for events, from 0 to 1.
     pub busiest_thread_share: f64,
     /// With a fixed rate, how long after their intended time the generator got to records.
     pub lateness: RecordedLatencies,

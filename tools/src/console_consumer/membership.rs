@@ -1,7 +1,7 @@
 //! Membership in a classic consumer group: joins and leaves, assigns ranges of partitions as the
 //! leader, sends heartbeats and commits offsets.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use protocol::error::ErrorCode;
@@ -12,27 +12,21 @@ use protocol::messages::join_group::{
 use protocol::messages::leave_group::LeaveGroupRequest;
 use protocol::messages::offset_commit::OffsetCommitRequest;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
-use protocol::records::consumer_protocol::{
-    ConsumerProtocolAssignment, ConsumerProtocolAssignmentTopicPartition,
-    ConsumerProtocolSubscription,
-};
-use protocol::wire::{EncodeError, WireDecoder, WireEncoder};
+use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
+use protocol::wire::WireDecoder;
 
 use super::ConsoleConsumerSettings;
 use client::backoff::pause;
 use client::note;
 use client::{
     ClientResult, ClientTopicPartition, CoordinatorType, RETRIES_REPORTED_AFTER, ToolClientError,
-    ToolClusterClient, assigned_partitions, check_commit, commit_request,
+    ToolClusterClient, assigned_partitions, check_commit, commit_request, range_assignor,
 };
 
-/// The version of encoded subscriptions and assignments.
-const PROTOCOL_VERSION: i16 = 1;
 /// How much longer than a rebalance the response to JoinGroup or SyncGroup may take.
 const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 /// How long the end of the command waits for the response to LeaveGroup.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
-const RANGE: &str = "range";
 
 pub struct ConsoleConsumerGroupMember {
     pub client: ToolClusterClient,
@@ -107,11 +101,6 @@ impl ConsoleConsumerGroupMember {
     }
 
     fn join_once(&mut self, topics: &[String]) -> ClientResult<Vec<ClientTopicPartition>> {
-        let subscription = ConsumerProtocolSubscription {
-            topics: topics.iter().map(|topic| topic.as_str().into()).collect(),
-            ..Default::default()
-        };
-        let metadata = with_version(|encoder| subscription.encode(encoder, PROTOCOL_VERSION));
         let millis = |duration: Duration| duration.as_millis() as i32;
         let request = JoinGroupRequest {
             group_id: self.group.as_str().into(),
@@ -121,8 +110,8 @@ impl ConsoleConsumerGroupMember {
             group_instance_id: self.settings.instance_id.as_deref().map(Into::into),
             protocol_type: "consumer".into(),
             protocols: vec![JoinGroupRequestProtocol {
-                name: RANGE.into(),
-                metadata: metadata.into(),
+                name: range_assignor::NAME.into(),
+                metadata: range_assignor::subscription(topics).into(),
             }],
             reason: None,
         };
@@ -149,7 +138,7 @@ impl ConsoleConsumerGroupMember {
             member_id: self.member_id.as_str().into(),
             group_instance_id: self.settings.instance_id.as_deref().map(Into::into),
             protocol_type: Some("consumer".into()),
-            protocol_name: Some(RANGE.into()),
+            protocol_name: Some(range_assignor::NAME.into()),
             assignments,
         };
         let (timeout, coordinator) = (self.rebalance_timeout(), self.coordinator);
@@ -180,24 +169,14 @@ impl ConsoleConsumerGroupMember {
         let mut assignments: BTreeMap<&str, Vec<(String, Vec<i32>)>> = BTreeMap::new();
         for (topic, members) in &subscribed {
             let count = counts.get(topic).copied().unwrap_or(0);
-            for (member, partitions) in range(members, count) {
+            for (member, partitions) in range_assignor::assign(members, count) {
                 let of_member = assignments.entry(member).or_default();
                 of_member.push((topic.clone(), partitions));
             }
         }
         let assignment = |member: &JoinGroupResponseMember<'_>| {
             let topics = assignments.remove(member.member_id.as_ref());
-            let topics = topics.into_iter().flatten().map(|(topic, partitions)| {
-                ConsumerProtocolAssignmentTopicPartition {
-                    topic: topic.into(),
-                    partitions,
-                }
-            });
-            let assignment = ConsumerProtocolAssignment {
-                assigned_partitions: topics.collect(),
-                user_data: None,
-            };
-            let bytes = with_version(|encoder| assignment.encode(encoder, PROTOCOL_VERSION));
+            let bytes = range_assignor::assignment(topics.into_iter().flatten());
             SyncGroupRequestAssignment {
                 member_id: member.member_id.clone().into_owned().into(),
                 assignment: bytes.into(),
@@ -289,28 +268,6 @@ fn is_of_old_generation(error: &ToolClientError) -> bool {
     )
 }
 
-/// Assigns the partitions of a topic as Kafka's range assignor does: members, sorted by id, get
-/// contiguous ranges, and the first ones get one more partition if there is a remainder.
-fn range<'m>(members: &[&'m str], partitions: usize) -> Vec<(&'m str, Vec<i32>)> {
-    let members: BTreeSet<&str> = members.iter().copied().collect();
-    let (each, left) = (partitions / members.len(), partitions % members.len());
-    let mut next = 0;
-    let take = |(at, member)| {
-        let count = each + usize::from(at < left);
-        let run = (next..next + count).map(|index| index as i32).collect();
-        next += count;
-        (member, run)
-    };
-    members.into_iter().enumerate().map(take).collect()
-}
-
-fn with_version(write: impl FnOnce(&mut WireEncoder) -> Result<(), EncodeError>) -> Vec<u8> {
-    let mut encoder = WireEncoder::new();
-    encoder.i16(PROTOCOL_VERSION);
-    write(&mut encoder).expect("version 1 is supported");
-    encoder.finish().bytes
-}
-
 fn subscribed_topics(metadata: &[u8]) -> Vec<String> {
     let mut decoder = WireDecoder::from_peer(metadata);
     let version = decoder
@@ -319,17 +276,4 @@ fn subscribed_topics(metadata: &[u8]) -> Vec<String> {
     let read = ConsumerProtocolSubscription::decode(&mut decoder, version);
     let topics = read.map(|it| it.topics).unwrap_or_default();
     topics.into_iter().map(|topic| topic.into_owned()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ranges_are_contiguous_and_the_first_members_get_the_remainder() {
-        let expected = [("a", vec![0, 1, 2]), ("b", vec![3, 4])];
-        assert_eq!(range(&["b", "a"], 5), expected);
-        let expected = [("a", vec![0]), ("b", vec![]), ("c", vec![])];
-        assert_eq!(range(&["a", "b", "c"], 1), expected);
-    }
 }

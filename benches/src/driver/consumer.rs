@@ -1,0 +1,431 @@
+//! One consumer of a group. Like Kafka's, it has a fetch session with each leader of its partitions, and one request
+//! in flight on each. It reads the headers of batches, and enters their offsets in the ledgers.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::Sender;
+
+use client::AbortedTransactionFilter;
+use protocol::batch::{BatchError, BatchIter};
+use protocol::error::ErrorCode;
+use protocol::messages::fetch::{FetchResponse, PartitionData};
+use protocol::wire::Records;
+
+use super::broker_link::BenchBrokerLink;
+use super::group_member::{BenchGroupMember, BenchLogBoundsRequest};
+use super::mailbox::BenchGroupMemberEvent;
+use super::plan::BenchGroupRead;
+use super::run_context::{BenchGroupMemberIndex, BenchRunContext, RETRY_BACKOFF};
+use super::thread_sample::BenchThreadSample;
+use super::thread_services::{BenchConnectionToken, BenchLoadThreadServices};
+use crate::clock::Nanos;
+use crate::connection::{BenchConnection, BenchSendChunk};
+use crate::consume::request::{self, BenchFetchSessionPosition};
+use crate::poller::ReadySocket;
+use crate::{BenchError, Result};
+
+pub struct BenchWorkloadConsumer {
+    /// The index among the clients of its thread.
+    client: usize,
+    index: BenchGroupMemberIndex,
+    is_paused: bool,
+    partitions: BenchAssignedPartitions,
+    /// Changes whenever a position may move back, after which responses to earlier requests are ignored.
+    assignment_version: u64,
+    leaders: Vec<BenchLeaderFetcher>,
+    member: Sender<BenchLogBoundsRequest>,
+}
+
+/// The partitions of a consumer, and what reading them needs.
+struct BenchAssignedPartitions {
+    by_index: BTreeMap<usize, BenchAssignedPartition>,
+    /// When the partitions that had an error are fetched again.
+    retry_at: Nanos,
+    /// Whether a partition has left the state `Fetching` since they were divided among the leaders.
+    must_divide: bool,
+    awaits_log_bounds: bool,
+}
+
+struct BenchAssignedPartition {
+    position: i64,
+    state: BenchPartitionFetchState,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BenchPartitionFetchState {
+    Fetching,
+    BackingOff,
+    OutOfRange,
+}
+
+struct BenchLeaderFetcher {
+    /// A request keeps the version of the assignment.
+    link: BenchBrokerLink<u64>,
+    partitions: Vec<usize>,
+    session: BenchFetchSessionPosition,
+    /// Whether the next request begins a new session.
+    must_send_all: bool,
+    /// The partitions whose positions differ from the session's.
+    moved: Vec<usize>,
+    /// The partition with which the next full request begins, so that a size limit starves none.
+    rotation: usize,
+    not_before: Nanos,
+}
+
+impl BenchWorkloadConsumer {
+    pub fn new(
+        index: BenchGroupMemberIndex,
+        client: usize,
+        is_member_running: Sender<()>,
+        services: &BenchLoadThreadServices,
+    ) -> Result<Self> {
+        Ok(Self {
+            client,
+            index,
+            is_paused: services.run.plan.groups[index.group].read == BenchGroupRead::CatchUp,
+            partitions: BenchAssignedPartitions {
+                by_index: BTreeMap::new(),
+                retry_at: Nanos::NEVER,
+                must_divide: false,
+                awaits_log_bounds: false,
+            },
+            assignment_version: 0,
+            leaders: Vec::new(),
+            member: BenchGroupMember::start(index, client, is_member_running, services)?,
+        })
+    }
+
+    pub fn resume(&mut self) {
+        self.is_paused = false;
+    }
+
+    /// Divides the partitions that are fetched among their leaders.
+    pub fn follow_leaders(&mut self, services: &BenchLoadThreadServices) {
+        self.partitions.must_divide = false;
+        let mut by_broker: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
+        for (index, partition) in &self.partitions.by_index {
+            if partition.state == BenchPartitionFetchState::Fetching
+                && let Some(broker) = services.leaders.leader(self.index.topic, *index)
+            {
+                by_broker.entry(broker).or_default().push(*index);
+            }
+        }
+        for leader in &mut self.leaders {
+            leader.set_partitions(by_broker.remove(&leader.link.broker).unwrap_or_default());
+        }
+        for (broker, partitions) in by_broker {
+            let (client, link) = (self.client, self.leaders.len());
+            let mut leader = BenchLeaderFetcher::new(broker, BenchConnectionToken { client, link });
+            leader.set_partitions(partitions);
+            self.leaders.push(leader);
+        }
+    }
+
+    pub fn on_opened(
+        &mut self,
+        link: usize,
+        connection: io::Result<Box<BenchConnection>>,
+        services: &BenchLoadThreadServices,
+    ) {
+        let opened = self.leaders[link].link.opened(connection, services);
+        self.leaders[link].close_on_error(opened, services);
+    }
+
+    pub fn on_socket(
+        &mut self,
+        link: usize,
+        event: ReadySocket,
+        services: &mut BenchLoadThreadServices,
+    ) {
+        let received = self.receive(link, event, services);
+        self.leaders[link].close_on_error(received, services);
+    }
+
+    pub fn on_group(&mut self, event: BenchGroupMemberEvent, services: &BenchLoadThreadServices) {
+        let own_generation = &services.run.group(self.index).generations[self.index.member];
+        match event {
+            BenchGroupMemberEvent::Assigned {
+                generation,
+                positions,
+            } => {
+                let state = BenchPartitionFetchState::Fetching;
+                let partition =
+                    |(index, position)| (index, BenchAssignedPartition { position, state });
+                self.partitions.by_index = positions.into_iter().map(partition).collect();
+                own_generation.store(generation, Ordering::Relaxed);
+            }
+            BenchGroupMemberEvent::Revoked(is_consuming) => {
+                self.partitions.by_index.clear();
+                own_generation.store(-1, Ordering::Relaxed);
+                drop(is_consuming);
+            }
+            BenchGroupMemberEvent::LogBounds(bounds) => {
+                self.partitions.reset(&bounds, self.index, &services.run);
+            }
+        }
+        self.assignment_version += 1;
+        (self.leaders.iter_mut()).for_each(|leader| leader.must_send_all = true);
+        self.follow_leaders(services);
+    }
+
+    /// Does what is due, and returns when to call again unless an event comes earlier.
+    pub fn poll(&mut self, now: Nanos, services: &mut BenchLoadThreadServices) -> Nanos {
+        if now >= self.partitions.retry_at {
+            self.partitions.end_backoff(&self.member);
+        }
+        if self.partitions.must_divide {
+            self.follow_leaders(services);
+        }
+        let mut wake_at = self.partitions.retry_at;
+        for at in 0..self.leaders.len() {
+            let sent = self.fetch(at, now, services);
+            let leader = &mut self.leaders[at];
+            leader.close_on_error(sent, services);
+            wake_at = wake_at.min(leader.link.wake_at(services.run.plan.request_timeout));
+            if leader.not_before > now {
+                wake_at = wake_at.min(leader.not_before);
+            }
+        }
+        wake_at
+    }
+
+    /// Whether the consumer has its partitions and connections. The first member speaks for the whole group.
+    pub fn is_ready(&self, run: &BenchRunContext) -> bool {
+        let group = run.group(self.index);
+        group.generations[self.index.member].load(Ordering::Relaxed) >= 0
+            && (self.index.member > 0 || group.is_stable())
+            && self.leaders.iter().all(|leader| leader.link.is_ready())
+    }
+
+    fn fetch(
+        &mut self,
+        at: usize,
+        now: Nanos,
+        services: &mut BenchLoadThreadServices,
+    ) -> Result<()> {
+        let leader = &mut self.leaders[at];
+        leader.link.maintain(now, services)?;
+        let is_wanted = !self.is_paused && leader.link.is_needed && now >= leader.not_before;
+        if !is_wanted || !leader.link.has_room(now, 1) {
+            return Ok(());
+        }
+        if std::mem::take(&mut leader.must_send_all) || leader.session.epoch == 0 {
+            leader.session.epoch = 0;
+            leader.rotation = (leader.rotation + 1) % leader.partitions.len();
+            leader.moved.clone_from(&leader.partitions);
+            leader.moved.rotate_left(leader.rotation);
+        }
+        let (wire, session) = (&services.run.group(self.index).fetch, leader.session);
+        let position = |index: usize| Some((index, self.partitions.by_index.get(&index)?.position));
+        let named = leader.moved.drain(..).filter_map(position);
+        (leader.link).queue(
+            self.assignment_version,
+            now,
+            |connection, _, correlation| {
+                let frame = request::encode(wire, session, named, Vec::new(), correlation)?;
+                connection.queue(BenchSendChunk::Owned(frame.bytes));
+                Ok(())
+            },
+        )?;
+        leader.link.flush(services)
+    }
+
+    fn receive(
+        &mut self,
+        at: usize,
+        event: ReadySocket,
+        services: &mut BenchLoadThreadServices,
+    ) -> Result<()> {
+        let leader = &mut self.leaders[at];
+        leader.link.transfer(event, services)?;
+        let Some((sent, frame)) = leader.link.next_response()? else {
+            return Ok(());
+        };
+        let (now, run) = (Nanos::now(), &*services.run);
+        let api = run.group(self.index).fetch.api;
+        let response = api.read_response(frame, sent.correlation, FetchResponse::decode)?;
+        if response.throttle_time_ms > 0 {
+            run.errors.count("fetching: throttled by a quota");
+            leader.not_before = now.plus(Nanos::from_millis(response.throttle_time_ms.into()));
+        }
+        leader.session.advance(response.session_id);
+        if let Err(error) = BenchError::rejected(|| "fetching".to_owned(), response.error_code) {
+            if !error.is_retriable() && !is_about_the_session(&error) {
+                return Err(error);
+            }
+            run.errors.count(error);
+            (leader.must_send_all, leader.not_before) = (true, now.plus(RETRY_BACKOFF));
+            return Ok(());
+        }
+        if sent.content != self.assignment_version {
+            return Ok(());
+        }
+        for data in response.responses.iter().flat_map(|it| &it.partitions) {
+            let index = data.partition_index as usize;
+            let Some(partition) = self.partitions.by_index.get_mut(&index) else {
+                return Err(BenchError::Broken(format!(
+                    "partition {index} was not fetched"
+                )));
+            };
+            if let Err(error) = BenchError::rejected(|| "fetching".to_owned(), data.error_code) {
+                partition.state = match error.code() {
+                    Some(ErrorCode::OffsetOutOfRange) => BenchPartitionFetchState::OutOfRange,
+                    _ if error.is_retriable() => BenchPartitionFetchState::BackingOff,
+                    _ => return Err(error),
+                };
+                run.errors.count(error);
+                services.refresh_leaders();
+                self.partitions.must_divide = true;
+                self.partitions.retry_at = self.partitions.retry_at.min(now.plus(RETRY_BACKOFF));
+                continue;
+            }
+            let read = partition.read(data, self.index, now, run, &mut services.sample);
+            let name = &run.topics[self.index.topic].name;
+            read.map_err(|error| BenchError::Broken(format!("{name}-{index}: {error}")))?;
+            // Also if they were all known: a former leader's last response may have brought them.
+            if matches!(&data.records, Some(Records::Bytes(bytes)) if !bytes.is_empty()) {
+                leader.moved.push(index);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl BenchAssignedPartitions {
+    fn end_backoff(&mut self, member: &Sender<BenchLogBoundsRequest>) {
+        (self.retry_at, self.must_divide) = (Nanos::NEVER, true);
+        for partition in self.by_index.values_mut() {
+            match partition.state {
+                BenchPartitionFetchState::BackingOff => {
+                    partition.state = BenchPartitionFetchState::Fetching;
+                }
+                BenchPartitionFetchState::OutOfRange if !self.awaits_log_bounds => {
+                    self.awaits_log_bounds = member.send(BenchLogBoundsRequest).is_ok();
+                }
+                BenchPartitionFetchState::OutOfRange | BenchPartitionFetchState::Fetching => {}
+            }
+        }
+    }
+
+    /// Moves positions that are out of range to the nearer end of their logs.
+    fn reset(
+        &mut self,
+        bounds: &[(i64, i64)],
+        member: BenchGroupMemberIndex,
+        run: &BenchRunContext,
+    ) {
+        self.awaits_log_bounds = false;
+        for (index, partition) in &mut self.by_index {
+            if partition.state != BenchPartitionFetchState::OutOfRange {
+                continue;
+            }
+            partition.state = BenchPartitionFetchState::Fetching;
+            if let Some(&(start, end)) = bounds.get(*index) {
+                partition.position = partition.position.min(end).max(start);
+                let mut ledger = run.topics[member.topic].ledger(*index);
+                ledger.skip_to(member.group, partition.position);
+            }
+        }
+    }
+}
+
+impl BenchAssignedPartition {
+    /// Reads the batches of a response that arrived at `now`.
+    fn read(
+        &mut self,
+        data: &PartitionData<'_>,
+        member: BenchGroupMemberIndex,
+        now: Nanos,
+        run: &BenchRunContext,
+        sample: &mut BenchThreadSample,
+    ) -> Result<(), BatchError> {
+        let plan = &run.plan.groups[member.group];
+        let bytes: &[u8] = match &data.records {
+            Some(Records::Bytes(bytes)) => bytes,
+            _ => &[],
+        };
+        let aborted = data.aborted_transactions.clone();
+        let aborted = aborted.filter(|_| plan.is_read_committed);
+        let mut filter = AbortedTransactionFilter::new(aborted.unwrap_or_default());
+        let mut ledger = run.topics[member.topic].ledger(data.partition_index as usize);
+        let mut records = 0;
+        for batch in BatchIter::new(bytes) {
+            let batch = match batch {
+                // The size limits of a fetch may cut its last batch.
+                Err(BatchError::Truncated { .. }) => break,
+                batch => batch?,
+            };
+            if plan.checks_crcs {
+                batch.validate_relaxed()?;
+            }
+            let header = &batch.header;
+            let offsets = header.base_offset.0.max(self.position)..header.next_offset().0;
+            let is_skipped = filter.skips(&batch);
+            if offsets.is_empty() {
+                continue;
+            }
+            self.position = offsets.end;
+            if is_skipped {
+                ledger.skip_to(member.group, offsets.end);
+            } else {
+                records += offsets.end.abs_diff(offsets.start);
+                ledger.receive(member.group, offsets, now, &mut sample.end_to_end_latency);
+            }
+        }
+        sample.accounting.consumed += records;
+        let total = match plan.read {
+            BenchGroupRead::Tail => &mut sample.consumed,
+            BenchGroupRead::CatchUp if run.caught_up_at.get().is_none() => &mut sample.caught_up,
+            BenchGroupRead::CatchUp => return Ok(()),
+        };
+        total.records += records;
+        total.bytes += (records as f64 * run.batches.mean_payload_bytes()).round() as u64;
+        let log_end = match plan.is_read_committed {
+            true => data.last_stable_offset,
+            false => data.high_watermark,
+        };
+        if plan.read == BenchGroupRead::CatchUp
+            && self.position >= log_end
+            && ledger.catch_up(member.group)
+        {
+            run.partition_caught_up(now);
+        }
+        Ok(())
+    }
+}
+
+impl BenchLeaderFetcher {
+    fn new(broker: i32, token: BenchConnectionToken) -> Self {
+        Self {
+            link: BenchBrokerLink::new(broker, token),
+            partitions: Vec::new(),
+            session: BenchFetchSessionPosition::default(),
+            must_send_all: true,
+            moved: Vec::new(),
+            rotation: 0,
+            not_before: Nanos(0),
+        }
+    }
+
+    fn set_partitions(&mut self, partitions: Vec<usize>) {
+        self.must_send_all |= self.partitions != partitions;
+        self.link.is_needed = !partitions.is_empty();
+        self.partitions = partitions;
+    }
+
+    fn close_on_error(&mut self, result: Result<()>, services: &BenchLoadThreadServices) {
+        if let Err(error) = result {
+            self.link.close(&error, Nanos::now(), services);
+            self.must_send_all = true;
+        }
+    }
+}
+
+fn is_about_the_session(error: &BenchError) -> bool {
+    use ErrorCode as E;
+    matches!(
+        error.code(),
+        Some(E::FetchSessionIdNotFound | E::InvalidFetchSessionEpoch | E::FetchSessionTopicIdError)
+    )
+}

@@ -1,0 +1,294 @@
+//! The thread that keeps one consumer in its classic group: it joins, assigns ranges as the leader, sends heartbeats,
+//! commits and leaves. The consumer gets its partitions as messages.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+
+use client::{ClientTopicPartition, CoordinatorType, range_assignor};
+use protocol::error::ErrorCode;
+use protocol::messages::heartbeat::HeartbeatRequest;
+use protocol::messages::join_group::{
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+};
+use protocol::messages::leave_group::LeaveGroupRequest;
+use protocol::messages::offset_commit::OffsetCommitRequest;
+use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+
+use super::coordinator_client::{BenchCoordinatorClient, first_error};
+use super::mailbox::{BenchClientMessage, BenchGroupMemberEvent, BenchLoadThreadMailbox};
+use super::run_context::{BenchGroupMemberIndex, BenchRunContext, BenchRunTopic, RETRY_BACKOFF};
+use super::thread_services::{BenchLoadThreadServices, spawn};
+use crate::Result;
+use crate::admin_client::BenchOffsetSpec;
+use crate::clock::Nanos;
+
+/// The default of `session.timeout.ms`. Members join again at their next heartbeat, so it suffices for a rebalance too.
+const SESSION_TIMEOUT_MS: i32 = 45_000;
+/// The default of `heartbeat.interval.ms`.
+const HEARTBEAT_INTERVAL: Nanos = Nanos(3_000_000_000);
+const PROTOCOL_TYPE: &str = "consumer";
+
+/// Asks the member for [`BenchGroupMemberEvent::LogBounds`]. When the sender is dropped, the member leaves.
+pub struct BenchLogBoundsRequest;
+
+pub struct BenchGroupMember {
+    run: Arc<BenchRunContext>,
+    index: BenchGroupMemberIndex,
+    group_id: String,
+    coordinator: BenchCoordinatorClient,
+    member_id: String,
+    generation: i32,
+    partitions: Vec<usize>,
+    mailbox: BenchLoadThreadMailbox,
+    client: usize,
+}
+
+impl BenchGroupMember {
+    /// Starts the thread for a client of a load thread. It holds `is_running` until it has left the group.
+    pub fn start(
+        index: BenchGroupMemberIndex,
+        client: usize,
+        is_running: Sender<()>,
+        services: &BenchLoadThreadServices,
+    ) -> Result<Sender<BenchLogBoundsRequest>> {
+        let run = Arc::clone(&services.run);
+        let (of, group_id) = (
+            CoordinatorType::Group,
+            run.plan.group_id(index.topic, index.group),
+        );
+        let mut member = Self {
+            coordinator: BenchCoordinatorClient::new(Arc::clone(&run), of, group_id.clone()),
+            run,
+            index,
+            group_id,
+            member_id: String::new(),
+            generation: -1,
+            partitions: Vec::new(),
+            mailbox: services.mailbox().clone(),
+            client,
+        };
+        let (sender, requests) = channel();
+        spawn("bench-group", move || {
+            if let Err(error) = member.serve(&requests) {
+                member.run.errors.fail(error);
+            }
+            member.leave();
+            drop(is_running);
+        })?;
+        Ok(sender)
+    }
+
+    /// Takes part in one generation after the other, until the run is over.
+    fn serve(&mut self, requests: &Receiver<BenchLogBoundsRequest>) -> Result<()> {
+        while !self.run.is_over() {
+            let Err(error) = self.join().and_then(|()| self.stay(requests)) else {
+                break;
+            };
+            match error.code() {
+                Some(ErrorCode::MemberIdRequired) => continue,
+                Some(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration) => {}
+                Some(ErrorCode::UnknownMemberId) => self.member_id.clear(),
+                _ => return Err(error),
+            }
+            if self.run.is_over() {
+                break;
+            }
+            self.run.errors.count(error);
+            let (is_consuming, stopped) = channel();
+            self.send(BenchGroupMemberEvent::Revoked(is_consuming));
+            let _ = stopped.recv();
+            self.commit_last_positions();
+        }
+        Ok(())
+    }
+
+    fn join(&mut self) -> Result<()> {
+        let run = Arc::clone(&self.run);
+        let topic = &run.topics[self.index.topic];
+        let request = JoinGroupRequest {
+            group_id: self.group_id.as_str().into(),
+            session_timeout_ms: SESSION_TIMEOUT_MS,
+            rebalance_timeout_ms: SESSION_TIMEOUT_MS,
+            member_id: self.member_id.clone().into(),
+            protocol_type: PROTOCOL_TYPE.into(),
+            protocols: vec![JoinGroupRequestProtocol {
+                name: range_assignor::NAME.into(),
+                metadata: range_assignor::subscription(std::slice::from_ref(&topic.name)).into(),
+            }],
+            ..JoinGroupRequest::default()
+        };
+        let joined = self.coordinator.call(&request, |response| {
+            if !response.member_id.is_empty() {
+                self.member_id = response.member_id.to_string();
+            }
+            response.error_code
+        })?;
+        self.generation = joined.generation_id;
+        let request = SyncGroupRequest {
+            group_id: self.group_id.as_str().into(),
+            generation_id: self.generation,
+            member_id: self.member_id.as_str().into(),
+            group_instance_id: None,
+            protocol_type: Some(PROTOCOL_TYPE.into()),
+            protocol_name: Some(range_assignor::NAME.into()),
+            assignments: assignments(&joined, topic),
+        };
+        let synced = self.coordinator.call(&request, |it| it.error_code)?;
+        let assigned = client::assigned_partitions_of(&synced.assignment, |it| it == topic.name);
+        let assigned = assigned.map(|it| it.partition as usize);
+        self.partitions = assigned.filter(|it| *it < topic.partitions()).collect();
+        let event = BenchGroupMemberEvent::Assigned {
+            generation: self.generation,
+            positions: self.committed_positions(topic)?,
+        };
+        self.send(event);
+        Ok(())
+    }
+
+    /// The committed offset of each assigned partition, or its first offset of the run.
+    fn committed_positions(&mut self, topic: &BenchRunTopic) -> Result<Vec<(usize, i64)>> {
+        let request = OffsetFetchRequest {
+            group_id: self.group_id.as_str().into(),
+            topics: Some(vec![OffsetFetchRequestTopic {
+                name: topic.name.as_str().into(),
+                partition_indexes: self.partitions.iter().map(|it| *it as i32).collect(),
+            }]),
+            ..OffsetFetchRequest::default()
+        };
+        let response = self.coordinator.call(&request, |response| {
+            let partitions = response.topics.iter().flat_map(|it| &it.partitions);
+            first_error(
+                partitions
+                    .map(|it| it.error_code)
+                    .chain([response.error_code]),
+            )
+        })?;
+        let partitions = response.topics.iter().flat_map(|it| &it.partitions);
+        let committed = partitions.map(|it| (it.partition_index as usize, it.committed_offset));
+        let committed: BTreeMap<usize, i64> = committed.collect();
+        let position = |&partition: &usize| {
+            let offset = committed.get(&partition).copied().unwrap_or(-1);
+            (partition, offset.max(topic.first_offsets[partition]))
+        };
+        Ok(self.partitions.iter().map(position).collect())
+    }
+
+    /// Sends heartbeats and commits until one of them fails, or the consumer is dropped.
+    fn stay(&mut self, requests: &Receiver<BenchLogBoundsRequest>) -> Result<()> {
+        let commit_interval = self.run.plan.groups[self.index.group].commit_interval;
+        let (mut heartbeat_at, mut commit_at) = (Nanos(0), Nanos::now().plus(commit_interval));
+        loop {
+            let wait = heartbeat_at.min(commit_at).since(Nanos::now());
+            match requests.recv_timeout(wait.into()) {
+                Ok(BenchLogBoundsRequest) => self.send_log_bounds(),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            }
+            if Nanos::now() >= heartbeat_at {
+                self.heartbeat()?;
+                // The group forms sooner if its first members notice the others at once.
+                let is_forming = !self.run.has_begun.load(Ordering::Relaxed)
+                    && !self.run.group(self.index).is_stable();
+                let interval = if is_forming {
+                    RETRY_BACKOFF
+                } else {
+                    HEARTBEAT_INTERVAL
+                };
+                heartbeat_at = Nanos::now().plus(interval);
+            }
+            if Nanos::now() >= commit_at {
+                self.commit()?;
+                commit_at = Nanos::now().plus(commit_interval);
+            }
+        }
+    }
+
+    fn heartbeat(&mut self) -> Result<()> {
+        let request = HeartbeatRequest {
+            group_id: self.group_id.as_str().into(),
+            generation_id: self.generation,
+            member_id: self.member_id.as_str().into(),
+            group_instance_id: None,
+        };
+        self.coordinator
+            .call(&request, |it| it.error_code)
+            .map(drop)
+    }
+
+    fn commit(&mut self) -> Result<()> {
+        if self.partitions.is_empty() {
+            return Ok(());
+        }
+        let topic = &self.run.topics[self.index.topic];
+        let position = |&partition: &usize| {
+            let name = ClientTopicPartition::new(&topic.name, partition as i32);
+            (name, topic.ledger(partition).position(self.index.group))
+        };
+        let positions: BTreeMap<_, _> = self.partitions.iter().map(position).collect();
+        let request = OffsetCommitRequest {
+            generation_id_or_member_epoch: self.generation,
+            member_id: self.member_id.as_str().into(),
+            ..client::commit_request(&self.group_id, &positions)
+        };
+        let committed = self.coordinator.call(&request, |response| {
+            let partitions = response.topics.iter().flat_map(|it| &it.partitions);
+            first_error(partitions.map(|it| it.error_code))
+        });
+        committed.map(drop)
+    }
+
+    /// After an error, the next owners of the partitions read some records again.
+    fn commit_last_positions(&mut self) {
+        if let Err(error) = self.commit() {
+            self.run.errors.count(error);
+        }
+        self.partitions.clear();
+    }
+
+    fn leave(&mut self) {
+        if self.member_id.is_empty() {
+            return;
+        }
+        self.commit_last_positions();
+        let request = LeaveGroupRequest {
+            group_id: self.group_id.as_str().into(),
+            member_id: self.member_id.as_str().into(),
+            members: Vec::new(),
+        };
+        // After an error, the session expires.
+        let _ = self.coordinator.call(&request, |it| it.error_code);
+    }
+
+    fn send_log_bounds(&self) {
+        let offsets = |end| self.run.offsets(self.index.topic, end);
+        let bounds = offsets(BenchOffsetSpec::Earliest).and_then(|starts| {
+            Ok(starts
+                .into_iter()
+                .zip(offsets(BenchOffsetSpec::Latest)?)
+                .collect())
+        });
+        let bounds = bounds.inspect_err(|error| self.run.errors.count(error));
+        self.send(BenchGroupMemberEvent::LogBounds(bounds.unwrap_or_default()));
+    }
+
+    fn send(&self, event: BenchGroupMemberEvent) {
+        (self.mailbox).send_to_client(self.client, BenchClientMessage::Group(event));
+    }
+}
+
+/// Only the leader's response lists the members. They all subscribe to the same topic.
+fn assignments(
+    joined: &JoinGroupResponse<'_>,
+    topic: &BenchRunTopic,
+) -> Vec<SyncGroupRequestAssignment<'static>> {
+    let members: Vec<&str> = joined.members.iter().map(|it| &*it.member_id).collect();
+    let assignment = |(member, partitions): (&str, Vec<i32>)| SyncGroupRequestAssignment {
+        member_id: member.to_owned().into(),
+        assignment: range_assignor::assignment([(topic.name.clone(), partitions)]).into(),
+    };
+    let ranges = range_assignor::assign(&members, topic.partitions());
+    ranges.into_iter().map(assignment).collect()
+}

@@ -1,0 +1,188 @@
+//! Turns the samples of the threads into the intervals and totals of a run.
+
+use super::plan::BenchProducerRate;
+use super::run_context::BenchRunContext;
+use super::thread_sample::BenchThreadSample;
+use crate::clock::{Nanos, unix_millis};
+use crate::process_cost::ProcessResourceUsage;
+use crate::results::{
+    BenchBrokerUsage, BenchCatchUpRead, BenchGeneratorLoad, BenchIntervalSample,
+    BenchRecordsAndBytes, BenchRunEnd, BenchRunMeasurements, BenchRunPhase,
+};
+
+/// Intervals become twice as long after this number of them, which bounds the memory of a long run.
+const INTERVALS_PER_LENGTH: usize = 1800;
+
+pub struct BenchRunRecorder<'a> {
+    run: &'a BenchRunContext,
+    measurements: BenchRunMeasurements,
+    begin: Nanos,
+    interval_begin: Nanos,
+    errors_before: u64,
+    measured_from: Option<Nanos>,
+    measured: BenchThreadSample,
+    /// For each thread, in the measured phase.
+    busy: Vec<Nanos>,
+    caught_up: BenchRecordsAndBytes,
+    brokers_before: Option<ProcessResourceUsage>,
+}
+
+impl<'a> BenchRunRecorder<'a> {
+    /// The first interval begins now.
+    pub fn new(run: &'a BenchRunContext) -> Self {
+        let begin = Nanos::now();
+        Self {
+            run,
+            measurements: BenchRunMeasurements {
+                started_unix_ms: unix_millis(),
+                ..BenchRunMeasurements::default()
+            },
+            begin,
+            interval_begin: begin,
+            errors_before: 0,
+            measured_from: None,
+            measured: BenchThreadSample::default(),
+            busy: Vec::new(),
+            caught_up: BenchRecordsAndBytes::default(),
+            brokers_before: None,
+        }
+    }
+
+    pub fn begin_measurement(&mut self) {
+        self.measured_from = Some(self.interval_begin);
+        self.brokers_before = self.read_brokers();
+    }
+
+    pub fn end_measurement(&mut self) {
+        let after = self.brokers_before.and_then(|_| self.read_brokers());
+        let usage =
+            |(before, after): (ProcessResourceUsage, ProcessResourceUsage)| BenchBrokerUsage {
+                cpu_seconds: after.cpu_seconds - before.cpu_seconds,
+                rss_peak_mib: after.rss_peak_kib as f64 / 1024.0,
+            };
+        self.measurements.brokers = self.brokers_before.zip(after).map(usage);
+    }
+
+    /// Ends the current interval at `end`, when the samples were taken.
+    pub fn end_interval(
+        &mut self,
+        phase: BenchRunPhase,
+        end: Nanos,
+        samples: Vec<BenchThreadSample>,
+    ) -> &BenchIntervalSample {
+        self.busy.resize(samples.len(), Nanos(0));
+        for (sample, busy) in samples.iter().zip(&mut self.busy) {
+            sample.add_accounting_to(&mut self.measurements.accounting);
+            if phase == BenchRunPhase::Measured {
+                *busy = busy.plus(sample.busy);
+            }
+        }
+        let sum = samples.into_iter().reduce(|mut sum, sample| {
+            sum.add(&sample);
+            sum
+        });
+        let sum = sum.unwrap_or_default();
+        let seconds = end.since(self.interval_begin).seconds();
+        match phase {
+            BenchRunPhase::Backlog | BenchRunPhase::WarmUp => {}
+            BenchRunPhase::Measured => {
+                self.measured.add(&sum);
+                self.measurements.seconds += seconds;
+            }
+            // The records that arrive last are the slowest ones.
+            BenchRunPhase::Drain => {
+                (self.measured.end_to_end_latency).merge(&sum.end_to_end_latency)
+            }
+        }
+        self.caught_up.records += sum.caught_up.records;
+        self.caught_up.bytes += sum.caught_up.bytes;
+        let errors = self.run.errors.total();
+        let intervals = &mut self.measurements.intervals;
+        intervals.push(BenchIntervalSample {
+            phase,
+            start_seconds: self.interval_begin.since(self.begin).seconds(),
+            seconds,
+            produced: sum.produced,
+            consumed: sum.consumed,
+            caught_up: sum.caught_up,
+            lag_records: self.run.lag(),
+            errors: errors - std::mem::replace(&mut self.errors_before, errors),
+            publish_latency: (&sum.publish_latency).into(),
+            end_to_end_latency: (&sum.end_to_end_latency).into(),
+        });
+        self.interval_begin = end;
+        &intervals[intervals.len() - 1]
+    }
+
+    /// The start of the current interval.
+    pub fn interval_begin(&self) -> Nanos {
+        self.interval_begin
+    }
+
+    pub fn interval_length(&self) -> Nanos {
+        let doublings = self.measurements.intervals.len() / INTERVALS_PER_LENGTH;
+        Nanos(
+            self.run
+                .plan
+                .interval
+                .0
+                .saturating_mul(1 << doublings.min(32)),
+        )
+    }
+
+    /// `log_ends` has the end offsets of each topic, if they were read after the load.
+    pub fn finish(self, end: BenchRunEnd, log_ends: Option<Vec<Vec<i64>>>) -> BenchRunMeasurements {
+        let (run, measured, mut measurements) = (self.run, self.measured, self.measurements);
+        let accounting = &mut measurements.accounting;
+        for (at, topic) in run.topics.iter().enumerate() {
+            for partition in 0..topic.partitions() {
+                let mut ledger = topic.ledger(partition);
+                ledger.settle(log_ends.as_ref().map(|it| it[at][partition]), accounting);
+                if end == BenchRunEnd::Completed {
+                    accounting.duplicated += ledger.received_without_acknowledgement();
+                }
+            }
+        }
+        if matches!(end, BenchRunEnd::Failed(_)) {
+            accounting.failed = accounting.sent - accounting.acknowledged - accounting.aborted;
+        }
+        let caught_up_at = run.caught_up_at.get().copied();
+        let catch_up_from = self
+            .measured_from
+            .filter(|_| run.plan.catch_up_groups() > 0);
+        let busiest = self.busy.iter().max().map_or(0.0, |busy| busy.seconds());
+        BenchRunMeasurements {
+            end,
+            intended_records_per_second: match run.plan.producers.rate {
+                BenchProducerRate::Fixed(rate) => Some(rate as f64),
+                _ => None,
+            },
+            produced: measured.produced,
+            consumed: measured.consumed,
+            publish_latency: (&measured.publish_latency).into(),
+            end_to_end_latency: (&measured.end_to_end_latency).into(),
+            catch_up: catch_up_from.map(|from| BenchCatchUpRead {
+                read: self.caught_up,
+                seconds: caught_up_at
+                    .unwrap_or(self.interval_begin)
+                    .since(from)
+                    .seconds(),
+                is_complete: caught_up_at.is_some(),
+            }),
+            errors: run.errors.counts(),
+            generator: BenchGeneratorLoad {
+                threads: self.busy.len() as u32,
+                cpu_seconds: measured.cpu.seconds(),
+                busiest_thread_share: (busiest / measurements.seconds.max(1e-9)).min(1.0),
+                lateness: (&measured.lateness).into(),
+            },
+            ..measurements
+        }
+    }
+
+    fn read_brokers(&self) -> Option<ProcessResourceUsage> {
+        let pids = &self.run.plan.broker_pids;
+        let usage = (!pids.is_empty()).then(|| super::broker_usage(pids))?;
+        usage.inspect_err(|error| self.run.errors.count(error)).ok()
+    }
+}

@@ -1,0 +1,46 @@
+//! What one thread of the load counts between two samples.
+
+use crate::clock::Nanos;
+use crate::latency::LatencyHistogram;
+use crate::results::{BenchRecordAccounting, BenchRecordsAndBytes};
+
+/// The counters of a thread. The fields mean the same as those of [`crate::results::BenchIntervalSample`].
+#[derive(Default)]
+pub struct BenchThreadSample {
+    pub produced: BenchRecordsAndBytes,
+    pub consumed: BenchRecordsAndBytes,
+    pub caught_up: BenchRecordsAndBytes,
+    pub publish_latency: LatencyHistogram,
+    pub end_to_end_latency: LatencyHistogram,
+    pub lateness: LatencyHistogram,
+    /// Without what only the partitions' ledgers know.
+    pub accounting: BenchRecordAccounting,
+    pub cpu: Nanos,
+    /// The time in which the thread did not wait for events, whether or not it had a core.
+    pub busy: Nanos,
+}
+
+impl BenchThreadSample {
+    pub fn add(&mut self, other: &Self) {
+        for (own, other) in [
+            (&mut self.produced, other.produced),
+            (&mut self.consumed, other.consumed),
+            (&mut self.caught_up, other.caught_up),
+        ] {
+            own.records += other.records;
+            own.bytes += other.bytes;
+        }
+        self.publish_latency.merge(&other.publish_latency);
+        self.end_to_end_latency.merge(&other.end_to_end_latency);
+        self.lateness.merge(&other.lateness);
+        self.cpu = self.cpu.plus(other.cpu);
+    }
+
+    pub fn add_accounting_to(&self, total: &mut BenchRecordAccounting) {
+        total.sent += self.accounting.sent;
+        total.acknowledged += self.accounting.acknowledged;
+        total.aborted += self.accounting.aborted;
+        total.unsent += self.accounting.unsent;
+        total.consumed += self.accounting.consumed;
+    }
+}

@@ -1,0 +1,1 @@
+//! The load generator of `chiplog bench run` against real nodes and clusters.
