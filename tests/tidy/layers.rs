@@ -84,7 +84,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("xtask", &["tests"]),
 ];
 
-/// Folders with a crate that only their tests may use: the simulated cluster has the real controller.
+/// Folders with a crate that only their tests may use: `bench-compare` is given the command and Kafka's jars,
+/// and the simulated cluster has the real controller.
 const FOR_TESTS: &[(&str, &str)] = &[("benches", "tests"), ("replication", "controller")];
 
 /// Crates inside the folder of another crate. They may depend on that crate and on its
