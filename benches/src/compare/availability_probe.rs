@@ -9,7 +9,7 @@ use benches::Result;
 use benches::admin_client::{BenchAdminClient, PartitionName};
 use benches::clock::Nanos;
 
-use crate::zk_cluster::{BROKERS, ZkBenchCluster, reach};
+use crate::cluster::{BROKERS, ThreeBrokerBenchCluster, reach};
 
 /// The pause between two attempts is 5 ms and 5 µs for each partition of the cluster, because describing them
 /// takes processor time from the brokers. It limits the precision: 10 ms with 1,000 partitions.
@@ -35,7 +35,7 @@ struct AvailabilityProbeBrokerConnection {
 
 impl PartitionWriteAvailabilityProbe {
     /// Writes to all partitions once. The broker `informant` must run whenever the probe is used.
-    pub fn start(cluster: &ZkBenchCluster, informant: i32) -> Result<Self> {
+    pub fn start(cluster: &ThreeBrokerBenchCluster, informant: i32) -> Result<Self> {
         let links = cluster
             .brokers
             .iter()

@@ -10,16 +10,13 @@ use benches::{IoErrorContextExt, Result};
 use rustix::fs::{Advice, fadvise};
 
 use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
-use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::options::BrokerComparisonBenchOptions;
 
 /// Evicts the binaries of the selected sides, and starts each once with its data in `dir`. Pages that a running
 /// process has mapped are not evicted.
 pub fn reload(options: &BrokerComparisonBenchOptions, dir: &Path) -> Result<()> {
     let mut makes = Vec::new();
-    for side in options
-        .sides()
-        .filter(|it| *it != BrokerComparisonBenchParticipant::Kafka)
-    {
+    for side in options.sides().filter(|it| !it.is_kafka()) {
         makes.extend(options.make(side)?);
     }
     for make in &makes {

@@ -1,7 +1,7 @@
 //! Starts both brokers with new data directories, and with the same settings where both have them.
 //!
-//! Kafka runs as its scripts start it, with the default JVM flags, thread counts and socket
-//! settings, a heap of 1 GiB, and KRaft in combined mode. Retention is disabled for both.
+//! Kafka has the thread counts and socket settings of its own `server.properties`, and as a single node uses KRaft in
+//! combined mode. Retention by time is disabled for both.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -13,6 +13,7 @@ use benches::clock::Nanos;
 use benches::{BenchError, IoErrorContextExt, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};
+use crate::kafka_process::{BenchKRaftController, KafkaMajorVersion, KafkaReleaseJars};
 
 /// The timeout for the start of a broker.
 const START_WITHIN: Nanos = Nanos(300_000_000_000);
@@ -23,8 +24,6 @@ const REMOVED_WITHIN: Nanos = Nanos(120_000_000_000);
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 /// The file with the output of a broker since its last start.
 const OUTPUT: &str = "output.log";
-/// Any cluster id in base64url.
-const CLUSTER_ID: &str = "Y2hpcGxvZy1iZW5jaGVzMQ";
 
 /// A type of broker with its settings.
 #[derive(Clone, Debug)]
@@ -34,25 +33,25 @@ pub enum BenchBrokerBinaryAndSettings {
         binary: PathBuf,
         settings: Vec<String>,
     },
-    /// Apache Kafka: the directory of its jars, and settings that replace its defaults.
+    /// Apache Kafka: its jars, and settings that replace its defaults.
     Kafka {
-        libs: PathBuf,
+        jars: KafkaReleaseJars,
         settings: Vec<String>,
     },
 }
 
-/// A broker's place in a cluster with ZooKeeper.
-pub struct BenchZkBrokerConfig {
+/// A broker's place in a cluster.
+pub struct BenchClusterMemberConfig {
     pub id: i32,
-    /// The address of ZooKeeper.
-    pub zookeeper: SocketAddr,
+    /// The address of ZooKeeper, or for Kafka 4 of its controller.
+    pub metadata_server: SocketAddr,
 }
 
 /// What a broker has beyond a standalone one with a plain listener.
 #[derive(Default)]
 pub struct BenchBrokerExtraConfig {
     /// The cluster that it joins.
-    pub cluster: Option<BenchZkBrokerConfig>,
+    pub cluster: Option<BenchClusterMemberConfig>,
     /// More listeners, which are named as their protocols.
     pub listeners: Vec<(&'static str, SocketAddr)>,
     /// More lines of its configuration.
@@ -95,8 +94,8 @@ impl BenchBroker {
             BenchBrokerBinaryAndSettings::Chiplog { binary, settings } => {
                 chiplog(binary, settings, additions, dir, address)?
             }
-            BenchBrokerBinaryAndSettings::Kafka { libs, settings } => {
-                kafka(libs, settings, additions, dir, address)?
+            BenchBrokerBinaryAndSettings::Kafka { jars, settings } => {
+                kafka(jars, settings, additions, dir, address)?
             }
         };
         let (name, begun) = (make.name(), Nanos::now());
@@ -128,8 +127,10 @@ impl BenchBroker {
         while BenchAdminClient::ping(self.address).is_err() {
             self.process.require_alive()?;
             if begun.elapsed() > START_WITHIN {
-                let doing = format!("starting {}", self.name);
-                return Err(BenchError::timed_out(doing, START_WITHIN));
+                let seconds = START_WITHIN.seconds();
+                return Err(self
+                    .process
+                    .failure(&format!("has not responded in {seconds} s")));
             }
             POLL_INTERVAL.pause();
         }
@@ -217,8 +218,8 @@ fn listeners(address: SocketAddr, additions: &BenchBrokerExtraConfig) -> String 
 }
 
 /// The settings of a broker in ZooKeeper mode.
-fn zk_settings(zk_placement: &BenchZkBrokerConfig) -> String {
-    let (id, zookeeper) = (zk_placement.id, zk_placement.zookeeper);
+fn zk_settings(member: &BenchClusterMemberConfig) -> String {
+    let (id, zookeeper) = (member.id, member.metadata_server);
     format!("broker.id={id}\nzookeeper.connect={zookeeper}\n")
 }
 
@@ -242,26 +243,33 @@ fn chiplog(
 }
 
 fn kafka(
-    libs: &Path,
+    jars: &KafkaReleaseJars,
     overrides: &[String],
     additions: &BenchBrokerExtraConfig,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {
     let listeners = listeners(address, additions);
-    let settings = match &additions.cluster {
-        Some(zk) => format!("{}listeners={listeners}\n", zk_settings(zk)),
-        None => {
+    let kraft = "inter.broker.listener.name=PLAINTEXT\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+         SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n";
+    let settings = match (&additions.cluster, jars.major) {
+        (Some(member), KafkaMajorVersion::Three) => {
+            format!("{}listeners={listeners}\n", zk_settings(member))
+        }
+        (Some(member), KafkaMajorVersion::Four) => {
+            let quorum = BenchKRaftController::quorum_settings(member.metadata_server);
+            let id = member.id;
+            format!("process.roles=broker\nnode.id={id}\nlisteners={listeners}\n{quorum}{kraft}")
+        }
+        (None, _) => {
             let controller = free_address()?;
             format!(
                 "process.roles=broker,controller\n\
                  node.id=1\n\
                  controller.quorum.voters=1@{controller}\n\
                  controller.listener.names=CONTROLLER\n\
-                 inter.broker.listener.name=PLAINTEXT\n\
-                 listeners={listeners},CONTROLLER://{controller}\n\
-                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
-                 SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n"
+                 listeners={listeners},CONTROLLER://{controller}\n{kraft}"
             )
         }
     };
@@ -275,67 +283,14 @@ fn kafka(
     // The last value of a duplicate key is used.
     let settings = settings + &overrides.join("\n") + "\n";
     let config = write_settings(dir, common_settings(dir, &listeners, additions) + &settings)?;
-    let log4j = write_logging(dir)?;
-    if additions.cluster.is_none() {
-        format_storage(libs, dir, &config)?;
+    if additions.cluster.is_none() || jars.major == KafkaMajorVersion::Four {
+        jars.format_storage(dir, &config)?;
     }
-    let mut command = java(libs, &log4j);
-    command
-        .args(["-Xmx1G", "-Xms1G"])
-        .args(["-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"])
-        .arg("-XX:InitiatingHeapOccupancyPercent=35")
-        .arg("-XX:+ExplicitGCInvokesConcurrent")
-        .args(["-XX:MaxInlineLevel=15", "-Djava.awt.headless=true"])
-        .arg(format!(
-            "-Xlog:gc*:file={}:time,tags:filecount=10,filesize=100M",
-            dir.join("gc.log").display()
-        ))
-        .arg("-Dcom.sun.management.jmxremote=true")
-        .arg("-Dcom.sun.management.jmxremote.authenticate=false")
-        .arg("-Dcom.sun.management.jmxremote.ssl=false")
-        .arg("kafka.Kafka")
-        .arg(config);
-    Ok(command)
+    jars.server(dir, &config)
 }
 
-/// Writes the logging settings of a JVM to `dir`, and returns their path.
-pub fn write_logging(dir: &Path) -> Result<PathBuf> {
-    let path = dir.join("log4j.properties");
-    let logging = "log4j.rootLogger=INFO, out\n\
-         log4j.appender.out=org.apache.log4j.ConsoleAppender\n\
-         log4j.appender.out.layout=org.apache.log4j.PatternLayout\n\
-         log4j.appender.out.layout.ConversionPattern=[%d] %p %m (%c)%n\n";
-    fs::write(&path, logging).context("writing Kafka's logging settings")?;
-    Ok(path)
-}
-
-/// `kafka-storage.sh format`, which a KRaft broker needs once before its first start.
-fn format_storage(libs: &Path, dir: &Path, config: &Path) -> Result<()> {
-    let mut command = java(libs, &dir.join("log4j.properties"));
-    command.args(["-Xmx256M", "kafka.tools.StorageTool", "format"]);
-    command
-        .args(["--cluster-id", CLUSTER_ID, "--config"])
-        .arg(config);
-    let output = command.output().context("running java")?;
-    if !output.status.success() {
-        let said = String::from_utf8_lossy(&output.stdout).into_owned()
-            + &String::from_utf8_lossy(&output.stderr);
-        return Err(BenchError::Unusable(format!(
-            "Kafka's storage cannot be formatted: {said}"
-        )));
-    }
-    Ok(())
-}
-
-/// The beginning of a command that runs a class of Kafka's jars.
-pub fn java(libs: &Path, log4j: &Path) -> Command {
-    let mut command = Command::new("java");
-    command.arg("-cp").arg(libs.join("*"));
-    command.arg(format!("-Dlog4j.configuration=file:{}", log4j.display()));
-    command
-}
-
-fn write_settings(dir: &Path, settings: String) -> Result<PathBuf> {
+/// Writes the configuration of a server to `dir`, and returns its path.
+pub fn write_settings(dir: &Path, settings: String) -> Result<PathBuf> {
     let path = dir.join("server.properties");
     fs::write(&path, settings).context(format!("writing {}", path.display()))?;
     Ok(path)

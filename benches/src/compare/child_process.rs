@@ -2,9 +2,9 @@
 //!
 //! It gets SIGTERM, and SIGKILL after a timeout.
 
-use std::fs::File;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use benches::clock::Nanos;
 use benches::{BenchError, IoErrorContextExt, Result};
@@ -15,6 +15,10 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 const END_WITHIN: Nanos = Nanos(20_000_000_000);
 /// The delay between checks whether it has ended.
 const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
+/// The timeout for a server to begin its work.
+const READY_WITHIN: Nanos = Nanos(300_000_000_000);
+/// The number of lines of a process's output that an error quotes.
+const QUOTED_LINES: usize = 15;
 
 /// The cores on which a process runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,7 @@ pub enum CpuAffinity {
 pub struct BenchChildProcess {
     child: Child,
     name: String,
+    output: PathBuf,
 }
 
 impl BenchChildProcess {
@@ -51,7 +56,55 @@ impl BenchChildProcess {
         Ok(Self {
             child: child.context(doing())?,
             name: name.to_owned(),
+            output: output.to_owned(),
         })
+    }
+
+    /// Starts `command` with pipes for its standard input and output, and writes its errors to `output`.
+    pub fn start_piped(
+        name: &str,
+        command: &mut Command,
+        output: &Path,
+    ) -> Result<(Self, ChildStdin, ChildStdout)> {
+        let doing = || format!("starting {name}");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.stderr(File::create(output).context(doing())?);
+        let mut child = command.spawn().context(doing())?;
+        let pipes = child.stdin.take().zip(child.stdout.take());
+        let (stdin, stdout) = pipes.expect("both are pipes");
+        let process = Self {
+            child,
+            name: name.to_owned(),
+            output: output.to_owned(),
+        };
+        Ok((process, stdin, stdout))
+    }
+
+    /// Waits until `is_ready` returns true. Fails if the process ends before.
+    pub fn wait_until(&mut self, is_ready: impl Fn() -> bool) -> Result<()> {
+        let begun = Nanos::now();
+        while !is_ready() {
+            self.require_alive()?;
+            if begun.elapsed() > READY_WITHIN {
+                return Err(self.failure("does not start"));
+            }
+            LOOK_AGAIN_AFTER.pause();
+        }
+        Ok(())
+    }
+
+    /// An error that quotes the end of the process's output, since that file is deleted with the data.
+    pub fn failure(&self, what: &str) -> BenchError {
+        let output = fs::read(&self.output).unwrap_or_default();
+        let output = String::from_utf8_lossy(&output);
+        let is_stack_frame = |line: &&str| line.starts_with('\t');
+        let lines: Vec<_> = output.lines().filter(|it| !is_stack_frame(it)).collect();
+        let last = lines[lines.len().saturating_sub(QUOTED_LINES)..].join("\n");
+        BenchError::Unusable(
+            format!("{} {what}\n{last}", self.name)
+                .trim_end()
+                .to_owned(),
+        )
     }
 
     pub fn pid(&self) -> u32 {
@@ -63,7 +116,7 @@ impl BenchChildProcess {
         let name = &self.name;
         match self.child.try_wait().context(format!("watching {name}"))? {
             None => Ok(()),
-            Some(status) => Err(BenchError::Unusable(format!("{name} ended: {status}"))),
+            Some(status) => Err(self.failure(&format!("ended: {status}"))),
         }
     }
 

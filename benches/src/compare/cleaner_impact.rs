@@ -12,7 +12,8 @@ use benches::produce::ProduceBenchOptions;
 use benches::{BenchError, IoErrorContextExt, Result};
 
 use crate::compared_server::BenchServerUnderTest;
-use crate::options::{BenchScenario, BrokerComparisonBenchOptions};
+use crate::options::BrokerComparisonBenchOptions;
+use crate::scenario::BenchScenario;
 use crate::workloads::{self, NamedMetrics};
 
 /// The number of keys in the topic to compact: at most a tenth of a partition's records remain.

@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 use benches::Result;
 use benches::admin_client::BenchAdminClient;
 use benches::consume::{self, ConsumeBenchOptions, ConsumeBenchReport};
+use benches::floor::receive::MinimalBenchServerReceiveOptions;
 use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
 
 use crate::broker::{BenchBroker, BenchBrokerExtraConfig};
 use crate::child_process::CpuAffinity;
 use crate::floor_process::{MinimalBenchServerKind, MinimalBenchServerProcess};
+use crate::load_client::{ComparedLoadClient, ComparedProduceResult};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
-use crate::workloads::{CONSUME_PASSES, PARTITIONS};
+use crate::workloads::{CONSUME_PASSES, NamedMetrics, PARTITIONS};
 
 /// A participant of the comparison.
 pub struct BenchServerUnderTest {
@@ -64,25 +66,50 @@ impl BenchServerUnderTest {
         self.broker.as_ref().map(BenchBroker::pid)
     }
 
-    /// Produces to a new topic. The files of a bare loop are deleted afterwards.
+    /// Produces to a new topic with the generator.
     pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceBenchReport> {
+        self.direct(topic, load, Default::default(), produce::run)
+    }
+
+    /// Produces to a new topic with any client.
+    pub fn produce_with(
+        &self,
+        client: &ComparedLoadClient,
+        topic: &str,
+        load: ProduceBenchOptions,
+    ) -> Result<ComparedProduceResult> {
+        let bare_loop = MinimalBenchServerReceiveOptions {
+            has_whole_responses: client.jvm_pid().is_some(),
+            retention: None,
+        };
+        self.direct(topic, load, bare_loop, |load| client.produce(load))
+    }
+
+    /// Directs a load to a new topic, and passes it to `run`. A bare loop runs meanwhile with the options `bare_loop`,
+    /// and its files are deleted afterwards.
+    pub fn direct<T>(
+        &self,
+        topic: &str,
+        load: ProduceBenchOptions,
+        bare_loop: MinimalBenchServerReceiveOptions,
+        run: impl FnOnce(ProduceBenchOptions) -> Result<T>,
+    ) -> Result<T> {
         if let Some(broker) = &self.broker {
-            return self.produce_by(&broker.address.into(), topic, load);
+            return run(self.load_by(&broker.address.into(), topic, load));
         }
-        let dir = self.dir.join("floor-receive");
-        let floor = MinimalBenchServerProcess::start(
-            MinimalBenchServerKind::Receive,
-            &dir,
-            self.placement,
-        )?;
-        let report = produce::run(ProduceBenchOptions {
+        let (kind, dir) = (
+            MinimalBenchServerKind::Receive(bare_loop),
+            self.dir.join("floor-receive"),
+        );
+        let floor = MinimalBenchServerProcess::start(kind, &dir, self.placement)?;
+        let result = run(ProduceBenchOptions {
             bootstrap_server: floor.address.to_string(),
             broker_pid: vec![floor.pid()],
-            raw_target: true,
+            raw_target: !bare_loop.has_whole_responses,
             ..load
         })?;
         floor.remove()?;
-        Ok(report)
+        Ok(result)
     }
 
     /// Produces to a new topic of the broker through one of its listeners.
@@ -114,20 +141,23 @@ impl BenchServerUnderTest {
         }
     }
 
-    /// Consumes a topic, or the prepared files of the bare loop.
-    pub fn consume(&self, topic: &str) -> Result<ConsumeBenchReport> {
+    /// Consumes a topic, or the prepared files of the bare loop, and returns the values of the scenario consume.
+    pub fn consume_with(&self, client: &ComparedLoadClient, topic: &str) -> Result<NamedMetrics> {
         if let Some(broker) = &self.broker {
-            return self.consume_by(&broker.address.into(), topic);
+            return client.consume(consume_load(&broker.address.into(), self.pid(), topic));
         }
-        let dir = self.dir.join("floor-sendfile");
-        let floor = MinimalBenchServerProcess::start(
+        let (kind, dir) = (
             MinimalBenchServerKind::Sendfile,
-            &dir,
-            self.placement,
-        )?;
-        let report = consume(&floor.address.into(), Some(floor.pid()), topic)?;
+            self.dir.join("floor-sendfile"),
+        );
+        let floor = MinimalBenchServerProcess::start(kind, &dir, self.placement)?;
+        let figures = client.consume(consume_load(
+            &floor.address.into(),
+            Some(floor.pid()),
+            topic,
+        ))?;
         floor.remove()?;
-        Ok(report)
+        Ok(figures)
     }
 
     /// Consumes a topic of the broker through one of its listeners.
@@ -136,7 +166,7 @@ impl BenchServerUnderTest {
         access: &BenchClientConnectionSettings,
         topic: &str,
     ) -> Result<ConsumeBenchReport> {
-        consume(access, self.pid(), topic)
+        consume::run(consume_load(access, self.pid(), topic))
     }
 
     /// The plain listener. Panics for the bare loops.
@@ -182,17 +212,17 @@ impl From<SocketAddr> for BenchClientConnectionSettings {
     }
 }
 
-fn consume(
+fn consume_load(
     access: &BenchClientConnectionSettings,
     pid: Option<u32>,
     topic: &str,
-) -> Result<ConsumeBenchReport> {
-    consume::run(ConsumeBenchOptions {
+) -> ConsumeBenchOptions {
+    ConsumeBenchOptions {
         bootstrap_server: access.address.to_string(),
         command_config: access.properties.clone(),
         broker_pid: pid.into_iter().collect(),
         topic: topic.to_owned(),
         passes: CONSUME_PASSES,
         ..ConsumeBenchOptions::default()
-    })
+    }
 }

@@ -1,7 +1,7 @@
 //! Measures how long partitions accept no writes when a leader, the controller or the whole cluster ends.
 //!
-//! A killed broker is replaced when its ZooKeeper session expires. When that is depends on its last ping, so times
-//! are also given from the session's end, which a watch in ZooKeeper reports.
+//! A killed broker is replaced when its session expires. When that is depends on its last ping, so times
+//! are also given from the session's end, which a watch in ZooKeeper reports. KRaft has no such watch.
 
 use std::path::Path;
 
@@ -11,9 +11,12 @@ use rustix::process::Signal;
 
 use crate::availability_probe::PartitionWriteAvailabilityProbe;
 use crate::broker::BenchBroker;
+use crate::cluster::{
+    BROKERS, BenchClusterMetadataServer, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster,
+    reach,
+};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::workloads::NamedMetrics;
-use crate::zk_cluster::{BROKERS, BenchPartitionLeaderPlacement, ZkBenchCluster, reach};
 
 /// The roles in the fail-over scenario.
 const CONTROLLER: i32 = BROKERS[0];
@@ -27,24 +30,25 @@ const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
 /// Kills and stops the leader of more and more partitions. Each side keeps its cluster for all runs.
 pub fn of_leaders(
     options: &BrokerComparisonBenchOptions,
-    dir: &Path,
+    mut clusters: Vec<(BrokerComparisonBenchParticipant, ThreeBrokerBenchCluster)>,
     mut keep: impl FnMut(BrokerComparisonBenchParticipant, usize, NamedMetrics),
 ) -> Result<()> {
-    let clusters = options
-        .broker_sides()
-        .map(|side| Ok((side, start(side, options, dir)?)));
-    let mut clusters = clusters.collect::<Result<Vec<_>>>()?;
     let mut counts = options.led_partitions.clone();
     counts.sort_unstable();
     let mut existing = 0;
     for count in counts {
-        for (_, cluster) in &clusters {
+        for (side, cluster) in &mut clusters {
             grow(
                 cluster,
                 existing,
                 count,
                 BenchPartitionLeaderPlacement::Only(LEADER),
             )?;
+            // The JVMs that remain load the classes of a fail-over during their first one.
+            if side.is_kafka() && existing == 0 && options.warmup > 0.0 {
+                kill_leader(cluster)?;
+                stop_leader(cluster)?;
+            }
         }
         existing = count;
         let names = [
@@ -56,9 +60,10 @@ pub fn of_leaders(
         let names = names.map(|name| &*format!("leader of {count}: {name}").leak());
         for run in 0..options.runs {
             for (side, cluster) in &mut clusters {
-                let times = [kill_leader(cluster)?, stop_leader(cluster)?];
-                let millis = times.as_flattened().iter().map(|it| it.seconds() * 1e3);
-                keep(*side, run, names.into_iter().zip(millis).collect());
+                let times = [kill_leader(cluster)?, stop_leader(cluster)?.map(Some)].concat();
+                let named = names.into_iter().zip(times);
+                let figures = named.filter_map(|(name, time)| Some((name, time?.millis())));
+                keep(*side, run, figures.collect());
             }
         }
     }
@@ -91,24 +96,30 @@ pub fn of_large_cluster(
     Ok(figures)
 }
 
-fn start(
+/// Starts a cluster with short sessions, whose leaders change only when a broker ends.
+pub fn start(
     side: BrokerComparisonBenchParticipant,
     options: &BrokerComparisonBenchOptions,
     dir: &Path,
-) -> Result<ZkBenchCluster> {
-    let settings = format!(
-        "zookeeper.session.timeout.ms={}\n\
-         zookeeper.connection.timeout.ms=18000\n\
-         min.insync.replicas=2\n\
-         auto.leader.rebalance.enable=false\n",
-        options.session_ms
-    );
-    ZkBenchCluster::start(side, options, dir, &settings)
+) -> Result<ThreeBrokerBenchCluster> {
+    let session_ms = options.session_ms;
+    let session = match side {
+        // ZooKeeper's client also pings after a third of the timeout.
+        BrokerComparisonBenchParticipant::Kafka4 => format!(
+            "broker.session.timeout.ms={session_ms}\nbroker.heartbeat.interval.ms={}\n",
+            session_ms / 3
+        ),
+        _ => format!(
+            "zookeeper.session.timeout.ms={session_ms}\nzookeeper.connection.timeout.ms=18000\n"
+        ),
+    };
+    let settings = session + "min.insync.replicas=2\nauto.leader.rebalance.enable=false\n";
+    ThreeBrokerBenchCluster::start(side, options, dir, &settings)
 }
 
 /// Creates topics until the cluster has `wanted` partitions.
 fn grow(
-    cluster: &ZkBenchCluster,
+    cluster: &ThreeBrokerBenchCluster,
     existing: u32,
     wanted: u32,
     leaders: BenchPartitionLeaderPlacement,
@@ -121,16 +132,16 @@ fn grow(
 }
 
 /// The times until all partitions have acknowledged a write: from the signal, and from the session's end.
-fn kill_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
+fn kill_leader(cluster: &mut ThreeBrokerBenchCluster) -> Result<[Option<Nanos>; 2]> {
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, BYSTANDER)?;
     let (killed, expired) = kill(cluster, LEADER)?;
     let written = probe.write_to_all()?;
     restore_leader(cluster)?;
-    Ok([written.since(killed), written.since(expired)])
+    Ok([Some(killed), expired].map(|from| from.map(|it| written.since(it))))
 }
 
 /// The longest time without an acknowledgement, and the time until the process has ended.
-fn stop_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
+fn stop_leader(cluster: &mut ThreeBrokerBenchCluster) -> Result<[Nanos; 2]> {
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, BYSTANDER)?;
     let process = &mut cluster.broker_mut(LEADER).process;
     let (begun, mut took) = (Nanos::now(), None);
@@ -143,7 +154,7 @@ fn stop_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
     Ok([gap, took.expect("the probe ends after the process")])
 }
 
-fn restore_leader(cluster: &mut ZkBenchCluster) -> Result<()> {
+fn restore_leader(cluster: &mut ThreeBrokerBenchCluster) -> Result<()> {
     let leader = cluster.broker_mut(LEADER);
     leader.spawn_again()?;
     leader.wait_for_response()?;
@@ -158,7 +169,7 @@ fn restore_leader(cluster: &mut ZkBenchCluster) -> Result<()> {
 
 /// Stops all brokers at once with SIGTERM, and starts them at once.
 fn restart_all(
-    cluster: &mut ZkBenchCluster,
+    cluster: &mut ThreeBrokerBenchCluster,
     mut probe: PartitionWriteAvailabilityProbe,
 ) -> Result<NamedMetrics> {
     let begun = Nanos::now();
@@ -187,11 +198,12 @@ fn restart_all(
 }
 
 /// Kills the controller, which also leads a third of the partitions and follows the others.
-fn kill_controller(cluster: &mut ZkBenchCluster) -> Result<NamedMetrics> {
+fn kill_controller(cluster: &mut ThreeBrokerBenchCluster) -> Result<NamedMetrics> {
     let controller = cluster.controller()?;
     let other = controller % BROKERS.len() as i32 + 1;
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, other)?;
     let (killed, expired) = kill(cluster, controller)?;
+    let expired = expired.expect("only clusters with ZooKeeper have a broker as their controller");
     let announced = reach("another controller is known", LOOK_AGAIN_AFTER, || {
         let known = cluster.connect(other).ok()?.membership().ok()?.controller;
         (known >= 0 && known != controller).then(|| seconds_since(expired))
@@ -205,12 +217,20 @@ fn kill_controller(cluster: &mut ZkBenchCluster) -> Result<NamedMetrics> {
     ])
 }
 
-/// Kills a broker and waits for the end of its session. Returns the times of both.
-fn kill(cluster: &mut ZkBenchCluster, id: i32) -> Result<(Nanos, Nanos)> {
-    let watch = cluster.zookeeper.watch(id)?;
-    let killed = Nanos::now();
-    cluster.broker_mut(id).process.signal(Signal::KILL);
-    Ok((killed, watch.wait_for_deletion()?))
+/// Kills a broker and returns that time. With ZooKeeper it waits for the end of the session, and returns its time too.
+fn kill(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<(Nanos, Option<Nanos>)> {
+    let watch = match &cluster.metadata_server {
+        BenchClusterMetadataServer::ZooKeeper(zookeeper) => Some(zookeeper.watch(id)?),
+        BenchClusterMetadataServer::KRaft(_) => None,
+    };
+    let (killed, process) = (Nanos::now(), &mut cluster.broker_mut(id).process);
+    process.signal(Signal::KILL);
+    let expired = watch.map(|it| it.wait_for_deletion()).transpose()?;
+    // Until then it could still acknowledge a write.
+    reach("the killed broker has ended", LOOK_AGAIN_AFTER, || {
+        process.has_ended().then_some(())
+    })?;
+    Ok((killed, expired))
 }
 
 fn seconds_since(earlier: Nanos) -> f64 {

@@ -6,20 +6,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use benches::admin_client::BenchAdminClient;
-use benches::clock::Nanos;
+use benches::floor::receive::MinimalBenchServerReceiveOptions;
 use benches::{IoErrorContextExt, Result};
 
 use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 
-/// The delay between attempts to connect.
-const POLL_INTERVAL: Nanos = Nanos(1_000_000);
-
 /// The bare loop to run.
 #[derive(Clone, Copy, Debug)]
 pub enum MinimalBenchServerKind {
     /// Receive, CRC-32C, write; to a directory that is created and deleted.
-    Receive,
+    Receive(MinimalBenchServerReceiveOptions),
     /// sendfile from a directory that `prepare` has filled.
     Sendfile,
 }
@@ -42,17 +39,21 @@ impl MinimalBenchServerProcess {
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let mut command = Command::new(own);
         let (name, removes) = match which {
-            MinimalBenchServerKind::Receive => ("floor-receive", Some(dir.to_owned())),
+            MinimalBenchServerKind::Receive(_) => ("floor-receive", Some(dir.to_owned())),
             MinimalBenchServerKind::Sendfile => ("floor-sendfile", None),
         };
         command.args([name, "--listen", &address.to_string(), "--dir"]);
         command.arg(dir);
+        if let MinimalBenchServerKind::Receive(options) = which {
+            command.args(options.has_whole_responses.then_some("--whole-responses"));
+            if let Some(retention) = options.retention {
+                command.arg(format!("--segment-bytes={}", retention.segment_bytes));
+                command.arg(format!("--retention-bytes={}", retention.retention_bytes));
+            }
+        }
         let output = dir.join("output.log");
         let mut process = BenchChildProcess::start(name, &mut command, &output, placement)?;
-        while BenchAdminClient::ping(address).is_err() {
-            process.require_alive()?;
-            POLL_INTERVAL.pause();
-        }
+        process.wait_until(|| BenchAdminClient::ping(address).is_ok())?;
         Ok(Self {
             process,
             address,

@@ -1,6 +1,6 @@
 //! `bench-compare`: compares chiplog, Apache Kafka and the bare loops on one machine.
 //!
-//! Both brokers start with new data directories on the same file system and are warmed up. Every
+//! All brokers start with new data directories on the same file system and are warmed up. Every
 //! scenario then runs several times, alternating between the participants, so that disturbances
 //! affect all of them. The program only stops processes and deletes data of its own.
 
@@ -10,30 +10,39 @@ mod broker;
 mod burst_process;
 mod child_process;
 mod cleaner_impact;
+mod cluster;
+mod commands;
 mod compared_server;
 mod fail_over;
 mod floor_process;
 mod frozen_disk;
+mod java_client;
 mod jvm_warm_up;
+mod kafka_process;
 mod kernel_events;
+mod load_client;
 mod loop_disk;
 mod machine;
 mod markdown;
 mod memory_warm_up;
 mod options;
+mod plots;
 mod replicated_workloads;
+mod scenario;
 mod scenario_runner;
 mod secured_server;
+mod shard_threads;
 mod summary;
 mod workloads;
-mod zk_cluster;
 mod zookeeper;
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benches::floor::{receive, sendfile};
+use benches::floor::receive::{self, MinimalBenchServerReceiveOptions};
+use benches::floor::segments::MinimalBenchServerRetention;
+use benches::floor::sendfile;
 use benches::{IoErrorContextExt, Result};
 use clap::{Parser, Subcommand};
 
@@ -52,6 +61,10 @@ struct BrokerComparisonBenchArgs {
 enum BrokerComparisonBenchCommand {
     /// Run the comparison.
     Run(Box<BrokerComparisonBenchOptions>),
+    /// Measure four values of chiplog, Kafka 4 and the bare loops, with Java's client.
+    Headline(Box<BrokerComparisonBenchOptions>),
+    /// Measure one node, three replicas and fail-over, and write tables and plots to docs/benchmarks.md or --markdown.
+    Document(Box<BrokerComparisonBenchOptions>),
     /// Measure how long clients wait while one of a broker's two disks is frozen; needs root.
     FrozenDisk(Box<FrozenDiskBenchOptions>),
     /// Repeat bursts of logins until the standard input is closed.
@@ -67,6 +80,15 @@ enum BrokerComparisonBenchCommand {
         /// Number of files.
         #[arg(long, default_value_t = 6)]
         partitions: usize,
+        /// Respond with partitions and offsets, as real clients need.
+        #[arg(long)]
+        whole_responses: bool,
+        /// Begin a new file after this many bytes.
+        #[arg(long, requires = "retention_bytes")]
+        segment_bytes: Option<u64>,
+        /// Delete a partition's oldest files beyond this many bytes.
+        #[arg(long, requires = "segment_bytes")]
+        retention_bytes: Option<u64>,
     },
     /// Run the bare loop for fetch requests: sendfile.
     FloorSendfile {
@@ -92,14 +114,29 @@ fn main() -> ExitCode {
 fn run(command: BrokerComparisonBenchCommand) -> Result<()> {
     let listen_at = |address| TcpListener::bind(address).context(format!("listening at {address}"));
     match command {
-        BrokerComparisonBenchCommand::Run(options) => scenario_runner::run(&options),
+        BrokerComparisonBenchCommand::Run(options) => commands::run(&options),
+        BrokerComparisonBenchCommand::Headline(options) => commands::headline(*options),
+        BrokerComparisonBenchCommand::Document(options) => commands::document(*options),
         BrokerComparisonBenchCommand::FrozenDisk(options) => frozen_disk::run(&options),
         BrokerComparisonBenchCommand::LoginBursts(options) => burst_process::run(options),
         BrokerComparisonBenchCommand::FloorReceive {
             listen,
             dir,
             partitions,
-        } => match receive::serve(listen_at(listen)?, &dir, partitions)? {},
+            whole_responses,
+            segment_bytes,
+            retention_bytes,
+        } => {
+            let retention = |(segment_bytes, retention_bytes)| MinimalBenchServerRetention {
+                segment_bytes,
+                retention_bytes,
+            };
+            let options = MinimalBenchServerReceiveOptions {
+                has_whole_responses: whole_responses,
+                retention: segment_bytes.zip(retention_bytes).map(retention),
+            };
+            match receive::serve_with(listen_at(listen)?, &dir, partitions, options)? {}
+        }
         BrokerComparisonBenchCommand::FloorSendfile { listen, dir } => {
             match sendfile::serve(listen_at(listen)?, &dir)? {}
         }

@@ -1,4 +1,4 @@
-//! The options of `bench-compare run`.
+//! The options of `bench-compare run`, `headline` and `document`.
 
 use std::path::PathBuf;
 
@@ -7,11 +7,11 @@ use clap::{Args, ValueEnum, value_parser};
 
 use crate::broker::BenchBrokerBinaryAndSettings;
 use crate::child_process::CpuAffinity;
+use crate::kafka_process::{KafkaMajorVersion, KafkaReleaseJars};
+use crate::scenario::BenchScenario;
 
-/// The directory to which `cargo xtask peers` downloads Kafka's jars.
-const KAFKA_LIBS_DEFAULT: &str = "target/peers/libs";
-/// The environment variable for another directory with Kafka's jars.
-const KAFKA_LIBS_VARIABLE: &str = "CHIPLOG_KAFKA_LIBS";
+/// The default of `--warmup-max`.
+const WARMUP_SECONDS_MAX: f64 = 180.0;
 
 /// The options of a comparison.
 #[derive(Args, Clone, Debug)]
@@ -19,9 +19,12 @@ pub struct BrokerComparisonBenchOptions {
     /// Scenario to measure; startup to open-loop by default.
     #[arg(long = "scenario", value_enum)]
     pub scenarios: Vec<BenchScenario>,
-    /// Participant to measure; all but chiplog-epoll and baseline by default.
+    /// Participant to measure; in run chiplog, kafka and floor by default.
     #[arg(long = "side", value_enum)]
     pub sides: Vec<BrokerComparisonBenchParticipant>,
+    /// Client that sends the loads; the generator by default, and java in headline.
+    #[arg(long, value_enum)]
+    pub client: Option<ComparedLoadClientKind>,
     /// Number of runs of each scenario for each participant.
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
@@ -40,6 +43,9 @@ pub struct BrokerComparisonBenchOptions {
     /// Directory with Kafka's jars; $CHIPLOG_KAFKA_LIBS or target/peers/libs by default.
     #[arg(long)]
     pub kafka_libs: Option<PathBuf>,
+    /// Directory with Kafka 4's jars; $CHIPLOG_KAFKA_4_LIBS or target/peers/kafka-4/libs by default.
+    #[arg(long)]
+    pub kafka_4_libs: Option<PathBuf>,
     /// Directory for data; a new directory is created in it and deleted at the end.
     #[arg(long, default_value = "target")]
     pub data_dir: PathBuf,
@@ -52,15 +58,30 @@ pub struct BrokerComparisonBenchOptions {
     /// Duration of the warm-up in seconds, for each load and broker.
     #[arg(long, default_value_t = 20.0)]
     pub warmup: f64,
-    /// Seconds after which Kafka's warm-up for a scenario ends although its cost is not steady.
-    #[arg(long, default_value_t = 180.0)]
-    pub warmup_max: f64,
+    /// Seconds after which a JVM's warm-up for a scenario ends although its cost is not steady; 180 in run, else 600.
+    #[arg(long)]
+    pub warmup_max: Option<f64>,
     /// Records per second in open-loop runs.
     #[arg(long, default_value_t = 50_000)]
     pub rate: u64,
     /// Total records per second in small-paced runs.
     #[arg(long, default_value_t = 8_000)]
     pub small_rate: u64,
+    /// Duration of the sustained run of each participant in minutes.
+    #[arg(long, default_value_t = 10.0, value_parser = positive)]
+    pub sustained_minutes: f64,
+    /// Records per second in sustained runs; half of each broker's highest rate by default.
+    #[arg(long, value_parser = value_parser!(u64).range(1..))]
+    pub sustained_rate: Option<u64>,
+    /// GB that retention keeps in sustained runs.
+    #[arg(long, default_value_t = 3.0, value_parser = positive)]
+    pub retained_gb: f64,
+    /// Number of shards of each broker in shards runs.
+    #[arg(long, default_value_t = 6, value_parser = value_parser!(u32).range(1..))]
+    pub shards: u32,
+    /// Number of partitions in shards runs.
+    #[arg(long, default_value_t = 36, value_parser = value_parser!(u32).range(1..))]
+    pub shard_partitions: u32,
     /// Number of partitions in many-partitions runs.
     #[arg(long, default_value_t = 5_000)]
     pub many_partitions: u32,
@@ -70,7 +91,7 @@ pub struct BrokerComparisonBenchOptions {
     /// Number of partitions in large-cluster runs.
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
     pub cluster_partitions: u32,
-    /// Timeout of the brokers' ZooKeeper sessions in fail-over and large-cluster runs.
+    /// Timeout of the brokers' sessions in fail-over and large-cluster runs.
     #[arg(long, default_value_t = 6_000, value_parser = value_parser!(u32).range(1_000..=60_000))]
     pub session_ms: u32,
     /// Milliseconds that an open-loop record may wait for its batch to fill.
@@ -106,51 +127,18 @@ pub struct BrokerComparisonBenchOptions {
     /// Also write the tables to this file as Markdown, between its marker lines if it has them.
     #[arg(long)]
     pub markdown: Option<PathBuf>,
+    /// Also write plots to this directory as SVG.
+    #[arg(long)]
+    pub plots: Option<PathBuf>,
 }
 
-/// The scenarios, in the order of the tables. Those up to `OpenLoop` run by default.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, ValueEnum)]
-pub enum BenchScenario {
-    /// Time to the first response, and memory and CPU time of an idle broker.
-    Startup,
-    /// Records of 1,000 bytes in batches of up to 128 KiB, as fast as possible, with acks=all.
-    ProduceMax,
-    /// Reads the records of produce-max, which it includes.
-    Consume,
-    /// 64 connections with one 100-byte record in flight each.
-    Small,
-    /// Like small, but at a fixed rate that does not saturate the machine.
-    SmallPaced,
-    /// Records of 1,000 bytes at a fixed rate, with acks=all.
-    OpenLoop,
-    /// 64 producers to topics with and without flush.messages=1; not run by default.
-    GroupCommit,
-    /// Counts the system calls of the other loads; requires perf and is not run by default.
-    SystemCalls,
-    /// The open-loop scenario with and without compaction of another topic; not run by default.
-    Cleaning,
-    /// Like produce-max, in a cluster of three brokers with three replicas; not run by default.
-    ReplicatedMax,
-    /// 10 MB/s in small batches in such a cluster; not run by default.
-    ReplicatedPaced,
-    /// Such a cluster with few and with many partitions; not run by default.
-    ManyPartitions,
-    /// The time without writes when a leader in such a cluster is killed or stopped; not run by default.
-    FailOver,
-    /// A restart of such a cluster with very many partitions, and kill -9 of its controller; not run by default.
-    LargeCluster,
-    /// Like produce-max and consume, over TLS; needs openssl and is not run by default.
-    Tls,
-    /// Like small, without an authorizer and with 10,000 ACLs; not run by default.
-    Acls,
-    /// Three clients of a user with a quota of 10 MB/s, beside another user; needs openssl and is not run by default.
-    Quota,
-    /// Many clients that connect at once over TLS and SCRAM, beside another client; needs openssl and is not run by default.
-    LoginBurst,
-    /// Like small, at chiplog with its HTTP port and at --baseline, or else at chiplog without it; not run by default.
-    Counting,
-    /// Scrapes of chiplog's metrics with many replicas, beside small-paced; not run by default.
-    Scrape,
+/// The clients that can send the loads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ComparedLoadClientKind {
+    /// The load generator of `chiplog bench`.
+    Generator,
+    /// The Java client of Kafka 4.
+    Java,
 }
 
 /// The participants, in the order in which they run.
@@ -162,54 +150,13 @@ pub enum BrokerComparisonBenchParticipant {
     ChiplogEpoll,
     /// Another build of chiplog, without --chiplog-override; not measured by default.
     Baseline,
-    /// Apache Kafka.
+    /// Apache Kafka 3; its clusters use ZooKeeper.
     Kafka,
+    /// Apache Kafka 4, with KRaft; needs `cargo xtask peers kafka-4`.
+    #[value(name = "kafka-4")]
+    Kafka4,
     /// The bare loop for the scenario.
     Floor,
-}
-
-impl BenchScenario {
-    /// Whether it is a load for a cluster of several brokers.
-    pub fn is_replicated(self) -> bool {
-        matches!(
-            self,
-            Self::ReplicatedMax | Self::ReplicatedPaced | Self::ManyPartitions
-        )
-    }
-
-    /// Whether it needs brokers with TLS, SASL or an authorizer.
-    pub fn is_of_security(self) -> bool {
-        matches!(
-            self,
-            Self::Tls | Self::Acls | Self::Quota | Self::LoginBurst
-        )
-    }
-
-    /// The name in tables.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Startup => "startup",
-            Self::ProduceMax => "produce-max",
-            Self::Consume => "consume",
-            Self::Small => "small",
-            Self::SmallPaced => "small-paced",
-            Self::OpenLoop => "open-loop",
-            Self::GroupCommit => "group commit",
-            Self::SystemCalls => "system calls",
-            Self::Cleaning => "cleaning",
-            Self::ReplicatedMax => "replicated-max",
-            Self::ReplicatedPaced => "replicated-paced",
-            Self::ManyPartitions => "many-partitions",
-            Self::FailOver => "fail-over",
-            Self::LargeCluster => "large-cluster",
-            Self::Tls => "tls",
-            Self::Acls => "acls",
-            Self::Quota => "quota",
-            Self::LoginBurst => "login-burst",
-            Self::Counting => "counting",
-            Self::Scrape => "scrape",
-        }
-    }
 }
 
 impl BrokerComparisonBenchParticipant {
@@ -220,12 +167,72 @@ impl BrokerComparisonBenchParticipant {
             Self::ChiplogEpoll => "chiplog-epoll",
             Self::Baseline => "baseline",
             Self::Kafka => "Kafka",
+            Self::Kafka4 => "Kafka-4",
             Self::Floor => "bare loop",
         }
+    }
+
+    /// Whether it is a release of Kafka, and so runs in JVMs.
+    pub fn is_kafka(self) -> bool {
+        matches!(self, Self::Kafka | Self::Kafka4)
     }
 }
 
 impl BrokerComparisonBenchOptions {
+    /// Checks that the selected scenarios can run with the selected participants and client.
+    pub fn check(&self) -> Result<()> {
+        use BrokerComparisonBenchParticipant::Kafka4;
+        let unusable = |said: String| Err(BenchError::Unusable(said));
+        if self.client == Some(ComparedLoadClientKind::Java) {
+            let mut with_load = self.scenarios.iter().filter(|it| !it.has_no_load());
+            if let Some(scenario) = with_load.find(|it| !it.has_java_load()) {
+                let name = scenario.name();
+                return unusable(format!(
+                    "only the generator can send the load of {name}: leave out --client"
+                ));
+            }
+        }
+        if self.wants(BenchScenario::LargeCluster) && self.sides.contains(&Kafka4) {
+            let said =
+                "large-cluster kills the broker that is the controller, and kafka-4 has none";
+            return unusable(said.to_owned());
+        }
+        if self.wants(BenchScenario::Shards) && self.broker_sides().all(|it| it.is_kafka()) {
+            return unusable("only chiplog has shards: add --side chiplog".to_owned());
+        }
+        // The scenarios of monitoring have only chiplog, whatever the sides are.
+        let has_kafka = |it| {
+            !matches!(
+                it,
+                BenchScenario::Counting | BenchScenario::Scrape | BenchScenario::Shards
+            )
+        };
+        for side in self.broker_sides() {
+            if !side.is_kafka() || self.wants_any(has_kafka) {
+                self.make(side)?;
+            }
+        }
+        let needs_zookeeper = self.broker_sides().any(|side| side != Kafka4);
+        if needs_zookeeper && self.wants_any(BenchScenario::has_clusters) {
+            self.kafka_jars(KafkaMajorVersion::Three)?;
+        }
+        if self.wants_java_client() {
+            self.kafka_jars(KafkaMajorVersion::Four)?;
+        }
+        Ok(())
+    }
+
+    /// Whether Java's client sends the load of a selected scenario.
+    pub fn wants_java_client(&self) -> bool {
+        self.client == Some(ComparedLoadClientKind::Java)
+            && self.wants_any(BenchScenario::has_java_load)
+    }
+
+    /// The seconds after which a JVM's warm-up begins no more rounds.
+    pub fn warmup_seconds_max(&self) -> f64 {
+        self.warmup_max.unwrap_or(WARMUP_SECONDS_MAX)
+    }
+
     /// Whether a scenario is selected.
     pub fn wants(&self, scenario: BenchScenario) -> bool {
         match self.scenarios.is_empty() {
@@ -253,6 +260,7 @@ impl BrokerComparisonBenchOptions {
                 side,
                 BrokerComparisonBenchParticipant::ChiplogEpoll
                     | BrokerComparisonBenchParticipant::Baseline
+                    | BrokerComparisonBenchParticipant::Kafka4
             ),
             false => self.sides.contains(side),
         };
@@ -304,17 +312,49 @@ impl BrokerComparisonBenchOptions {
                 }))
             }
             BrokerComparisonBenchParticipant::Kafka => {
-                let from_variable = std::env::var_os(KAFKA_LIBS_VARIABLE).map(PathBuf::from);
-                let libs = self.kafka_libs.clone().or(from_variable);
-                let libs = libs.unwrap_or_else(|| PathBuf::from(KAFKA_LIBS_DEFAULT));
-                if !libs.is_dir() {
-                    let path = libs.display();
-                    let said = format!("{path} does not exist: run cargo xtask peers");
-                    return Err(BenchError::Unusable(said));
-                }
-                let settings = self.kafka_overrides.clone();
-                Ok(Some(BenchBrokerBinaryAndSettings::Kafka { libs, settings }))
+                self.kafka(KafkaMajorVersion::Three).map(Some)
             }
+            BrokerComparisonBenchParticipant::Kafka4 => {
+                self.kafka(KafkaMajorVersion::Four).map(Some)
+            }
+        }
+    }
+
+    fn kafka(&self, major: KafkaMajorVersion) -> Result<BenchBrokerBinaryAndSettings> {
+        Ok(BenchBrokerBinaryAndSettings::Kafka {
+            jars: self.kafka_jars(major)?,
+            settings: self.kafka_overrides.clone(),
+        })
+    }
+
+    /// The jars of a release: in the directory of its option, of its environment variable, or of `cargo xtask peers`.
+    pub fn kafka_jars(&self, major: KafkaMajorVersion) -> Result<KafkaReleaseJars> {
+        let (option, variable, default) = match major {
+            KafkaMajorVersion::Three => {
+                (&self.kafka_libs, "CHIPLOG_KAFKA_LIBS", "target/peers/libs")
+            }
+            KafkaMajorVersion::Four => (
+                &self.kafka_4_libs,
+                "CHIPLOG_KAFKA_4_LIBS",
+                "target/peers/kafka-4/libs",
+            ),
+        };
+        let libs = option
+            .clone()
+            .or(std::env::var_os(variable).map(PathBuf::from));
+        KafkaReleaseJars::find(libs.unwrap_or_else(|| PathBuf::from(default)), major)
+    }
+
+    /// The name of a participant in tables and plots. Where Kafka 4 takes part, each Kafka has its version.
+    pub fn label(&self, side: BrokerComparisonBenchParticipant) -> String {
+        let has_versions = self
+            .sides
+            .contains(&BrokerComparisonBenchParticipant::Kafka4);
+        match self.make(side) {
+            Ok(Some(BenchBrokerBinaryAndSettings::Kafka { jars, .. })) if has_versions => {
+                format!("Kafka {}", jars.version)
+            }
+            _ => side.name().to_owned(),
         }
     }
 
@@ -334,5 +374,12 @@ impl BrokerComparisonBenchOptions {
         } else {
             CpuAffinity::Free
         }
+    }
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    match text.parse::<f64>() {
+        Ok(number) if number > 0.0 && number.is_finite() => Ok(number),
+        _ => Err("expected a number above 0".to_owned()),
     }
 }

@@ -2,12 +2,12 @@
 
 use benches::clock::Nanos;
 use benches::process_cost::ProcessResourceUsage;
-use benches::produce::{self, ProduceBenchOptions, ProduceBenchReport};
+use benches::produce::{self, ProduceBenchOptions};
 use benches::{IoErrorContextExt, Result};
 
-use crate::broker::BenchBroker;
+use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster};
+use crate::load_client::{ComparedLoadClient, ComparedProduceResult};
 use crate::workloads::{NamedMetrics, PARTITIONS};
-use crate::zk_cluster::{BROKERS, BenchPartitionLeaderPlacement, ZkBenchCluster};
 
 /// The partitions of the topic that the many-partitions scenario writes to.
 const FEW_PARTITIONS: u32 = 10;
@@ -18,11 +18,16 @@ const IDLE: Nanos = Nanos(5_000_000_000);
 /// Records per second while latencies are measured.
 const CALM_RATE: u64 = 200;
 
-impl ZkBenchCluster {
+impl ThreeBrokerBenchCluster {
     /// Produces to a new topic, and deletes it.
-    pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceBenchReport> {
+    pub fn produce(
+        &self,
+        client: &ComparedLoadClient,
+        topic: &str,
+        load: ProduceBenchOptions,
+    ) -> Result<ComparedProduceResult> {
         self.create(topic, PARTITIONS, BenchPartitionLeaderPlacement::InTurn)?;
-        let report = self.produce_to(topic, load)?;
+        let report = client.produce(self.load_to(topic, load))?;
         self.delete(topic)?;
         Ok(report)
     }
@@ -89,7 +94,7 @@ impl ZkBenchCluster {
             (after.cpu_seconds - before.cpu_seconds) / IDLE.seconds() * 100.0
         });
         let percent: Vec<f64> = percent.collect();
-        let latency = self.produce_to("few", load.clone())?.latency_from_sent;
+        let latency = produce::run(self.load_to("few", load.clone()))?.latency_from_sent;
         let figures = [
             percent[0],
             percent[1..].iter().sum(),
@@ -99,13 +104,14 @@ impl ZkBenchCluster {
         Ok(names.into_iter().zip(figures).collect())
     }
 
-    fn produce_to(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceBenchReport> {
-        produce::run(ProduceBenchOptions {
+    /// Directs a load to a topic that exists.
+    pub fn load_to(&self, topic: &str, load: ProduceBenchOptions) -> ProduceBenchOptions {
+        ProduceBenchOptions {
             bootstrap_server: self.brokers[0].address.to_string(),
-            broker_pid: self.brokers.iter().map(BenchBroker::pid).collect(),
+            broker_pid: self.pids(),
             topic: topic.to_owned(),
             verify_offsets: true,
             ..load
-        })
+        }
     }
 }

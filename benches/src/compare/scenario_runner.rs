@@ -5,41 +5,52 @@ mod alternating_slices;
 mod clusters;
 mod monitoring;
 mod security;
+mod shards;
+mod sustained;
+mod warm_up;
 
+use std::cell::RefCell;
 use std::fs;
 use std::path::PathBuf;
 
 use benches::clock::Nanos;
 use benches::process_cost::ProcessResourceUsage;
-use benches::{BenchError, IoErrorContextExt, Result};
-use serde::Serialize;
+use benches::{IoErrorContextExt, Result};
 
 use crate::broker::{BenchBroker, BenchBrokerBinaryAndSettings};
 use crate::compared_server::BenchServerUnderTest;
-use crate::jvm_warm_up::JvmWarmUp;
+use crate::jvm_warm_up::JvmWarmUpOutcome;
 use crate::kernel_events::KernelEventCounter;
+use crate::load_client::ComparedLoadClient;
 use crate::machine::MachineDescription;
-use crate::options::BenchScenario::{
-    Cleaning, Consume, Counting, FailOver, GroupCommit, LargeCluster, OpenLoop, ProduceMax, Scrape,
-    Small, SmallPaced, Startup, SystemCalls,
-};
-use crate::options::{
-    BenchScenario, BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant,
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::scenario::BenchScenario::{
+    self, Cleaning, Consume, Counting, GroupCommit, OpenLoop, ProduceMax, Scrape, Shards, Small,
+    SmallPaced, Startup, Sustained, SystemCalls,
 };
 use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
 use crate::workloads::{self, GroupCommitBenchWorkload, NamedMetrics};
-use crate::{binary_cache, child_process, cleaner_impact, markdown, memory_warm_up};
+use crate::{binary_cache, child_process, cleaner_impact, memory_warm_up};
 
 /// The time between the start of a broker and the measurement of its idle memory.
 const IDLE: Nanos = Nanos(3_000_000_000);
-/// The maximum duration of a warm-up at the maximum rate, which fills the disk.
-const WARM_MAX_SECONDS: f64 = 15.0;
-
 /// The maximum write rate of group-commit loads, to estimate their memory use.
 const FLUSH_LOAD_BYTES_PER_S: f64 = 1.5e9;
 
-/// Runs the comparison and prints its tables.
-pub fn run(options: &BrokerComparisonBenchOptions) -> Result<()> {
+/// A side of the scenario sustained, with pairs of a second and its longest latency in ms.
+type SustainedRunPauses = (BrokerComparisonBenchParticipant, Vec<(f64, f64)>);
+
+/// All that a comparison measured.
+pub struct BrokerComparisonResults {
+    pub machine: MachineDescription,
+    pub samples: AllBenchRunMetrics,
+    pub warm_ups: Vec<JvmWarmUpOutcome>,
+    pub pauses: Vec<SustainedRunPauses>,
+}
+
+/// Runs the selected scenarios.
+pub fn measure(options: &BrokerComparisonBenchOptions) -> Result<BrokerComparisonResults> {
+    options.check()?;
     let dir = options
         .data_dir
         .join(format!("bench-compare-{}", std::process::id()));
@@ -52,59 +63,50 @@ pub fn run(options: &BrokerComparisonBenchOptions) -> Result<()> {
     }
     child_process::set_affinity(options.load_placement())?;
     let machine = MachineDescription::describe(&dir);
-    let mut contest = BenchScenarioRunner {
-        options,
-        dir: dir.clone(),
-        samples: AllBenchRunMetrics::default(),
-    };
-    let outcome = contest.run();
-    let removed = fs::remove_dir_all(&dir).context("removing the data");
-    outcome?;
-    removed?;
-    print(options, &machine, &contest.samples)
-}
-
-/// The results in JSON.
-#[derive(Serialize)]
-struct BrokerComparisonBenchReport<'a> {
-    command: &'a str,
-    machine: &'a MachineDescription,
-    lines: &'a [BenchSummaryTableRow],
-    samples: &'a AllBenchRunMetrics,
-}
-
-fn print(
-    options: &BrokerComparisonBenchOptions,
-    machine: &MachineDescription,
-    samples: &AllBenchRunMetrics,
-) -> Result<()> {
-    let lines = samples.lines();
-    let arguments = std::env::args().skip(1).collect::<Vec<_>>().join(" ");
-    let command =
-        format!("cargo run --profile dist -p chiplog-benches --bin bench-compare -- {arguments}");
-    println!("{}", markdown::text(&lines));
-    if let Some(path) = &options.markdown {
-        let tables = markdown::markdown(&lines, machine, &command, options.runs);
-        markdown::write(path, &tables)?;
-    }
-    if let Some(path) = &options.json {
-        let outcome = BrokerComparisonBenchReport {
-            command: &command,
-            machine,
-            lines: &lines,
-            samples,
+    let outcome = ComparedLoadClient::start(options, &dir).and_then(|client| {
+        let mut runner = BenchScenarioRunner {
+            options,
+            dir: dir.clone(),
+            client,
+            samples: AllBenchRunMetrics::default(),
+            warm_ups: RefCell::default(),
+            pauses: Vec::new(),
         };
-        let json = serde_json::to_string_pretty(&outcome)
-            .map_err(|error| BenchError::Unusable(error.to_string()))?;
-        fs::write(path, json).context(format!("writing {}", path.display()))?;
+        runner.run()?;
+        Ok(BrokerComparisonResults {
+            machine,
+            samples: runner.samples,
+            warm_ups: runner.warm_ups.into_inner(),
+            pauses: runner.pauses,
+        })
+    });
+    let removed = fs::remove_dir_all(&dir).context("removing the data");
+    outcome.and_then(|results| removed.map(|()| results))
+}
+
+impl BrokerComparisonResults {
+    /// The lines of the table.
+    pub fn lines(&self) -> Vec<BenchSummaryTableRow> {
+        self.samples.lines(&self.warm_ups)
     }
-    Ok(())
+
+    /// These results and those of other scenarios.
+    pub fn followed_by(mut self, later: Self) -> Self {
+        self.samples.append(later.samples);
+        self.warm_ups.extend(later.warm_ups);
+        self.pauses.extend(later.pauses);
+        self
+    }
 }
 
 struct BenchScenarioRunner<'a> {
     options: &'a BrokerComparisonBenchOptions,
     dir: PathBuf,
+    client: ComparedLoadClient,
     samples: AllBenchRunMetrics,
+    /// In a cell, because the rounds of a warm-up borrow the runner.
+    warm_ups: RefCell<Vec<JvmWarmUpOutcome>>,
+    pauses: Vec<SustainedRunPauses>,
 }
 
 impl BenchScenarioRunner<'_> {
@@ -114,14 +116,27 @@ impl BenchScenarioRunner<'_> {
             self.startup()?;
         }
         self.replicated()?;
+        if self.options.wants(Shards) {
+            self.shards()?;
+        }
         self.fail_over()?;
         self.security()?;
         self.monitoring()?;
-        let measured = [Startup, FailOver, LargeCluster, Counting, Scrape];
-        let starts_brokers = |it: BenchScenario| {
-            !measured.contains(&it) && !it.is_replicated() && !it.is_of_security()
+        self.single_nodes()?;
+        // Last, because the disk may be busy with its deletions for a while.
+        if self.options.wants(Sustained) {
+            self.sustained()?;
+        }
+        Ok(())
+    }
+
+    /// Runs the scenarios that share one broker for each side.
+    fn single_nodes(&mut self) -> Result<()> {
+        let with_own_brokers = [Startup, Sustained, Counting, Scrape];
+        let shares_brokers = |it: BenchScenario| {
+            !with_own_brokers.contains(&it) && !it.has_clusters() && !it.is_of_security()
         };
-        if !self.options.wants_any(starts_brokers) {
+        if !self.options.wants_any(shares_brokers) {
             return Ok(());
         }
         let start = |side| BenchServerUnderTest::start(side, self.options, &self.dir);
@@ -130,25 +145,32 @@ impl BenchScenarioRunner<'_> {
             .sides()
             .map(start)
             .collect::<Result<Vec<_>>>()?;
-        self.warm_up(&contestants)?;
+        self.warm_up_all_loads(&contestants)?;
         if self.options.wants(ProduceMax) || self.options.wants(Consume) {
             self.prepare_sendfile()?;
+            self.warm_up_nodes(ProduceMax, &[ProduceMax], &contestants)?;
             self.take_turns(&contestants, Self::produce_and_consume)?;
         }
         for scenario in [Small, SmallPaced, OpenLoop] {
             if self.options.wants(scenario) {
+                self.warm_up_nodes(scenario, &[scenario], &contestants)?;
                 self.take_turns(&contestants, |contest, contestant, run| {
                     contest.produce(scenario, contestant, run)
                 })?;
             }
         }
         if self.options.wants(GroupCommit) {
+            for contestant in &contestants {
+                self.warm_up_group_commit(contestant)?;
+            }
             self.take_turns(&contestants, Self::group_commit)?;
         }
         if self.options.wants(SystemCalls) {
+            self.warm_up_nodes(SystemCalls, &[ProduceMax, Small, OpenLoop], &contestants)?;
             self.take_turns(&contestants, Self::count_system_calls)?;
         }
         if self.options.wants(Cleaning) {
+            self.warm_up_nodes(Cleaning, &[OpenLoop], &contestants)?;
             self.take_turns(&contestants, |contest, contestant, run| {
                 let figures = cleaner_impact::measure(contest.options, contestant, run)?;
                 if let Some(figures) = figures {
@@ -198,88 +220,6 @@ impl BenchScenarioRunner<'_> {
         Ok(figures)
     }
 
-    /// Runs each load for some seconds without measuring it, because a JVM compiles code that runs
-    /// often.
-    fn warm_up(&mut self, contestants: &[BenchServerUnderTest]) -> Result<()> {
-        let seconds = self.options.warmup;
-        if seconds <= 0.0 {
-            return Ok(());
-        }
-        for contestant in contestants.iter().filter(|it| it.pid().is_some()) {
-            eprintln!("warming up {}", contestant.side.name());
-            for scenario in [ProduceMax, Small, SmallPaced, OpenLoop] {
-                let mut load = workloads::load(scenario, self.options, seconds);
-                if scenario == ProduceMax {
-                    load.duration = Some(seconds.min(WARM_MAX_SECONDS));
-                }
-                let topic = format!("warm-{}", scenario.name());
-                contestant.produce(&topic, load)?;
-                contestant.consume(&topic)?;
-                contestant.delete(&topic)?;
-            }
-            if contestant.side == BrokerComparisonBenchParticipant::Kafka {
-                self.warm_up_kafka(contestant)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Repeats the selected ones of these loads until their costs are steady.
-    fn warm_up_kafka(&self, kafka: &BenchServerUnderTest) -> Result<()> {
-        let options = self.options;
-        for scenario in [ProduceMax, Consume, Small, SmallPaced, OpenLoop] {
-            if !options.wants(scenario) {
-                continue;
-            }
-            self.until_steady(scenario, kafka.pid().as_slice())
-                .run(|name| {
-                    self.settle((options.produce_gb * 1.5e9) as u64);
-                    let topic = format!("{}-{name}", scenario.name());
-                    let load = workloads::load(scenario, options, options.seconds);
-                    let produced = kafka.produce(&topic, load)?;
-                    let figures = match scenario {
-                        Consume => workloads::consume_figures(&kafka.consume(&topic)?),
-                        _ => workloads::produce_figures(scenario, &produced),
-                    };
-                    kafka.delete(&topic).map(|()| figures)
-                })?;
-        }
-        Ok(())
-    }
-
-    /// Repeats a load for the time of the warm-up, and at Kafka until its cost is steady. It gets a new name each time.
-    fn warm_up_by(
-        &self,
-        scenario: BenchScenario,
-        server: &BenchServerUnderTest,
-        round: impl Fn(&str) -> Result<NamedMetrics>,
-    ) -> Result<()> {
-        let (seconds_min, pid, begun) = (self.options.warmup, server.pid(), Nanos::now());
-        if server.side == BrokerComparisonBenchParticipant::Kafka && seconds_min > 0.0 {
-            let steady = self.until_steady(scenario, pid.as_slice());
-            return JvmWarmUp {
-                seconds_min,
-                ..steady
-            }
-            .run(round);
-        }
-        for number in (0..).take_while(|_| begun.elapsed().seconds() < seconds_min) {
-            let name = format!("warm-{number}");
-            let text = workloads::text(&round(&name)?);
-            eprintln!("{} {} {name}: {text}", scenario.name(), server.side.name());
-        }
-        Ok(())
-    }
-
-    fn until_steady<'a>(&self, scenario: BenchScenario, pids: &'a [u32]) -> JvmWarmUp<'a> {
-        JvmWarmUp {
-            scenario: scenario.name(),
-            pids,
-            seconds_min: 0.0,
-            seconds_max: self.options.warmup_max,
-        }
-    }
-
     fn prepare_sendfile(&self) -> Result<()> {
         let dir = self.dir.join("floor-sendfile");
         fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
@@ -315,12 +255,11 @@ impl BenchScenarioRunner<'_> {
     fn produce_and_consume(&mut self, who: &BenchServerUnderTest, run: usize) -> Result<()> {
         let topic = format!("max-{run}");
         let load = workloads::load(ProduceMax, self.options, 0.0);
-        let produced = who.produce(&topic, load)?;
+        let produced = who.produce_with(&self.client, &topic, load)?;
         let figures = workloads::produce_figures(ProduceMax, &produced);
         self.keep(ProduceMax, who.side, run, figures);
         if self.options.wants(Consume) {
-            let consumed = who.consume(&topic)?;
-            let figures = workloads::consume_figures(&consumed);
+            let figures = who.consume_with(&self.client, &topic)?;
             self.keep(Consume, who.side, run, figures);
         }
         who.delete(&topic)
@@ -334,7 +273,7 @@ impl BenchScenarioRunner<'_> {
     ) -> Result<()> {
         let topic = format!("{}-{run}", scenario.name());
         let load = workloads::load(scenario, self.options, self.options.seconds);
-        let produced = who.produce(&topic, load)?;
+        let produced = who.produce_with(&self.client, &topic, load)?;
         who.delete(&topic)?;
         let figures = workloads::produce_figures(scenario, &produced);
         self.keep(scenario, who.side, run, figures);
@@ -385,7 +324,7 @@ impl BenchScenarioRunner<'_> {
             all.extend(workloads::kernel_figures(scenario, &produced, counts).unwrap_or_default());
             if scenario == ProduceMax {
                 let counter = KernelEventCounter::start(pid, &self.dir)?;
-                let consumed = who.consume(&topic)?;
+                let consumed = who.consume_by(&who.plain(), &topic)?;
                 let counts = counter.stop()?;
                 all.extend(workloads::kernel_consume_figures(&consumed, counts));
             }

@@ -5,7 +5,11 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::options::{BenchScenario, BrokerComparisonBenchParticipant};
+use crate::java_client;
+use crate::jvm_warm_up::JvmWarmUpOutcome;
+use crate::options::BrokerComparisonBenchParticipant;
+use crate::scenario::BenchScenario;
+use crate::workloads::CLIENT_COST;
 
 /// The results of one run.
 #[derive(Clone, Debug, Serialize)]
@@ -50,6 +54,30 @@ pub struct BenchSummaryTableRow {
     pub baseline: Option<BenchMetricMedianAndRange>,
     /// chiplog's median divided by that build's.
     pub chiplog_over_baseline: Option<f64>,
+    pub kafka_4: Option<BenchMetricMedianAndRange>,
+    /// Kafka 4's median divided by chiplog's.
+    pub kafka_4_over_chiplog: Option<f64>,
+    /// The JVMs of the scenario, sides or Java's client, that were not warmed up until they were steady.
+    pub not_warm: Vec<&'static str>,
+}
+
+impl BenchSummaryTableRow {
+    /// Whether it is the line of this metric.
+    pub fn is(&self, scenario: BenchScenario, metric: &str) -> bool {
+        self.scenario == scenario.name() && self.metric == metric
+    }
+
+    /// The result of a participant.
+    pub fn of(&self, side: BrokerComparisonBenchParticipant) -> Option<BenchMetricMedianAndRange> {
+        match side {
+            BrokerComparisonBenchParticipant::Chiplog => self.chiplog,
+            BrokerComparisonBenchParticipant::ChiplogEpoll => self.epoll,
+            BrokerComparisonBenchParticipant::Baseline => self.baseline,
+            BrokerComparisonBenchParticipant::Kafka => self.kafka,
+            BrokerComparisonBenchParticipant::Kafka4 => self.kafka_4,
+            BrokerComparisonBenchParticipant::Floor => self.floor,
+        }
+    }
 }
 
 impl AllBenchRunMetrics {
@@ -69,8 +97,13 @@ impl AllBenchRunMetrics {
         });
     }
 
+    /// Adds the results of other scenarios.
+    pub fn append(&mut self, later: Self) {
+        self.0.extend(later.0);
+    }
+
     /// One line for each scenario and metric, in the order of their first results.
-    pub fn lines(&self) -> Vec<BenchSummaryTableRow> {
+    pub fn lines(&self, warm_ups: &[JvmWarmUpOutcome]) -> Vec<BenchSummaryTableRow> {
         let mut names: Vec<(&'static str, &'static str)> = Vec::new();
         for sample in &self.0 {
             for (metric, _) in &sample.figures {
@@ -83,8 +116,40 @@ impl AllBenchRunMetrics {
         names.sort_by_key(|(scenario, _)| all.iter().position(|it| it.name() == *scenario));
         names
             .into_iter()
-            .map(|(scenario, metric)| self.line(scenario, metric))
+            .map(|(scenario, metric)| BenchSummaryTableRow {
+                not_warm: self.not_warm(scenario, warm_ups),
+                ..self.line(scenario, metric)
+            })
             .collect()
+    }
+
+    /// The JVMs that took part in a scenario without a warm-up for it, or with one that did not end steady.
+    fn not_warm(&self, scenario: &str, warm_ups: &[JvmWarmUpOutcome]) -> Vec<&'static str> {
+        let known = BenchScenario::value_variants()
+            .iter()
+            .find(|it| it.name() == scenario);
+        let Some(warmed_up_by) = known.and_then(|it| it.warmed_up_by()) else {
+            return Vec::new();
+        };
+        let samples = || self.0.iter().filter(|it| it.scenario == scenario);
+        let sides = BrokerComparisonBenchParticipant::value_variants().iter();
+        let kafkas = sides.filter(|it| it.is_kafka()).map(|it| it.name());
+        let mut jvms: Vec<_> = kafkas
+            .filter(|name| samples().any(|it| it.side == *name))
+            .collect();
+        if samples()
+            .flat_map(|it| &it.figures)
+            .any(|(name, _)| name.contains(CLIENT_COST))
+        {
+            jvms.push(java_client::NAME);
+        }
+        jvms.retain(|jvm| {
+            let is_own =
+                |it: &&JvmWarmUpOutcome| (it.scenario, it.jvm) == (warmed_up_by.name(), *jvm);
+            let own: Vec<_> = warm_ups.iter().filter(is_own).collect();
+            own.is_empty() || own.iter().any(|it| it.steady_group_size.is_none())
+        });
+        jvms
     }
 
     fn line(&self, scenario: &'static str, metric: &'static str) -> BenchSummaryTableRow {
@@ -100,6 +165,7 @@ impl AllBenchRunMetrics {
         };
         let chiplog = spread(BrokerComparisonBenchParticipant::Chiplog);
         let kafka = spread(BrokerComparisonBenchParticipant::Kafka);
+        let kafka_4 = spread(BrokerComparisonBenchParticipant::Kafka4);
         let floor = spread(BrokerComparisonBenchParticipant::Floor);
         let epoll = spread(BrokerComparisonBenchParticipant::ChiplogEpoll);
         let ratio = |above: Option<BenchMetricMedianAndRange>,
@@ -121,6 +187,9 @@ impl AllBenchRunMetrics {
                 chiplog,
                 spread(BrokerComparisonBenchParticipant::Baseline),
             ),
+            kafka_4,
+            kafka_4_over_chiplog: ratio(kafka_4, chiplog),
+            not_warm: Vec::new(),
         }
     }
 }
@@ -191,7 +260,7 @@ mod tests {
                 vec![("x", value * 10.0)],
             );
         }
-        let lines = samples.lines();
+        let lines = samples.lines(&[]);
         assert_eq!(
             lines[0].chiplog,
             Some(BenchMetricMedianAndRange {

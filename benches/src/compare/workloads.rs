@@ -6,13 +6,14 @@ use benches::Result;
 use benches::batch_template::{BenchBatchTemplateOptions, BenchRecordBatchTemplate};
 use benches::consume::ConsumeBenchReport;
 use benches::floor::sendfile;
-use benches::latency::LatencyPercentiles;
 use benches::process_cost::BenchCpuAndMemoryCost;
 use benches::produce::{ProduceBenchOptions, ProduceBenchReport};
 use protocol::batch::Compression;
 
 use crate::kernel_events::KernelEventCounts;
-use crate::options::{BenchScenario, BrokerComparisonBenchOptions};
+use crate::load_client::ComparedProduceResult;
+use crate::options::BrokerComparisonBenchOptions;
+use crate::scenario::BenchScenario;
 
 /// The number of partitions of every topic.
 pub const PARTITIONS: u32 = 6;
@@ -33,6 +34,11 @@ const REPLICATED_RATE: u64 = 10_000;
 const SMALL_CONNECTIONS: usize = 64;
 /// The seconds at the start of a run that are not measured.
 const SETTLE_SECONDS: f64 = 1.0;
+
+/// In the names of the values that are the cost of brokers.
+pub const BROKER_COST: &str = "broker CPU";
+/// In the name of the value that is the cost of Java's client.
+pub const CLIENT_COST: &str = "client CPU";
 
 /// Values with their names, which include the unit.
 pub type NamedMetrics = Vec<(&'static str, f64)>;
@@ -168,39 +174,46 @@ pub fn prepare_sendfile(dir: &Path, options: &BrokerComparisonBenchOptions) -> R
 }
 
 /// The values of a produce run.
-pub fn produce_figures(scenario: BenchScenario, report: &ProduceBenchReport) -> NamedMetrics {
-    let cost = cost(&report.broker);
-    let per_gb = ("broker CPU-s/GB", cost.cpu_seconds_per_gb);
-    let per_record = ("broker CPU-us/record", cost.cpu_us_per_record);
-    let records = ("records/s", report.records_per_second);
-    match scenario {
-        BenchScenario::Small => {
-            let sent = &report.latency_from_sent;
-            let p50 = ("p50, ms", sent.p50_ns.millis());
-            vec![per_record, records, p50, ("p99, ms", sent.p99_ns.millis())]
-        }
-        BenchScenario::SmallPaced => {
-            let mut figures = vec![per_record];
-            figures.extend(from_intended(&report.latency_from_intended));
-            figures
-        }
+pub fn produce_figures(scenario: BenchScenario, result: &ComparedProduceResult) -> NamedMetrics {
+    let per_gb = ("broker CPU-s/GB", result.broker.cpu_seconds_per_gb);
+    let per_record = ("broker CPU-us/record", result.broker.cpu_us_per_record);
+    let records = ("records/s", result.records_per_second);
+    let [p50, p99, p99_9, max] = result.latencies_ms;
+    let from_intended = [
+        ("p50 from intended send, ms", p50),
+        ("p99 from intended send, ms", p99),
+        ("p99.9 from intended send, ms", p99_9),
+        ("max from intended send, ms", max),
+    ];
+    let mut figures = match scenario {
+        BenchScenario::Small => vec![per_record, records, ("p50, ms", p50), ("p99, ms", p99)],
+        BenchScenario::SmallPaced => [&[per_record][..], &from_intended].concat(),
         BenchScenario::OpenLoop | BenchScenario::ReplicatedPaced => {
-            let mut figures = vec![per_gb, per_record];
-            figures.extend(from_intended(&report.latency_from_intended));
-            figures.push(records);
-            figures
+            [&[per_gb, per_record][..], &from_intended, &[records]].concat()
         }
         _ => {
-            let resident = ("resident at most, MiB", cost.rss_peak_mib);
-            vec![per_gb, ("MB/s", report.mb_per_second), resident]
+            let resident = ("resident at most, MiB", result.broker.rss_peak_mib);
+            vec![per_gb, ("MB/s", result.mb_per_second), resident]
         }
-    }
+    };
+    figures.extend(result.java.map(client_figure));
+    figures
 }
 
 /// The values of a consume run.
-pub fn consume_figures(report: &ConsumeBenchReport) -> NamedMetrics {
-    let per_gb = cost(&report.broker).cpu_seconds_per_gb;
-    vec![("broker CPU-s/GB", per_gb), ("MB/s", report.mb_per_second)]
+pub fn consume_figures(
+    broker: &BenchCpuAndMemoryCost,
+    java: Option<BenchCpuAndMemoryCost>,
+    mb_per_second: f64,
+) -> NamedMetrics {
+    let per_gb = ("broker CPU-s/GB", broker.cpu_seconds_per_gb);
+    let mut figures = vec![per_gb, ("MB/s", mb_per_second)];
+    figures.extend(java.map(client_figure));
+    figures
+}
+
+fn client_figure(java: BenchCpuAndMemoryCost) -> (&'static str, f64) {
+    ("client CPU-us/record", java.cpu_us_per_record)
 }
 
 /// The values of a run with counted system calls, per produced batch.
@@ -232,18 +245,6 @@ pub fn kernel_consume_figures(
     vec![
         ("consume: calls/MiB", by_mib(counts.system_calls)),
         ("consume: to workers/MiB", by_mib(counts.worker_operations)),
-    ]
-}
-
-fn from_intended(summary: &Option<LatencyPercentiles>) -> NamedMetrics {
-    let Some(summary) = summary else {
-        return Vec::new();
-    };
-    vec![
-        ("p50 from intended send, ms", summary.p50_ns.millis()),
-        ("p99 from intended send, ms", summary.p99_ns.millis()),
-        ("p99.9 from intended send, ms", summary.p99_9_ns.millis()),
-        ("max from intended send, ms", summary.max_ns.millis()),
     ]
 }
 

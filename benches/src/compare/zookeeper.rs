@@ -9,14 +9,15 @@ use std::time::Duration;
 use benches::clock::Nanos;
 use benches::{IoErrorContextExt, Result};
 
-use crate::broker::{BenchBrokerBinaryAndSettings, free_address, java, write_logging};
+use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};
+use crate::kafka_process::KafkaReleaseJars;
 
 /// Sessions expire at multiples of this time.
 const TICK_MS: u32 = 100;
 /// The timeout of a watch's own session, which sends no pings. It is longer than that of any broker.
 const WATCH_TIMEOUT_MS: u32 = 120_000;
-const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A ZooKeeper process, started from Kafka's jars.
 pub struct BenchZooKeeper {
@@ -28,11 +29,8 @@ pub struct BenchZooKeeper {
 pub struct ZkBrokerRegistrationWatch(TcpStream);
 
 impl BenchZooKeeper {
-    /// Starts a server with its data in `dir`, and waits until it accepts connections.
-    pub fn start(kafka: &BenchBrokerBinaryAndSettings, dir: &Path) -> Result<Self> {
-        let BenchBrokerBinaryAndSettings::Kafka { libs, .. } = kafka else {
-            unreachable!("ZooKeeper is started from Kafka's jars");
-        };
+    /// Starts a server with its data in `dir`, and waits until it accepts sessions.
+    pub fn start(jars: &KafkaReleaseJars, dir: &Path) -> Result<Self> {
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let address = free_address()?;
         let settings = format!(
@@ -44,7 +42,7 @@ impl BenchZooKeeper {
         );
         let config = dir.join("zoo.cfg");
         fs::write(&config, settings).context("writing ZooKeeper's settings")?;
-        let mut command = java(libs, &write_logging(dir)?);
+        let mut command = jars.java(dir, "INFO")?;
         command
             .args(["-Xmx512M", "-Dzookeeper.admin.enableServer=false"])
             .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
@@ -52,10 +50,7 @@ impl BenchZooKeeper {
         let output = dir.join("output.log");
         let mut process =
             BenchChildProcess::start("ZooKeeper", &mut command, &output, CpuAffinity::Free)?;
-        while TcpStream::connect(address).is_err() {
-            process.require_alive()?;
-            LOOK_AGAIN_AFTER.pause();
-        }
+        process.wait_until(|| is_serving(address).unwrap_or(false))?;
         Ok(Self {
             _process: process,
             address,
@@ -67,6 +62,15 @@ impl BenchZooKeeper {
         let path = format!("/brokers/ids/{broker}");
         ZkBrokerRegistrationWatch::set(self.address, &path).context(format!("watching {path}"))
     }
+}
+
+/// A server accepts connections before it has loaded its data. Only then does its status have a mode.
+fn is_serving(address: SocketAddr) -> io::Result<bool> {
+    let (mut stream, mut status) = (TcpStream::connect(address)?, String::new());
+    stream.set_read_timeout(Some(STATUS_TIMEOUT))?;
+    stream.write_all(b"srvr")?;
+    stream.read_to_string(&mut status)?;
+    Ok(status.contains("Mode: "))
 }
 
 impl ZkBrokerRegistrationWatch {

@@ -11,8 +11,8 @@ use super::BenchScenarioRunner;
 use super::alternating_slices::{BenchFeatureOverheadResult, alternate, in_order_of_run};
 use crate::broker::BenchBrokerExtraConfig;
 use crate::compared_server::BenchServerUnderTest;
-use crate::options::BenchScenario::{Acls, Small};
 use crate::options::BrokerComparisonBenchParticipant;
+use crate::scenario::BenchScenario::{Acls, Small};
 use crate::workloads::{self, NamedMetrics};
 
 const ACLS: usize = 10_000;
@@ -80,7 +80,7 @@ impl BenchScenarioRunner<'_> {
                     ..workloads::load(Small, self.options, seconds)
                 };
                 let report = server.produce(&format!("{TOPIC_PREFIX}{name}"), round)?;
-                Ok(workloads::produce_figures(Small, &report))
+                Ok(workloads::produce_figures(Small, &(&report).into()))
             })?;
         }
         rustix::fs::sync();

@@ -2,16 +2,15 @@
 
 use benches::Result;
 use benches::clock::Nanos;
-use benches::process_cost::BenchCpuAndMemoryCost;
 
 use super::BenchScenarioRunner;
-use crate::broker::BenchBroker;
+use crate::cluster::ThreeBrokerBenchCluster;
 use crate::compared_server::BenchServerUnderTest;
-use crate::options::BenchScenario::{
-    FailOver, LargeCluster, ManyPartitions, ReplicatedMax, ReplicatedPaced,
+use crate::load_client::ComparedLoadClient;
+use crate::options::BrokerComparisonBenchParticipant;
+use crate::scenario::BenchScenario::{
+    self, FailOver, LargeCluster, ManyPartitions, ReplicatedMax, ReplicatedPaced, SmallPaced,
 };
-use crate::options::{BenchScenario, BrokerComparisonBenchParticipant};
-use crate::zk_cluster::ZkBenchCluster;
 use crate::{fail_over, workloads};
 
 impl BenchScenarioRunner<'_> {
@@ -21,11 +20,17 @@ impl BenchScenarioRunner<'_> {
             return Ok(());
         }
         let options = self.options;
-        let start = |side| Ok((side, ZkBenchCluster::start(side, options, &self.dir, "")?));
+        let start = |side| {
+            Ok((
+                side,
+                ThreeBrokerBenchCluster::start(side, options, &self.dir, "")?,
+            ))
+        };
         let clusters: Vec<_> = options.broker_sides().map(start).collect::<Result<_>>()?;
         let load = |scenario, seconds| workloads::load(scenario, options, seconds);
         if options.wants(ManyPartitions) {
             for (side, cluster) in &clusters {
+                self.warm_up_cluster(ManyPartitions, SmallPaced, *side, cluster)?;
                 let load = load(ManyPartitions, options.seconds);
                 let all = cluster.many_partitions(options.many_partitions, options.runs, &load)?;
                 for (run, figures) in all.into_iter().enumerate() {
@@ -41,20 +46,15 @@ impl BenchScenarioRunner<'_> {
                 // The maximum rate ends after its GB, long before a JVM is warm.
                 let begin = Nanos::now();
                 while begin.elapsed().seconds() < options.warmup {
-                    cluster.produce("warm", load(scenario, options.warmup))?;
+                    cluster.produce(&self.client, "warm", load(scenario, options.warmup))?;
                 }
-                if *side == BrokerComparisonBenchParticipant::Kafka && options.warmup > 0.0 {
-                    let pids: Vec<u32> = cluster.brokers.iter().map(BenchBroker::pid).collect();
-                    self.until_steady(scenario, &pids).run(|_| {
-                        let report = cluster.produce("warm", load(scenario, options.seconds))?;
-                        Ok(workloads::produce_figures(scenario, &report))
-                    })?;
-                }
+                self.warm_up_cluster(scenario, scenario, *side, cluster)?;
             }
             for run in 0..options.runs {
                 for (side, cluster) in &clusters {
                     self.settle((options.produce_gb * 4e9) as u64);
-                    let report = cluster.produce("load", load(scenario, options.seconds))?;
+                    let load = load(scenario, options.seconds);
+                    let report = cluster.produce(&self.client, "load", load)?;
                     let figures = workloads::produce_figures(scenario, &report);
                     self.keep(scenario, *side, run, figures);
                 }
@@ -71,7 +71,13 @@ impl BenchScenarioRunner<'_> {
     pub(super) fn fail_over(&mut self) -> Result<()> {
         let (options, dir) = (self.options, self.dir.clone());
         if options.wants(FailOver) {
-            fail_over::of_leaders(options, &dir, |side, run, figures| {
+            let mut clusters = Vec::new();
+            for side in options.broker_sides() {
+                let cluster = fail_over::start(side, options, &dir)?;
+                self.warm_up_cluster(FailOver, ReplicatedPaced, side, &cluster)?;
+                clusters.push((side, cluster));
+            }
+            fail_over::of_leaders(options, clusters, |side, run, figures| {
                 self.keep(FailOver, side, run, figures);
             })?;
         }
@@ -87,6 +93,28 @@ impl BenchScenarioRunner<'_> {
         Ok(())
     }
 
+    /// Warms up the JVMs for `scenario` with the load of the scenario `kind`.
+    fn warm_up_cluster(
+        &self,
+        scenario: BenchScenario,
+        kind: BenchScenario,
+        side: BrokerComparisonBenchParticipant,
+        cluster: &ThreeBrokerBenchCluster,
+    ) -> Result<()> {
+        let generator = ComparedLoadClient::Generator;
+        let client = if scenario.has_java_load() {
+            &self.client
+        } else {
+            &generator
+        };
+        self.warm_up_jvms(scenario, side, &cluster.pids(), |_| {
+            self.settle((self.options.produce_gb * 4e9) as u64);
+            let load = workloads::load(kind, self.options, self.options.seconds);
+            let result = cluster.produce(client, "warm", load)?;
+            Ok(workloads::produce_figures(kind, &result))
+        })
+    }
+
     /// The sum of the bare loops for three replicas: each is received and written, and two are sent.
     fn replicated_floor(&mut self, run: usize) -> Result<()> {
         if run == 0 {
@@ -99,11 +127,9 @@ impl BenchScenarioRunner<'_> {
             &self.dir,
         )?;
         let load = workloads::load(ReplicatedMax, self.options, 0.0);
-        let per_gb =
-            |cost: Option<BenchCpuAndMemoryCost>| cost.map_or(0.0, |cost| cost.cpu_seconds_per_gb);
-        let received = per_gb(floor.produce("load", load)?.broker);
-        let sent = per_gb(floor.consume("load")?.broker);
-        let figures = vec![("broker CPU-s/GB", 3.0 * received + 2.0 * sent)];
+        let received = floor.produce_with(&self.client, "load", load)?;
+        let (name, sent) = floor.consume_with(&self.client, "load")?[0];
+        let figures = vec![(name, 3.0 * received.broker.cpu_seconds_per_gb + 2.0 * sent)];
         self.keep(
             ReplicatedMax,
             BrokerComparisonBenchParticipant::Floor,

@@ -15,8 +15,8 @@ use super::alternating_slices::{alternate, in_order_of_run};
 use super::{BenchScenarioRunner, IDLE};
 use crate::broker::{BenchBrokerExtraConfig, free_address};
 use crate::compared_server::BenchServerUnderTest;
-use crate::options::BenchScenario::{Counting, ProduceMax, Scrape, Small, SmallPaced};
 use crate::options::BrokerComparisonBenchParticipant::{Baseline, Chiplog};
+use crate::scenario::BenchScenario::{Counting, ProduceMax, Scrape, Small, SmallPaced};
 use crate::summary::BenchMetricMedianAndRange;
 use crate::workloads::{self, NamedMetrics, p99_ms};
 

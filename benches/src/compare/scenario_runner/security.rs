@@ -10,10 +10,8 @@ use super::BenchScenarioRunner;
 use crate::burst_process::during_bursts;
 use crate::compared_server::BenchServerUnderTest;
 use crate::machine;
-use crate::options::BenchScenario::{Acls, LoginBurst, ProduceMax, Quota, SmallPaced, Tls};
-use crate::options::{
-    BenchScenario, BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant,
-};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::scenario::BenchScenario::{self, Acls, LoginBurst, ProduceMax, Quota, SmallPaced, Tls};
 use crate::secured_server::{self, BenchBrokerWithTlsAndSasl, LIMITED_USER};
 use crate::workloads::{self, NamedMetrics, cost, p99_ms};
 
@@ -48,7 +46,7 @@ impl BenchScenarioRunner<'_> {
             let settings = format!("num.shards={QUOTA_CLIENTS}\n");
             let round: SecuredMeasurement = &|secured, name| {
                 let report = other_client(options, secured, name, options.seconds)?;
-                Ok(workloads::produce_figures(SmallPaced, &report))
+                Ok(workloads::produce_figures(SmallPaced, &(&report).into()))
             };
             self.secured(Quota, &settings, round, &|secured, name| {
                 quota(options, secured, name)

@@ -1,4 +1,4 @@
-//! The servers of a cluster: ZooKeeper and three brokers of one kind, of which one is the controller.
+//! The servers of a cluster: three brokers of one kind, and ZooKeeper or, for Kafka 4, a KRaft controller.
 
 use std::path::{Path, PathBuf};
 
@@ -7,11 +7,14 @@ use benches::clock::Nanos;
 use benches::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
 
-use crate::broker::{BenchBroker, BenchBrokerExtraConfig, BenchZkBrokerConfig};
+use crate::broker::{
+    BenchBroker, BenchBrokerBinaryAndSettings, BenchBrokerExtraConfig, BenchClusterMemberConfig,
+};
+use crate::kafka_process::{BenchKRaftController, KafkaMajorVersion};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::zookeeper::BenchZooKeeper;
 
-/// The ids of the brokers. The first one starts first, and so is the first controller.
+/// The ids of the brokers. The first one starts first, and so is the first controller with ZooKeeper.
 pub const BROKERS: [i32; 3] = [1, 2, 3];
 /// The timeout for a state of the cluster.
 const REACHED_WITHIN: Nanos = Nanos(300_000_000_000);
@@ -24,15 +27,21 @@ pub enum BenchPartitionLeaderPlacement {
     Only(i32),
 }
 
-/// A running ZooKeeper with its brokers.
-pub struct ZkBenchCluster {
+/// The process that stores the metadata of a cluster.
+pub enum BenchClusterMetadataServer {
+    ZooKeeper(BenchZooKeeper),
+    KRaft(BenchKRaftController),
+}
+
+/// A running cluster.
+pub struct ThreeBrokerBenchCluster {
     /// In the order of their ids.
     pub brokers: Vec<BenchBroker>,
-    pub zookeeper: BenchZooKeeper,
+    pub metadata_server: BenchClusterMetadataServer,
     dir: PathBuf,
 }
 
-impl ZkBenchCluster {
+impl ThreeBrokerBenchCluster {
     /// Starts the cluster of a side, with its data in `dir` and more lines of `settings`.
     pub fn start(
         side: BrokerComparisonBenchParticipant,
@@ -41,19 +50,39 @@ impl ZkBenchCluster {
         settings: &str,
     ) -> Result<Self> {
         let dir = dir.join(format!("{}-cluster", side.name()));
-        let kafka = options
-            .make(BrokerComparisonBenchParticipant::Kafka)?
-            .expect("Kafka has a broker");
         let make = options.make(side)?.expect("a side with brokers");
+        let metadata_server = match &make {
+            BenchBrokerBinaryAndSettings::Kafka {
+                jars,
+                settings: overrides,
+            } if jars.major == KafkaMajorVersion::Four => {
+                // The controller decides on sessions, elections and the defaults of topics.
+                let settings = format!("{settings}{}\n", overrides.join("\n"));
+                let controller =
+                    BenchKRaftController::start(jars, &dir.join("controller"), &settings)?;
+                BenchClusterMetadataServer::KRaft(controller)
+            }
+            _ => {
+                let jars = options.kafka_jars(KafkaMajorVersion::Three)?;
+                let zookeeper = BenchZooKeeper::start(&jars, &dir.join("zookeeper"))?;
+                BenchClusterMetadataServer::ZooKeeper(zookeeper)
+            }
+        };
         let mut cluster = Self {
             brokers: Vec::new(),
-            zookeeper: BenchZooKeeper::start(&kafka, &dir.join("zookeeper"))?,
+            metadata_server,
             dir,
         };
         for id in BROKERS {
-            let zookeeper = cluster.zookeeper.address;
+            let metadata_server = match &cluster.metadata_server {
+                BenchClusterMetadataServer::ZooKeeper(zookeeper) => zookeeper.address,
+                BenchClusterMetadataServer::KRaft(controller) => controller.address,
+            };
             let additions = BenchBrokerExtraConfig {
-                cluster: Some(BenchZkBrokerConfig { id, zookeeper }),
+                cluster: Some(BenchClusterMemberConfig {
+                    id,
+                    metadata_server,
+                }),
                 listeners: Vec::new(),
                 settings: settings.to_owned(),
             };
@@ -66,6 +95,11 @@ impl ZkBenchCluster {
         Ok(cluster)
     }
 
+    /// The process ids of the brokers.
+    pub fn pids(&self) -> Vec<u32> {
+        self.brokers.iter().map(BenchBroker::pid).collect()
+    }
+
     pub fn broker_mut(&mut self, id: i32) -> &mut BenchBroker {
         &mut self.brokers[id as usize - 1]
     }
@@ -75,11 +109,15 @@ impl ZkBenchCluster {
         BenchAdminClient::connect_to(self.brokers[id as usize - 1].address)
     }
 
-    /// The id of the controller, once it knows all brokers.
+    /// The id of the controller, once it knows all brokers. With KRaft it is the first broker, which forwards requests.
     pub fn controller(&self) -> Result<i32> {
+        let is_kraft = matches!(self.metadata_server, BenchClusterMetadataServer::KRaft(_));
+        let controls = |id: i32, named: i32| id == if is_kraft { BROKERS[0] } else { named };
         let knows_all = |id: &i32| {
             let known = self.connect(*id).and_then(|mut it| it.membership());
-            known.is_ok_and(|it| it.controller == *id && it.brokers.len() == self.brokers.len())
+            known.is_ok_and(|it| {
+                controls(*id, it.controller) && it.brokers.len() == self.brokers.len()
+            })
         };
         reach("a controller knows all brokers", POLL_INTERVAL, || {
             BROKERS.into_iter().take(self.brokers.len()).find(knows_all)
@@ -157,7 +195,7 @@ impl ZkBenchCluster {
     }
 }
 
-impl Drop for ZkBenchCluster {
+impl Drop for ThreeBrokerBenchCluster {
     fn drop(&mut self) {
         // A controlled shutdown would only take time.
         for broker in &mut self.brokers {

@@ -1,0 +1,126 @@
+//! The scenarios of a comparison.
+
+use clap::ValueEnum;
+
+/// The scenarios, in the order of the tables. Those up to `OpenLoop` run by default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, ValueEnum)]
+pub enum BenchScenario {
+    /// Time to the first response, and memory and CPU time of an idle broker.
+    Startup,
+    /// Records of 1,000 bytes in batches of up to 128 KiB, as fast as possible, with acks=all.
+    ProduceMax,
+    /// Reads the records of produce-max, which it includes.
+    Consume,
+    /// 64 connections with one 100-byte record in flight each.
+    Small,
+    /// Like small, but at a fixed rate that does not saturate the machine.
+    SmallPaced,
+    /// Records of 1,000 bytes at a fixed rate, with acks=all.
+    OpenLoop,
+    /// Minutes at half of the highest rate while retention deletes segments, once; not run by default.
+    Sustained,
+    /// 64 producers to topics with and without flush.messages=1; not run by default.
+    GroupCommit,
+    /// Counts the system calls of the other loads; requires perf and is not run by default.
+    SystemCalls,
+    /// The open-loop scenario with and without compaction of another topic; not run by default.
+    Cleaning,
+    /// Like produce-max, in a cluster of three brokers with three replicas; not run by default.
+    ReplicatedMax,
+    /// 10 MB/s in small batches in such a cluster; not run by default.
+    ReplicatedPaced,
+    /// Such a cluster with few and with many partitions; not run by default.
+    ManyPartitions,
+    /// CPU time and partitions of each shard in such a cluster of chiplog; not run by default.
+    Shards,
+    /// The time without writes when a leader in such a cluster is killed or stopped; not run by default.
+    FailOver,
+    /// A restart of such a cluster with very many partitions, and kill -9 of its controller; not run by default.
+    LargeCluster,
+    /// Like produce-max and consume, over TLS; needs openssl and is not run by default.
+    Tls,
+    /// Like small, without an authorizer and with 10,000 ACLs; not run by default.
+    Acls,
+    /// Three clients of a user with a quota of 10 MB/s, beside another user; needs openssl and is not run by default.
+    Quota,
+    /// Many clients that connect at once over TLS and SCRAM, beside another client; needs openssl and is not run by default.
+    LoginBurst,
+    /// Like small, at chiplog with its HTTP port and at --baseline, or else at chiplog without it; not run by default.
+    Counting,
+    /// Scrapes of chiplog's metrics with many replicas, beside small-paced; not run by default.
+    Scrape,
+}
+
+impl BenchScenario {
+    /// Whether it is a load for a cluster of several brokers.
+    pub fn is_replicated(self) -> bool {
+        matches!(
+            self,
+            Self::ReplicatedMax | Self::ReplicatedPaced | Self::ManyPartitions
+        )
+    }
+
+    /// Whether it needs brokers with TLS, SASL or an authorizer.
+    pub fn is_of_security(self) -> bool {
+        matches!(
+            self,
+            Self::Tls | Self::Acls | Self::Quota | Self::LoginBurst
+        )
+    }
+
+    /// Whether it runs clusters of three brokers.
+    pub fn has_clusters(self) -> bool {
+        self.is_replicated() || matches!(self, Self::Shards | Self::FailOver | Self::LargeCluster)
+    }
+
+    /// Whether Java's client can send its load.
+    pub fn has_java_load(self) -> bool {
+        (Self::ProduceMax..=Self::Sustained).contains(&self)
+            || matches!(
+                self,
+                Self::ReplicatedMax | Self::ReplicatedPaced | Self::Shards
+            )
+    }
+
+    /// Whether it measures times of brokers that start or end, and no client's load.
+    pub fn has_no_load(self) -> bool {
+        matches!(self, Self::Startup | Self::FailOver | Self::LargeCluster)
+    }
+
+    /// The scenario whose warm-up makes a JVM ready for this one; `None` if it measures JVMs that have just started.
+    pub fn warmed_up_by(self) -> Option<Self> {
+        match self {
+            Self::Startup | Self::LargeCluster => None,
+            Self::Consume => Some(Self::ProduceMax),
+            other => Some(other),
+        }
+    }
+
+    /// The name in tables.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Startup => "startup",
+            Self::ProduceMax => "produce-max",
+            Self::Consume => "consume",
+            Self::Small => "small",
+            Self::SmallPaced => "small-paced",
+            Self::OpenLoop => "open-loop",
+            Self::Sustained => "sustained",
+            Self::GroupCommit => "group commit",
+            Self::SystemCalls => "system calls",
+            Self::Cleaning => "cleaning",
+            Self::ReplicatedMax => "replicated-max",
+            Self::ReplicatedPaced => "replicated-paced",
+            Self::ManyPartitions => "many-partitions",
+            Self::Shards => "shards",
+            Self::FailOver => "fail-over",
+            Self::LargeCluster => "large-cluster",
+            Self::Tls => "tls",
+            Self::Acls => "acls",
+            Self::Quota => "quota",
+            Self::LoginBurst => "login-burst",
+            Self::Counting => "counting",
+            Self::Scrape => "scrape",
+        }
+    }
+}
