@@ -89,6 +89,11 @@ fn a_user_without_read_sees_no_record() {
 
 /// Runs a script of `tests/browser` against the console of `node`, and prints its report.
 fn run_script(node: &Node, script: &str, arguments: &[&str]) {
+    run_script_at(&HttpTestClient::of(node).url("/"), script, arguments);
+}
+
+/// Runs a script of `tests/browser` against the page at `url`, and prints its report.
+pub fn run_script_at(url: &str, script: &str, arguments: &[&str]) {
     let tools = target_directory().join("console");
     let modules = tools.join("node_modules");
     assert!(
@@ -101,7 +106,7 @@ fn run_script(node: &Node, script: &str, arguments: &[&str]) {
         .arg(tests_directory().join("browser").join(script))
         .args(arguments)
         .env("NODE_PATH", modules)
-        .env("CHIPLOG_CONSOLE_URL", HttpTestClient::of(node).url("/"))
+        .env("CHIPLOG_CONSOLE_URL", url)
         .env("CHIPLOG_SCREENSHOTS", tools.join("screenshots"))
         .output()
         .expect("node is installed");

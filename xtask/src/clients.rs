@@ -51,6 +51,7 @@ pub fn download() -> Result<(), XtaskError> {
     fetch("Go clients", fetch::go)?;
     fetch("Java client 4.3", fetch::java)?;
     fetch("Kafka Streams and Kafka Connect", fetch::streams)?;
+    fetch("HdrHistogram", fetch::hdr_histogram)?;
     fetch("a real text", fetch::text)
 }
 

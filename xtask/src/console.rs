@@ -1,4 +1,5 @@
-//! `cargo xtask console`: checks the format, the lints and the types of the console's scripts.
+//! `cargo xtask console`: checks the format, the lints and the types of the scripts of the console
+//! and of the benchmark's page.
 //!
 //! The tools come from npm, in the versions of console/lint/package-lock.json, into target/console.
 //! They find their libraries only above the files that they check, so they get a copy of those.
@@ -11,7 +12,7 @@ use crate::step::{XtaskError, require, succeed, target_directory, timed, workspa
 
 const REPEAT_WITH: &str = "cargo xtask console";
 const TOOL_SETTINGS: &str = "console/lint";
-const SCRIPT_FOLDERS: [&str; 2] = ["console/assets", "tests/browser"];
+const SCRIPT_FOLDERS: [&str; 3] = ["console/assets", "benches/assets", "tests/browser"];
 const LOCK_FILE: &str = "package-lock.json";
 
 /// The files below console/assets/vendor, each with the file of its package that it must equal.
@@ -111,9 +112,9 @@ fn lint_and_check_types() -> Result<(), XtaskError> {
         copy_folder(&workspace_root().join(folder), &copy)?;
     }
     for (name, arguments) in [
-        ("eslint", SCRIPT_FOLDERS),
-        ("tsc", ["--project", "tsconfig.json"]),
-        ("tsc", ["--project", "tsconfig.tests.json"]),
+        ("eslint", &SCRIPT_FOLDERS[..]),
+        ("tsc", &["--project", "tsconfig.json"]),
+        ("tsc", &["--project", "tsconfig.tests.json"]),
     ] {
         let status = tool(name).args(arguments).current_dir(&tools).status();
         let status =

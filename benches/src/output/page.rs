@@ -126,7 +126,13 @@ fn summary_card((index, column): (usize, &BenchResultsColumn)) -> String {
         format!("<div><dt>{name}</dt><dd>{value} <small>{unit}</small></dd></div>")
     });
     let (swatch, label) = (swatch(index), escaped(&column.label));
-    format!("<div class=\"card summary\"><h2>{swatch}{label}</h2><dl>{figures}</dl></div>\n")
+    let rounds = match column.runs.len() {
+        1 => String::new(),
+        count => format!(" <small>{count} rounds together</small>"),
+    };
+    format!(
+        "<div class=\"card summary\"><h2>{swatch}{label}{rounds}</h2><dl>{figures}</dl></div>\n"
+    )
 }
 
 fn plot_card(plot: &SvgLinePlot) -> String {

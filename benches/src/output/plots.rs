@@ -1,9 +1,11 @@
 //! The plots of a report: figures over time, latency by percentile, and the bars of a comparison.
 
 use crate::output::BenchResultsView;
+use crate::output::columns::distinct;
 use crate::output::svg::{SvgBar, SvgBarPanel, SvgBarPlot, SvgLinePlot, SvgPlotLine, SvgPlotScale};
-use crate::output::tables::{BenchLatencyKind, LATENCY_KINDS, with_unit};
+use crate::output::tables::{BenchLatencyKind, LATENCY_KINDS, verdict_words, with_unit};
 use crate::output::time_windows::windows;
+use crate::results::BenchComparisonVerdict::{Better, Worse};
 use crate::results::{
     BenchComparison, BenchIntervalSample, BenchRunMeasurements, BenchRunPhase, RecordedLatencies,
 };
@@ -171,13 +173,13 @@ fn timeline(run: &BenchRunMeasurements) -> Vec<BenchIntervalSample> {
     timeline
 }
 
-/// Up to the percentile that only the longest latency is above.
+/// From 11%, since the shortest latency would stretch the axis, until the longest is reached.
 fn percentile_points(latencies: &RecordedLatencies) -> Vec<(f64, f64)> {
     if latencies.is_empty() {
         return Vec::new();
     }
     let nines = (2.0 * latencies.count() as f64).log10().min(NINES_MAX);
-    let steps = 0..=(nines * POINTS_PER_NINE) as u32;
+    let steps = 1..=(nines * POINTS_PER_NINE) as u32;
     let quantiles = steps.map(|step| 1.0 - 10f64.powf(-f64::from(step) / POINTS_PER_NINE));
     Vec::from_iter(quantiles.map(|it| (it, latencies.at_quantile(it).millis())))
 }
@@ -190,8 +192,16 @@ fn comparison_plot(comparison: &BenchComparison) -> SvgBarPlot {
             value: value.median,
             range: Some((value.low, value.high)),
         });
+        // A reader of the plot alone must not take such bars for a difference.
+        let verdicts = metric.ratios.iter().flatten().map(|it| it.verdict);
+        let doubts = verdicts.filter(|it| ![Better, Worse].contains(it));
+        let doubts = distinct(doubts.map(|it| verdict_words(it).0));
+        let title = with_unit(&metric.name, &metric.unit);
         SvgBarPanel {
-            title: with_unit(&metric.name, &metric.unit),
+            title: match doubts.is_empty() {
+                true => title,
+                false => format!("{title} ({})", doubts.join(", ")),
+            },
             bars: bars.collect(),
         }
     });
@@ -213,7 +223,7 @@ mod tests {
         let mut latencies = vec![Nanos(1000); 4999];
         latencies.push(Nanos(1_000_000_000));
         let points = percentile_points(&RecordedLatencies::of(&latencies));
-        assert_eq!(points[0], (0.0, 0.001));
+        assert_eq!(points[0].1, 0.001);
         assert_eq!(points.last().unwrap().1.round(), 1000.0);
     }
 

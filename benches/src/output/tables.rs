@@ -140,11 +140,13 @@ impl BenchResultsView<'_> {
 
     /// The tables of the runs' figures. None is empty.
     pub(super) fn figure_tables(&self) -> Vec<BenchReportTable> {
-        let mut tables = vec![self.figures("Throughput", &THROUGHPUT_ROWS)];
+        let mut tables = vec![
+            self.figures("Throughput", &THROUGHPUT_ROWS),
+            self.accounting(),
+        ];
         tables.extend(LATENCY_KINDS.map(|kind| self.latencies(kind)));
-        tables.push(self.accounting());
-        tables.push(self.errors());
         tables.push(self.figures("CPU and memory", &RESOURCE_ROWS));
+        tables.push(self.errors());
         tables.retain(|it| !it.rows.is_empty());
         tables
     }
@@ -318,7 +320,15 @@ fn ratio_cell(ratio: &Option<BenchRatioToBaseline>) -> BenchReportCell {
     let Some(BenchRatioToBaseline { ratio, verdict }) = ratio else {
         return ABSENT.to_owned().into();
     };
-    let (words, kind) = match verdict {
+    let (words, kind) = verdict_words(*verdict);
+    BenchReportCell {
+        verdict: Some((words.to_owned(), kind)),
+        ..spread_cell(ratio)
+    }
+}
+
+pub(super) fn verdict_words(verdict: BenchComparisonVerdict) -> (&'static str, BenchVerdictKind) {
+    match verdict {
         BenchComparisonVerdict::Better => ("better", BenchVerdictKind::Good),
         BenchComparisonVerdict::Worse => ("worse", BenchVerdictKind::Bad),
         BenchComparisonVerdict::Noise => ("within noise", BenchVerdictKind::Neutral),
@@ -326,10 +336,6 @@ fn ratio_cell(ratio: &Option<BenchRatioToBaseline>) -> BenchReportCell {
             ("generator's limit", BenchVerdictKind::Doubtful)
         }
         BenchComparisonVerdict::TooFewRounds => ("too few rounds", BenchVerdictKind::Doubtful),
-    };
-    BenchReportCell {
-        verdict: Some((words.to_owned(), kind)),
-        ..spread_cell(ratio)
     }
 }
 

@@ -60,6 +60,10 @@ impl BenchRunMeasurements {
                 warnings.push(format!("{what}: {count}."));
             }
         }
+        let most_frequent = self.errors.iter().max_by_key(|it| it.count);
+        if let Some(error) = most_frequent.filter(|_| records.failed > 0) {
+            warnings.push(format!("The most frequent error was {}", error.message));
+        }
         if self.catch_up.is_some_and(|it| !it.is_complete) {
             warnings.push("The catch-up read did not reach the tail.".to_owned());
         }

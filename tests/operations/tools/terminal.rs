@@ -160,6 +160,9 @@ fn progress_bars_show_the_time_left() {
     let bench = start("bench produce --topic ships --rate 20 --duration 3600", "");
     let consumer = "console-consumer --topic ships --from-beginning --max-messages 50000";
     let consumer = start(consumer, &format!("> {output}"));
+    let workload = "bench run linkedin-producer-no-replication --rate 20 --duration 1h";
+    let workload = start(workload, "");
     bench.wait_for(&["Producing [", "%", " left"]);
+    workload.wait_for(&["measuring ", "/s, p99 ", " ms [", "%", " left"]);
     consumer.wait_for(&["Consuming [", " of 50,000", " left"]);
 }

@@ -88,6 +88,14 @@ pub fn streams() -> Result<(), XtaskError> {
     resolve_and_compile("streams", &pom, &[program])
 }
 
+/// Java's HdrHistogram, which reads the interval logs of `chiplog bench`.
+pub fn hdr_histogram() -> Result<(), XtaskError> {
+    let pom = source("hdr-histogram/pom.xml");
+    once("hdr-histogram", &[&pom], |place| {
+        peers::resolve(&pom, &place.join("libs"))
+    })
+}
+
 /// A long text, with one verse per line.
 pub fn text() -> Result<(), XtaskError> {
     require_program("python3", "--version", "the Debian package python3")?;

@@ -8,7 +8,7 @@ use crate::output::svg::{
 };
 
 const PANEL_WIDTH: f64 = (FILE_WIDTH - 3.0 * FILE_MARGIN) / 2.0;
-const PANEL_TITLE_CHARACTERS_MAX: usize = 54;
+const PANEL_TITLE_CHARACTERS_MAX: usize = 50;
 const LABEL_CHARACTERS_MAX: usize = 22;
 const TITLE_LINE_HEIGHT: f64 = 17.0;
 const ROW_HEIGHT: f64 = 24.0;

@@ -135,8 +135,8 @@ impl SvgLinePlot {
         if let Some(zero) = x_axis.share(0.0).filter(|it| *it > 0.0) {
             let zero = area.x(zero);
             markup += &path("warm-up", &format!("M{left} {top}H{zero}V{bottom}H{left}z"));
-            if zero - left > text_width("warm-up") + 8.0 {
-                markup += &text("end", (zero - 6.0, bottom - 7.0), "warm-up");
+            if zero - left > text_width("warm-up") {
+                markup += &text("end", (zero, top - 3.0), "warm-up");
             }
         }
         let mut grid = String::new();
@@ -149,7 +149,7 @@ impl SvgLinePlot {
             markup += &text("middle", (x, bottom + 18.0), &label);
         }
         markup += &path("grid", &grid);
-        markup += &text("start", (12.0, top - 14.0), &self.y_label);
+        markup += &text("start", (12.0, top - 16.0), &self.y_label);
         markup + &text("middle", (area.x(0.5), bottom + 36.0), &self.x_label)
     }
 
