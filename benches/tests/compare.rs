@@ -239,7 +239,11 @@ mod long {
                 let row = text.lines().find_map(|it| it.strip_prefix(&start));
                 let cells = row.expect("a row").split_whitespace();
                 let counts: Vec<u32> = cells.map(|it| it.parse().expect("a count")).collect();
-                assert_eq!((counts.len(), counts.iter().sum()), (6, sum), "{text}");
+                assert_eq!(
+                    (counts.len(), counts.iter().sum::<u32>()),
+                    (6, sum),
+                    "{text}"
+                );
             }
         }
     }
