@@ -1,5 +1,7 @@
 //! What operators use: metrics, alerts, probes, the console, the tools that move replicas, and packages.
 
+mod bench_commands;
+mod bench_outputs;
 mod browser;
 mod console_api;
 mod counters;

@@ -104,7 +104,7 @@ enum TopLevelSubcommand {
     LeaderElection(Box<leader_election::LeaderElectionCommandOptions>),
     /// Create, renew, expire and describe delegation tokens, as kafka-delegation-tokens does.
     DelegationTokens(Box<delegation_tokens::DelegationTokenCommandOptions>),
-    /// Measure a broker under load.
+    /// Measure a cluster under load, or compare clusters.
     #[command(subcommand)]
     Bench(bench::BenchSubcommand),
     /// Print brokers, leaders, and how far replicas are behind.
@@ -151,7 +151,7 @@ fn main() -> ExitCode {
         TopLevelSubcommand::Node(_)
             | TopLevelSubcommand::ConsoleConsumer(_)
             | TopLevelSubcommand::ConsoleProducer(_)
-    );
+    ) || matches!(&command, TopLevelSubcommand::Bench(it) if it.catches_signals());
     if !catches_signals && let Err(error) = interrupt::end_at_once() {
         note!("WARN Signals may not end this command: {error}");
     }
