@@ -81,7 +81,8 @@ fn a_signal_prints_what_was_measured_and_deletes_the_topics() {
         let results: Value = serde_json::from_str(&command.read("output")).unwrap();
         let measured = &results["runs"][0]["measurements"];
         assert_eq!(measured["end"], "interrupted");
-        assert!(measured["produced"]["records"].as_u64() > Some(0));
+        assert!(measured["accounting"]["sent"].as_u64() > Some(0));
+        assert!(measured["seconds"].as_f64() > Some(0.0));
         assert_nothing_remains(&node);
     }
 }
@@ -108,7 +109,7 @@ fn a_second_signal_ends_at_once_and_names_the_topics() {
     let mut topics = topics.lines().filter(|it| it.starts_with("chiplog-bench"));
     assert!(topics.all(|topic| named.contains(topic)), "{errors}");
     // The node may still receive the command's own request.
-    let advice = advice.replace('\'', "") + " --if-exists";
+    let advice = advice.lines().next().unwrap().replace('\'', "") + " --if-exists";
     chiplog_tests::command_line::chiplog(&Vec::from_iter(advice.split_whitespace())).succeeded();
     reach("the advice deletes the topics", SOON, || {
         (!listed(&node, "topics").contains("chiplog-bench")).then_some(())
