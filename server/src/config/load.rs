@@ -22,8 +22,7 @@ use super::{
     AuthorizerSettings, BatchValidationLevel, MetadataLogSettings, QuotaWindowDurations,
     ReplicationSettings, ServerConfig, ShardPinningMode, ValidatedConfigValues,
     ZkControllerSettings, ZooKeeperSettings, cluster_id, keys, replication, unapplied_security,
-    unsupported_features,
-    warnings,
+    unsupported_features, warnings,
 };
 
 /// Why the configuration is invalid, in one line.
