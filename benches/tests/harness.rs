@@ -151,7 +151,9 @@ fn the_receive_loop_writes_all_frames() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let address = listener.local_addr().expect("address");
     let path = dir.path().to_owned();
-    thread::spawn(move || receive::serve(listener, &path, PARTITIONS).expect("bare loop"));
+    thread::spawn(move || {
+        receive::serve(listener, &path, PARTITIONS, Default::default()).expect("bare loop")
+    });
     let report = produce::run(produce::ProduceBenchOptions {
         bootstrap_server: address.to_string(),
         raw_target: true,

@@ -258,6 +258,9 @@ public final class BenchClient {
     private static void consume(ConsumeLoad load) throws IOException {
         Properties settings = new Properties();
         settings.put(ConsumerConfig.BOOTSTRAP_SERVERS_CONFIG, load.bootstrapServer());
+        // The poll that returns a pass's last records has already sent a fetch at the log's end. The next pass
+        // waits for it.
+        settings.put(ConsumerConfig.FETCH_MAX_WAIT_MS_CONFIG, 1);
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             List<TopicPartition> all = consumer.partitionsFor(load.topic()).stream()
                 .map(partition -> new TopicPartition(load.topic(), partition.partition()))

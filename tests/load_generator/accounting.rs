@@ -215,7 +215,9 @@ fn a_backlog_is_read_beside_the_tail_or_alone() {
         .iter()
         .rfind(|it| it.phase == BenchRunPhase::Backlog);
     assert_eq!(backlog.unwrap().lag_records, 20_000);
-    assert!(beside.catch_up.unwrap().read.records >= 20_000);
+    let caught_up = beside.intervals.iter().map(|it| it.caught_up.records);
+    assert!(caught_up.sum::<u64>() >= 20_000);
+    assert!(beside.catch_up.unwrap().seconds <= beside.seconds);
 
     (plan.producers.rate, plan.groups) = (Idle, vec![catch_up]);
     plan.id_prefix = "alone".to_owned();

@@ -135,7 +135,7 @@ fn run(command: BrokerComparisonBenchCommand) -> Result<()> {
                 has_whole_responses: whole_responses,
                 retention: segment_bytes.zip(retention_bytes).map(retention),
             };
-            match receive::serve_with(listen_at(listen)?, &dir, partitions, options)? {}
+            match receive::serve(listen_at(listen)?, &dir, partitions, options)? {}
         }
         BrokerComparisonBenchCommand::FloorSendfile { listen, dir } => {
             match sendfile::serve(listen_at(listen)?, &dir)? {}

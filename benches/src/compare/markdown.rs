@@ -47,10 +47,9 @@ impl BenchComparisonTable {
                 line.of(side).map(|it| it.to_string())
             })
         };
-        let ratio = |head: &str,
-                     side: BrokerComparisonBenchParticipant,
-                     of: fn(&BenchSummaryTableRow) -> Option<f64>| {
-            column(head, side.name(), &|line| of(line).map(short))
+        // A ratio stays a plain number, for scripts.
+        let ratio = |head: &str, of: fn(&BenchSummaryTableRow) -> Option<f64>| {
+            column(head, "", &|line| of(line).map(short))
         };
         let [kafka, kafka_4] = [Kafka, Kafka4].map(|side| options.label(side));
         let if_measured = |side, column| {
@@ -68,26 +67,22 @@ impl BenchComparisonTable {
             Some(spread(&kafka, Kafka)),
             if_measured(Kafka4, spread(&kafka_4, Kafka4)),
             Some(spread("bare loop", Floor)),
-            Some(ratio(&format!("{kafka} ÷ chiplog"), Kafka, |it| {
+            Some(ratio(&format!("{kafka} ÷ chiplog"), |it| {
                 it.kafka_over_chiplog
             })),
             if_measured(
                 Kafka4,
-                ratio(&format!("{kafka_4} ÷ chiplog"), Kafka4, |it| {
+                ratio(&format!("{kafka_4} ÷ chiplog"), |it| {
                     it.kafka_4_over_chiplog
                 }),
             ),
-            Some(ratio("chiplog ÷ bare", Floor, |it| it.chiplog_over_floor)),
+            Some(ratio("chiplog ÷ bare", |it| it.chiplog_over_floor)),
             Some(spread("chiplog on epoll", ChiplogEpoll)),
-            Some(ratio("epoll ÷ io_uring", ChiplogEpoll, |it| {
-                it.epoll_over_chiplog
-            })),
+            Some(ratio("epoll ÷ io_uring", |it| it.epoll_over_chiplog)),
             if_measured(Baseline, spread("baseline", Baseline)),
             if_measured(
                 Baseline,
-                ratio("chiplog ÷ baseline", Baseline, |it| {
-                    it.chiplog_over_baseline
-                }),
+                ratio("chiplog ÷ baseline", |it| it.chiplog_over_baseline),
             ),
         ];
         Self {

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, TryRecvError};
 
 use super::plan::BenchProducerRate;
 use super::record_source::BenchProduceOrder;
@@ -53,10 +54,16 @@ impl BenchRunPhases<'_, '_> {
             stop_at: Nanos::NEVER,
         });
         let mut deadline = None;
+        let mut replication: Option<Receiver<()>> = None;
         self.run_phase(BenchRunPhase::Backlog, Nanos::NEVER, |load, now| {
-            load.has_reached_goal()
-                && (now >= *deadline.get_or_insert(now.plus(run.plan.drain_timeout))
-                    || run.tail_lag() == 0)
+            if !load.has_reached_goal() {
+                return false;
+            }
+            let is_late = now >= *deadline.get_or_insert(now.plus(run.plan.drain_timeout));
+            // With acks=1 a catch-up read would otherwise end at a high watermark within the backlog.
+            let replication = replication.get_or_insert_with(|| load.watch_replication());
+            replication.try_recv() == Err(TryRecvError::Disconnected)
+                && (is_late || run.tail_lag() == 0)
         })
     }
 

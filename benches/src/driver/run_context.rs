@@ -174,11 +174,19 @@ impl BenchRunContext {
 
 impl BenchRunTopic {
     fn prepare(plan: &BenchRunPlan, name: &str, admin: &mut BenchAdminClient) -> Result<Self> {
-        let topic = admin.topic(name)?;
+        let begin = Nanos::now();
+        // Kafka with KRaft names the leaders before it creates their logs, which takes long for thousands.
+        let (topic, first_offsets) = loop {
+            let topic = admin.topic(name)?;
+            match BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest) {
+                Err(error @ BenchError::Rejected { .. })
+                    if error.is_retriable() && begin.elapsed() < super::READY_WITHIN => {}
+                offsets => break (topic, offsets?),
+            }
+        };
         if topic.leaders.is_empty() {
             return Err(BenchError::Broken(format!("{name} has no partition")));
         }
-        let first_offsets = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?;
         let ledger = |first: &i64| {
             Mutex::new(BenchPartitionLedger::new(
                 *first,

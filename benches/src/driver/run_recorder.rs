@@ -6,8 +6,8 @@ use super::thread_sample::BenchThreadSample;
 use crate::clock::{Nanos, unix_millis};
 use crate::process_cost::ProcessResourceUsage;
 use crate::results::{
-    BenchBrokerUsage, BenchCatchUpRead, BenchGeneratorLoad, BenchIntervalSample,
-    BenchRecordsAndBytes, BenchRunEnd, BenchRunMeasurements, BenchRunPhase,
+    BenchBrokerUsage, BenchCatchUpRead, BenchGeneratorLoad, BenchIntervalSample, BenchRunEnd,
+    BenchRunMeasurements, BenchRunPhase,
 };
 
 /// Intervals become twice as long after this number of them, which bounds the memory of a long run.
@@ -19,11 +19,12 @@ pub struct BenchRunRecorder<'a> {
     begin: Nanos,
     interval_begin: Nanos,
     errors_before: u64,
+    /// At the ends of measured intervals. The kernel's own peak is that of a broker's whole life.
+    brokers_rss_kib_max: u64,
     measured_from: Option<Nanos>,
     measured: BenchThreadSample,
     /// For each thread, in the measured phase.
     busy: Vec<Nanos>,
-    caught_up: BenchRecordsAndBytes,
     brokers_before: Option<ProcessResourceUsage>,
 }
 
@@ -40,10 +41,10 @@ impl<'a> BenchRunRecorder<'a> {
             begin,
             interval_begin: begin,
             errors_before: 0,
+            brokers_rss_kib_max: 0,
             measured_from: None,
             measured: BenchThreadSample::default(),
             busy: Vec::new(),
-            caught_up: BenchRecordsAndBytes::default(),
             brokers_before: None,
         }
     }
@@ -58,7 +59,7 @@ impl<'a> BenchRunRecorder<'a> {
         let usage =
             |(before, after): (ProcessResourceUsage, ProcessResourceUsage)| BenchBrokerUsage {
                 cpu_seconds: after.cpu_seconds - before.cpu_seconds,
-                rss_peak_mib: after.rss_peak_kib as f64 / 1024.0,
+                rss_peak_mib: self.brokers_rss_kib_max as f64 / 1024.0,
             };
         self.measurements.brokers = self.brokers_before.zip(after).map(usage);
     }
@@ -88,14 +89,14 @@ impl<'a> BenchRunRecorder<'a> {
             BenchRunPhase::Measured => {
                 self.measured.add(&sum);
                 self.measurements.seconds += seconds;
+                let brokers = super::broker_usage(&self.run.plan.broker_pids).unwrap_or_default();
+                self.brokers_rss_kib_max = self.brokers_rss_kib_max.max(brokers.rss_kib);
             }
             // The records that arrive last are the slowest ones.
             BenchRunPhase::Drain => {
                 (self.measured.end_to_end_latency).merge(&sum.end_to_end_latency)
             }
         }
-        self.caught_up.records += sum.caught_up.records;
-        self.caught_up.bytes += sum.caught_up.bytes;
         let errors = self.run.errors.total();
         let intervals = &mut self.measurements.intervals;
         intervals.push(BenchIntervalSample {
@@ -161,13 +162,15 @@ impl<'a> BenchRunRecorder<'a> {
             consumed: measured.consumed,
             publish_latency: (&measured.publish_latency).into(),
             end_to_end_latency: (&measured.end_to_end_latency).into(),
-            catch_up: catch_up_from.map(|from| BenchCatchUpRead {
-                read: self.caught_up,
-                seconds: caught_up_at
-                    .unwrap_or(self.interval_begin)
-                    .since(from)
-                    .seconds(),
-                is_complete: caught_up_at.is_some(),
+            catch_up: catch_up_from.map(|from| {
+                // During the drain no producer competes with the read, and no broker's CPU time is counted.
+                let took = caught_up_at.map(|at| at.since(from).seconds());
+                let took = took.filter(|took| *took <= measurements.seconds);
+                BenchCatchUpRead {
+                    read: measured.caught_up,
+                    seconds: took.unwrap_or(measurements.seconds),
+                    is_complete: took.is_some(),
+                }
             }),
             errors: run.errors.counts(),
             generator: BenchGeneratorLoad {

@@ -92,6 +92,17 @@ impl BenchRunningLoad {
         self.awaited == 0
     }
 
+    /// The result is disconnected once the high watermarks have reached all acknowledged offsets, or after a timeout.
+    pub fn watch_replication(&self) -> Receiver<()> {
+        let (run, (is_waiting, ended)) = (Arc::clone(&self.run), channel::<()>());
+        // After an error the run goes on without waiting.
+        let _ = spawn("bench-admin", move || {
+            drop(super::log_ends(&run));
+            drop(is_waiting);
+        });
+        ended
+    }
+
     pub fn begin_catch_up(&self) {
         self.send(|| BenchLoadThreadMessage::BeginCatchUp);
     }

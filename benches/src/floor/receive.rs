@@ -29,12 +29,7 @@ pub struct MinimalBenchServerReceiveOptions {
 }
 
 /// Serves Produce requests, and appends them to `partitions` files in `dir` in turn.
-pub fn serve(listener: TcpListener, dir: &Path, partitions: usize) -> Result<Infallible> {
-    serve_with(listener, dir, partitions, Default::default())
-}
-
-/// Like [`serve`], with `options`.
-pub fn serve_with(
+pub fn serve(
     listener: TcpListener,
     dir: &Path,
     partitions: usize,

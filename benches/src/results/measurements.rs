@@ -142,7 +142,7 @@ pub struct BenchIntervalSample {
 /// The read of a backlog beside the tail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct BenchCatchUpRead {
-    /// What was read until the tail was reached, or the run ended.
+    /// What was read until the tail was reached, or the measurement ended.
     pub read: BenchRecordsAndBytes,
     /// How long that took.
     pub seconds: f64,

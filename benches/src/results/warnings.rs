@@ -53,6 +53,7 @@ impl BenchRunMeasurements {
         for (count, what) in [
             (records.lost, "Acknowledged records that were lost"),
             (records.failed, "Records that could not be written"),
+            (records.unsent, "Unsent records that no latency includes"),
             (records.duplicated, "Records that a group received again"),
             (unread, "Records that consumers had not read at the end"),
         ] {
