@@ -139,11 +139,14 @@ impl MountedFileSystem {
 
     /// How long writes have been pending without any of them ending, on all threads together.
     pub fn stalled_for(self, now: Instant) -> Duration {
+        let now_ms = self.milliseconds(now);
+        // A shard at its memory limit asks for every append, and should not read the counters of all others.
+        if self.0.writes.own_last_end_ms() >= now_ms {
+            return Duration::ZERO;
+        }
         match self.0.writes.stalled_since_ms() {
             None => Duration::ZERO,
-            Some(since_ms) => {
-                Duration::from_millis(self.milliseconds(now).saturating_sub(since_ms))
-            }
+            Some(since_ms) => Duration::from_millis(now_ms.saturating_sub(since_ms)),
         }
     }
 

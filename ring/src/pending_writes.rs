@@ -48,6 +48,12 @@ impl FileSystemPendingWrites {
         own
     }
 
+    /// When a write that this thread has begun last ended; 0 if none has.
+    pub(crate) fn own_last_end_ms(&self) -> u64 {
+        let own = &self.0[OWN_INDEX.with(|index| *index)];
+        own.last_end_ms.load(Ordering::Relaxed)
+    }
+
     /// Since when writes have been pending without any of them ending; `None` if there are none.
     pub(crate) fn stalled_since_ms(&self) -> Option<u64> {
         let writes = self.0.iter().map(|it| it.writes.load(Ordering::Relaxed));

@@ -200,3 +200,35 @@ fn three_brokers_of_six_shards_are_even_through_reassignments_and_a_restart() {
     append_to_all(&cluster, 4);
     cluster.assert_replicas_are_equal();
 }
+
+/// A follower reconnects when it gets a partition while its fetch waits. No shard of broker 1 has most partitions
+/// of such a connection, so each one is served by another shard.
+#[test]
+fn a_follower_that_reconnects_to_another_shard_leaves_no_session_behind() {
+    const SESSIONS: &str = "kafka_server_fetchsessioncache_numincrementalfetchsessions";
+    let cluster = Cluster::start(ClusterOptions {
+        brokers: BrokerKind::Chiplog.with_ids(1..=3),
+        settings: &[("replica.fetch.backoff.ms", "50")],
+        adapt: &|id, setup| {
+            let shards = if id == 1 { "4" } else { "1" };
+            with_http_port(setup).set("num.shards", shards)
+        },
+        ..ClusterOptions::default()
+    });
+    let mut client = cluster[1].connect();
+    for number in 0..12 {
+        let topic = format!("t-{number}");
+        cluster.create_topic(&topic, 12);
+        let described = cluster[1].describe().expect("the broker responds");
+        let partitions = described.partitions.iter();
+        for partition in partitions.filter(|it| it.topic == topic && it.leader == 1) {
+            reach_in_steps(POLL, "the leader takes records", SOON, || {
+                (append(&mut client, &topic, partition.number) == 0).then_some(())
+            });
+        }
+    }
+    // One for each follower, and a few whose last fetch ended just before its connection.
+    reach_in_steps(POLL, "replaced sessions have ended", SOON, || {
+        (MetricsPage::of(&cluster[1]).sum(SESSIONS, &[]) <= 4.0).then_some(())
+    });
+}

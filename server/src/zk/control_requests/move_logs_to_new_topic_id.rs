@@ -1,5 +1,5 @@
 //! Assigns an id to a topic that had none, after the controller was upgraded to a version with topic
-//! ids (KIP-516). Partitions are known by the id, so their logs are closed, placed on shards and opened again.
+//! ids (KIP-516). Partitions are known by the id, so they are placed on shards anew, and their logs move there.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -25,21 +25,20 @@ impl ControlRequestQueue {
     ) {
         let (image, former_keys) = (self.image.newest(), self.topics.partitions(topic));
         let mut replicas = ReplicasToPlaceOnShards::in_cluster_of(&image);
-        let mut logs = Vec::new();
         for before in &former_keys {
-            let take = TakeLogShardRequest(*before);
-            let taken = shard.send_request(shard.owner(before), take).await;
-            self.topics.remove(topic, before.partition);
             let key = TopicIdAndPartitionIndex::new(topic_id, before.partition);
             let state = image
                 .topic(topic)
                 .and_then(|it| it.partition(key.partition));
             replicas.add(key, state.map_or(&[], |state| &state.replicas[..]));
-            logs.push((key, taken));
+            self.topics.remove(topic, before.partition);
         }
-        shard.release_replicas(former_keys).await;
         shard.place_replicas(replicas).await;
-        for (key, taken) in logs {
+        // One log at a time: while no shard has it, it is in no checkpoint, and a stop would not close it.
+        for before in &former_keys {
+            let take = TakeLogShardRequest(*before);
+            let taken = shard.send_request(shard.owner(before), take).await;
+            let key = TopicIdAndPartitionIndex::new(topic_id, before.partition);
             if let Some((log, high_watermark)) = taken {
                 let opened = ReopenWithTopicIdShardRequest {
                     topic: topic.clone(),
@@ -51,6 +50,8 @@ impl ControlRequestQueue {
             }
             self.topics.add(topic, key);
         }
+        let replaced = former_keys.into_iter().filter(|it| it.topic_id != topic_id);
+        shard.release_replicas(replaced.collect()).await;
         tracing::info!(%topic, %topic_id, "the controller gave an id to a topic");
     }
 }

@@ -190,6 +190,24 @@ fn end(shard: &Rc<Shard>, session: &FollowerFetchSession) {
     }
 }
 
+/// Ends the session with this id on drop, unless the id is taken. A fetch is dropped with its connection, and the
+/// follower's next one may be on another shard, where it would not replace the session.
+struct FollowerFetchSessionEndGuard<'a> {
+    shard: &'a Rc<Shard>,
+    id: Option<i32>,
+}
+
+impl Drop for FollowerFetchSessionEndGuard<'_> {
+    fn drop(&mut self) {
+        let Some(id) = self.id else {
+            return;
+        };
+        let sessions = self.shard.service::<RefCell<FollowerFetchSessionCache>>();
+        let ended = sessions.borrow_mut().by_id.remove(&id);
+        ended.iter().for_each(|session| end(self.shard, session));
+    }
+}
+
 /// Handles a fetch that adds partitions to its session or removes them.
 pub(super) async fn fetch(
     shard: &Rc<Shard>,
@@ -198,6 +216,10 @@ pub(super) async fn fetch(
     limits: FetchParams,
     (named, forgotten): (Vec<RequestedFetchPartition>, Vec<FetchPartitionKey>),
 ) -> RequestOutcome {
+    let mut ending = FollowerFetchSessionEndGuard {
+        shard,
+        id: Some(session.id),
+    };
     let mut changes = FollowerFetchSessionChanges::new(shard, named, forgotten);
     let mut changed = FollowerFetchResponsePartitions {
         reads: std::mem::take(&mut changes.rejected),
@@ -214,10 +236,10 @@ pub(super) async fn fetch(
     let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
     let is_current = sessions.borrow_mut().end_fetch(&session);
     let has_room = sessions.borrow().partitions() <= CACHED_PARTITIONS_MAX;
-    if !is_current || !has_room || session.is_empty() {
-        let ended = sessions.borrow_mut().by_id.remove(&session.id);
-        ended.iter().for_each(|session| end(shard, session));
+    if is_current && has_room && !session.is_empty() {
+        ending.id = None;
     }
+    drop(ending);
     if !is_current || !has_room {
         return session_error(request, ErrorCode::FetchSessionIdNotFound);
     }
@@ -318,11 +340,10 @@ impl FollowerFetchSessionChanges {
         };
         for part in named {
             let key = key_of(&part.target);
-            let owner = shard.owner(&key).0;
             match reject(shard, &part) {
-                None => changes.named[owner].push(read_part(key, &part)),
+                None => changes.named[shard.owner(&key).0].push(read_part(key, &part)),
                 Some(error) => {
-                    changes.forgotten[owner].push(key);
+                    changes.forget(shard, key);
                     changes.rejected.push(FetchSessionPartitionReadResult {
                         key,
                         max_bytes: 0,
@@ -333,10 +354,17 @@ impl FollowerFetchSessionChanges {
             }
         }
         for target in &forgotten {
-            let key = key_of(target);
-            changes.forgotten[shard.owner(&key).0].push(key);
+            changes.forget(shard, key_of(target));
         }
         changes
+    }
+
+    /// A partition without an owner may still be in the session on the shard that had its replica.
+    fn forget(&mut self, shard: &Shard, key: TopicIdAndPartitionIndex) {
+        match shard.owner_if_placed(&key) {
+            Some(owner) => self.forgotten[owner.0].push(key),
+            None => self.forgotten.iter_mut().for_each(|keys| keys.push(key)),
+        }
     }
 
     /// The shards to read from. Each is the first of them in turn, since the first may use up the response.

@@ -83,6 +83,26 @@ fn only_replicas_that_the_node_has_keep_a_shard() {
     });
 }
 
+/// A log that no shard has is in no checkpoint, and is not closed when the node stops.
+#[test]
+fn logs_get_their_topic_id_one_at_a_time() {
+    with_broker(async |broker, _| {
+        let states = |epoch| (0..3).map(|it| state(it, ME, epoch)).collect::<Vec<_>>();
+        assert_eq!(broker.assign(Uuid::ZERO, states(3)).await, [0; 3]);
+        let (shard, fewest) = (broker.shard.clone(), Rc::new(std::cell::Cell::new(3)));
+        let seen = fewest.clone();
+        ring::spawn(async move {
+            while !shard.is_stopping() {
+                seen.set(seen.get().min(shard.partitions().len()));
+                ring::yield_now().await;
+            }
+        });
+        assert_eq!(broker.assign(TOPIC, states(4)).await, [0; 3]);
+        broker.shard.stop();
+        assert!(fewest.get() >= 2, "only {} logs were open", fewest.get());
+    });
+}
+
 /// KAFKA-9235: coordinators end with the leadership, also if no LeaderAndIsr ends it.
 #[test]
 fn kafka_9235_a_leader_that_is_reassigned_away_resigns() {
