@@ -323,6 +323,8 @@ series! {
         "Time of one turn of a shard's event loop, in which its other work waits.";
     ShardMailboxFull = counter("chiplog_shard_mailbox_full_total"), [shard],
         "Messages of a shard that waited because another shard's mailbox was full.";
+    ShardConnectionMoves = counter("chiplog_shard_connection_moves_total"), [shard],
+        "Connections that left a shard for the one that owns their partitions.";
     ShardReplicas = gauge("chiplog_shard_replicas"), [shard],
         "Online replicas that a shard owns, with those that it leads.";
     ShardLeaders = gauge("chiplog_shard_leaders"), [shard],

@@ -33,13 +33,13 @@ use crate::connection::authentication::{SaslAuthenticator, SaslFrameServeDecisio
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
 use crate::connection::secure::ConnectionReaderSaslState;
-use crate::connection::shard_affinity::ConnectionShardPreference;
+use crate::connection::shard_affinity::ConnectionShardAffinity;
 use crate::handle::RequestOrdering;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::repeated;
 use crate::metrics::connections::{ClientSoftware, OpenConnectionCountGuard};
 use crate::metrics::requests::QueuedRequestTimes;
-use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
+use crate::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
 use crate::quota::connection_throttle::ConnectionThrottle;
 use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
@@ -95,6 +95,7 @@ struct MovedConnectionRequestAndLogin {
     /// Has arrived, and is served first.
     request: Bytes,
     authentication: Option<Box<SaslAuthenticator>>,
+    affinity: ConnectionShardAffinity,
 }
 
 impl MovedConnection {
@@ -205,13 +206,19 @@ impl ClientConnection {
         self.responses.is_empty()
     }
 
+    /// Whether another shard could continue: nothing is in progress, and no quota holds the connection.
+    fn may_move(&self, shard: &Shard) -> bool {
+        let is_busy = self.partial.get() || !self.is_idle() || self.is_sending();
+        !is_busy && self.throttle.planned_end().is_none() && !shard.is_stopping()
+    }
+
     async fn read_requests(self: &Rc<Self>, shard: &Rc<Shard>) -> Option<()> {
         let mut frames = Vec::new();
         let mut priority = None;
-        let moved = self.reader_state.take();
-        let mut may_move = moved.is_none();
-        let mut sasl = match moved {
+        let mut affinity = ConnectionShardAffinity::default();
+        let mut sasl = match self.reader_state.take() {
             Some(moved) => {
+                affinity = moved.affinity;
                 frames.push(moved.request);
                 ConnectionReaderSaslState::logged_in(moved.authentication)
             }
@@ -225,6 +232,7 @@ impl ClientConnection {
                 let times = QueuedRequestTimes::new(received_at);
                 later_frames.set(later);
                 self.note_client_software(&frame);
+                affinity.on_request(&frame);
                 self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
                 if !self.wait_for_quotas(shard, &mut priority).await {
                     return None;
@@ -244,27 +252,19 @@ impl ClientConnection {
                 shard.wait_for_room(partial, holds, &mut priority).await;
             }
             self.receive(&mut reader, &mut frames, &sasl).await?;
-            if may_move
-                && !self.partial.get()
-                && self.is_idle()
-                && !self.is_sending()
+            if let [request] = &frames[..]
                 && sasl.is_complete()
-                && let [request] = &frames[..]
+                && self.may_move(shard)
+                && let Some(owner) = affinity.next_shard(shard, request)
             {
-                match shard_affinity::shard_affinity_of(request, |key| shard.owner_if_placed(key)) {
-                    ConnectionShardPreference::Unknown => {}
-                    ConnectionShardPreference::Owner(owner) if owner != shard.id => {
-                        self.reader_state.set(Some(MovedConnectionRequestAndLogin {
-                            request: frames.pop()?,
-                            authentication: sasl.authentication,
-                        }));
-                        self.moves_to.set(Some(owner));
-                        return None;
-                    }
-                    ConnectionShardPreference::Any | ConnectionShardPreference::Owner(_) => {
-                        may_move = false
-                    }
-                }
+                self.reader_state.set(Some(MovedConnectionRequestAndLogin {
+                    request: frames.pop()?,
+                    authentication: sasl.authentication,
+                    affinity,
+                }));
+                self.moves_to.set(Some(owner));
+                ShardCounterKind::ConnectionsMovedAway.add(1);
+                return None;
             }
         }
     }

@@ -9,6 +9,7 @@ pub(crate) mod listener_security;
 pub(crate) mod memory_budget;
 pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
+pub(crate) mod moved_producers;
 pub(crate) mod partition_owners;
 pub(crate) mod published_metadata;
 pub(crate) mod recent_durations;
@@ -38,6 +39,7 @@ use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
+use crate::node::moved_producers::MovedProducerCountsByShard;
 use crate::node::partition_owners::PartitionOwnerTable;
 use crate::node::published_metadata::PublishedMetadataAndConfig;
 use crate::node::rejected_first_batches::RejectedFirstProducerBatchTracker;
@@ -75,6 +77,7 @@ pub struct SharedNodeState {
     /// Limits what throttled partitions fetch from leaders.
     pub follower_throttle: Mutex<ReplicationThrottle>,
     pub connection_limits: Arc<ConnectionLimiter>,
+    pub moved_producers: MovedProducerCountsByShard,
     pub address_rates: Arc<PerIpConnectionRateLimiter>,
     /// What users and client ids have used of their quotas.
     pub quota_buckets: Arc<QuotaBucketRegistry>,
@@ -127,6 +130,7 @@ impl SharedNodeState {
             connection_limits: ConnectionLimiter::new(&live.connections).into(),
             published: PublishedMetadataAndConfig::new(Arc::new(image.clone()), live),
             address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
+            moved_producers: MovedProducerCountsByShard::new(shards),
             quota_buckets: Arc::default(),
             events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),

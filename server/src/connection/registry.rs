@@ -232,6 +232,7 @@ mod tests {
                     reader_state: MovedConnectionRequestAndLogin {
                         request: bytes::Bytes::new(),
                         authentication: None,
+                        affinity: Default::default(),
                     },
                 };
                 let connection = registry.arrive(moved, closings);

@@ -300,6 +300,8 @@ fn add_shard(samples: &mut MetricSamplesOfScrape, number: usize, shard: &ShardCo
     let responses = shard.gauges[ShardGaugeKind::QueuedResponses as usize];
     let delayed_messages = shard.counts[ShardCounterKind::MessagesDelayedByMailbox as usize];
     let (memory, memory_max) = (shard.request_memory_bytes, shard.request_memory_bytes_max);
+    let moves = shard.counts[ShardCounterKind::ConnectionsMovedAway as usize];
+    samples.add(MetricSeries::ShardConnectionMoves, &labels, moves);
     samples.add(MetricSeries::ResponseQueueSize, &labels, responses);
     samples.add(
         MetricSeries::ShardBusySeconds,

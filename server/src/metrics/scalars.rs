@@ -35,6 +35,8 @@ pub enum ShardCounterKind {
     FetchSessionEvictions,
     /// Messages that waited for room in another shard's mailbox.
     MessagesDelayedByMailbox,
+    /// Connections that continued on another shard.
+    ConnectionsMovedAway,
     AuthorizationsAllowed,
     AuthorizationsDenied,
 }

@@ -65,6 +65,37 @@ fn delete(node: &Node, topic: &str) {
 }
 
 #[test]
+fn producers_move_to_their_partitions_but_not_all_to_one_shard() {
+    let node = standalone(&[("num.shards", "2")]);
+    node.create_topic("t", 2);
+    let moves = || MetricsPage::of(&node).sum("chiplog_shard_connection_moves_total", &[]);
+    let mut appended = [0; 2];
+    let mut write = |client: &mut Connection, partitions: &[i32]| {
+        for &partition in partitions.iter().cycle().take(30) {
+            assert_eq!(append(client, "t", partition), 0);
+            appended[partition as usize] += 1;
+        }
+    };
+    let mut client = node.connect();
+    write(&mut client, &[0, 1]);
+    assert_eq!(moves(), 0.0, "it alternates");
+    write(&mut client, &[0]);
+    let first = moves();
+    write(&mut client, &[1]);
+    write(&mut client, &[0]);
+    assert_eq!(moves(), first + 2.0, "it follows");
+
+    // Twenty of them are on the other shard.
+    let mut clients: Vec<_> = (0..40).map(|_| node.connect()).collect();
+    clients.iter_mut().for_each(|client| write(client, &[0]));
+    assert_eq!(moves(), 2.0 + 8.0, "with the first client");
+    for partition in 0..2 {
+        let end = try_end_offset(&mut client, "t", partition);
+        assert_eq!(end, Ok(appended[partition as usize]));
+    }
+}
+
+#[test]
 fn a_standalone_node_is_even_and_opens_its_logs_with_any_number_of_shards() {
     let mut node = standalone(&[("num.shards", "6")]);
     let mut client = node.connect();
