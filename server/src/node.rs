@@ -105,7 +105,7 @@ impl SharedNodeState {
         image: &MetadataImage,
     ) -> SharedNodeState {
         let cores = thread::available_parallelism().map_or(1, |n| n.get());
-        let shards = config.num_shards.unwrap_or(cores);
+        let shards = shard_count(config.num_shards, cores);
         let live = Arc::new(config.with_dynamic(image));
         SharedNodeState {
             shards,
@@ -223,5 +223,31 @@ impl SharedNodeState {
             replication_factor: self.config.default_replication_factor,
             sources: broker.sources(),
         })
+    }
+}
+
+/// `num.shards` within its limit. Each shard has a thread, a ring and buffers, so that a mistyped number would take
+/// all memory before the node starts.
+fn shard_count(configured: Option<usize>, cores: usize) -> usize {
+    const SHARDS_MAX: usize = 1024;
+    let (wanted, limit) = (configured.unwrap_or(cores), SHARDS_MAX.max(cores));
+    if wanted > limit {
+        tracing::warn!(
+            "num.shards is {wanted}, but the node uses the limit of {limit}; lower or remove the setting"
+        );
+    }
+    wanted.min(limit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shard_count;
+
+    #[test]
+    fn the_number_of_shards_is_limited() {
+        assert_eq!(shard_count(None, 2), 2);
+        assert_eq!(shard_count(Some(7), 2), 7);
+        assert_eq!(shard_count(Some(100_000), 2), 1024);
+        assert_eq!(shard_count(Some(100_000), 2000), 2000);
     }
 }

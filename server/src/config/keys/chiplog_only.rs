@@ -9,7 +9,7 @@ use super::{READ_ONLY, row};
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
     row("num.shards", Int, None, AtLeast(1), READ_ONLY,
-        "Threads that serve connections and partitions; one for every core if not set."),
+        "Threads that serve connections and partitions; one for every core if not set. At most 1,024 are used, or one for every core if that is more."),
     row("chiplog.pin.shards", Text, Some("auto"), OneOfAnyCase(&["auto", "true", "false"]), READ_ONLY,
         "Whether each shard stays on one CPU: with `auto` only where the node has its CPUs to itself."),
     row("chiplog.io", Text, Some("auto"), OneOf(&["auto", "io_uring", "epoll"]), READ_ONLY,
