@@ -3,6 +3,7 @@
 mod compare;
 mod output;
 mod progress;
+mod replace_file;
 mod report;
 mod run;
 mod signals;

@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 use client::{note, terminal};
 
 use crate::bench::progress::BenchRunProgress;
+use crate::bench::replace_file::replace_file;
 
 const STANDARD_OUTPUT: &str = "-";
 
@@ -189,13 +190,21 @@ impl BenchOutputRequest<'_> {
     }
 
     fn write(&self, results: &BenchResults, view: &BenchResultsView) -> io::Result<()> {
-        let mut out: Box<dyn Write> = match self.is_stdout() {
-            true => Box::new(BufWriter::new(terminal::stdout())),
-            false => Box::new(BufWriter::new(File::create(self.path)?)),
-        };
+        match self.is_stdout() {
+            true => self.write_to(&mut BufWriter::new(terminal::stdout()), results, view),
+            false => replace_file(self.path, |out| self.write_to(out, results, view)),
+        }
+    }
+
+    fn write_to(
+        &self,
+        out: &mut dyn Write,
+        results: &BenchResults,
+        view: &BenchResultsView,
+    ) -> io::Result<()> {
         match self.kind {
             BenchOutputKind::Text => out.write_all(view.to_text().as_bytes())?,
-            BenchOutputKind::Json => results.write_json(&mut out)?,
+            BenchOutputKind::Json => results.write_json(out)?,
             BenchOutputKind::Html => out.write_all(view.to_html().as_bytes())?,
             BenchOutputKind::IntervalLog => out.write_all(view.to_interval_log().as_bytes())?,
             BenchOutputKind::ProducerPerf => {
@@ -250,5 +259,7 @@ fn check_directory(directory: &Path) -> io::Result<()> {
 fn write_plots(directory: &Path, view: &BenchResultsView) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut files = view.to_svg_files().into_iter();
-    files.try_for_each(|(name, svg)| fs::write(directory.join(name), svg))
+    files.try_for_each(|(name, svg)| {
+        replace_file(&directory.join(name), |out| out.write_all(svg.as_bytes()))
+    })
 }
