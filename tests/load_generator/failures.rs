@@ -136,6 +136,9 @@ fn a_broker_that_stays_away_ends_the_run_after_the_delivery_timeout() {
         }
     });
     assert_failed(&run, "records for load-0 were not acknowledged within 1 s");
+    // About a second of records has waited for a connection.
+    assert!(run.accounting.unsent >= 50, "{:?}", run.accounting);
+    assert!(run.intervals.iter().any(|it| it.last_error.is_some()));
 }
 
 #[test]

@@ -54,6 +54,10 @@ impl BenchErrorLog {
         self.failure.get()
     }
 
+    pub fn last(&self) -> Option<String> {
+        self.lock().last.clone()
+    }
+
     pub fn total(&self) -> u64 {
         self.lock().by_message.values().sum()
     }

@@ -72,12 +72,16 @@ impl BenchRunPhases<'_, '_> {
         let begin = Nanos::now();
         let measure_at = begin.plus(plan.warm_up);
         let stop_at = measure_at.plus(plan.duration.unwrap_or(Nanos::NEVER));
-        self.load.produce(BenchProduceOrder {
+        let order = BenchProduceOrder {
             rate,
             records: plan.producers.records.unwrap_or(u64::MAX),
             begin,
             stop_at,
-        });
+        };
+        self.load.produce(order);
+        if let BenchProducerRate::Fixed(rate) = rate {
+            self.recorder.begin_schedule(order.schedule(rate, (0, 1)));
+        }
         if plan.warm_up > Nanos(0) {
             let is_over =
                 |load: &BenchRunningLoad, now| now >= measure_at || load.has_reached_goal();

@@ -22,6 +22,16 @@ pub struct BenchProduceOrder {
     pub stop_at: Nanos,
 }
 
+impl BenchProduceOrder {
+    /// The schedule of producer `number` of `producers`, at `rate` records per second for all of them.
+    pub fn schedule(self, rate: u64, (number, producers): (u64, u64)) -> OpenLoopSchedule {
+        let span = u128::from(self.stop_at.since(self.begin).0);
+        let due = u64::try_from(span * u128::from(rate) / 1_000_000_000);
+        let records = self.records.min(due.unwrap_or(u64::MAX));
+        OpenLoopSchedule::new(self.begin, rate, records, number, producers)
+    }
+}
+
 /// The records of one producer.
 pub struct BenchProducerRecordSource {
     /// The number of this producer, and of all.
@@ -74,10 +84,7 @@ impl BenchProducerRecordSource {
         self.linger = plan.producers.linger;
         match order.rate {
             BenchProducerRate::Fixed(rate) => {
-                let span = u128::from(order.stop_at.since(order.begin).0);
-                let due = u64::try_from(span * u128::from(rate) / 1_000_000_000);
-                let records = order.records.min(due.unwrap_or(u64::MAX));
-                let schedule = OpenLoopSchedule::new(order.begin, rate, records, number, producers);
+                let schedule = order.schedule(rate, self.place);
                 (self.schedule, self.records) = (Some(schedule), schedule.records());
             }
             BenchProducerRate::Highest => {}

@@ -9,6 +9,7 @@ use crate::results::{
     BenchBrokerUsage, BenchCatchUpRead, BenchGeneratorLoad, BenchIntervalSample, BenchRunEnd,
     BenchRunMeasurements, BenchRunPhase,
 };
+use crate::schedule::OpenLoopSchedule;
 
 /// Intervals become twice as long after this number of them, which bounds the memory of a long run.
 const INTERVALS_PER_LENGTH: usize = 1800;
@@ -26,6 +27,8 @@ pub struct BenchRunRecorder<'a> {
     /// For each thread, in the measured phase.
     busy: Vec<Nanos>,
     brokers_before: Option<ProcessResourceUsage>,
+    /// The schedule of all producers together, and the number of records that were sent before it.
+    schedule: Option<(OpenLoopSchedule, u64)>,
 }
 
 impl<'a> BenchRunRecorder<'a> {
@@ -46,7 +49,12 @@ impl<'a> BenchRunRecorder<'a> {
             measured: BenchThreadSample::default(),
             busy: Vec::new(),
             brokers_before: None,
+            schedule: None,
         }
+    }
+
+    pub fn begin_schedule(&mut self, schedule: OpenLoopSchedule) {
+        self.schedule = Some((schedule, self.measurements.accounting.sent));
     }
 
     pub fn begin_measurement(&mut self) {
@@ -98,6 +106,7 @@ impl<'a> BenchRunRecorder<'a> {
             }
         }
         let errors = self.run.errors.total();
+        let has_errors = errors > self.errors_before;
         let intervals = &mut self.measurements.intervals;
         intervals.push(BenchIntervalSample {
             phase,
@@ -108,6 +117,7 @@ impl<'a> BenchRunRecorder<'a> {
             caught_up: sum.caught_up,
             lag_records: self.run.lag(),
             errors: errors - std::mem::replace(&mut self.errors_before, errors),
+            last_error: self.run.errors.last().filter(|_| has_errors),
             publish_latency: (&sum.publish_latency).into(),
             end_to_end_latency: (&sum.end_to_end_latency).into(),
         });
@@ -146,6 +156,11 @@ impl<'a> BenchRunRecorder<'a> {
         }
         if matches!(end, BenchRunEnd::Failed(_)) {
             accounting.failed = accounting.sent - accounting.acknowledged - accounting.aborted;
+            // Producers count only what has not fitted into their buffers at the planned end.
+            if let Some((schedule, sent_before)) = self.schedule {
+                let due = schedule.due(self.interval_begin);
+                accounting.unsent = due.saturating_sub(accounting.sent - sent_before);
+            }
         }
         let caught_up_at = run.caught_up_at.get().copied();
         let catch_up_from = self

@@ -81,6 +81,9 @@ fn line(window: &BenchIntervalSample) -> String {
             parts.push(format!("{name} {}", grouped(count)));
         }
     }
+    if let Some(error) = &window.last_error {
+        parts.push(format!("the last error: {error}"));
+    }
     let (end, phase) = (window.start_seconds + window.seconds, window.phase);
     format!("{end:.0} s, {}: {}", phase_name(phase), parts.join("; "))
 }
@@ -122,5 +125,20 @@ mod tests {
         let lines = BenchProgressLines::default().push(&stalled);
         assert_eq!(lines, ["5 s, measuring: no records; errors 2"]);
         assert_eq!(progress_label(&stalled), "measuring 0/s, errors 2");
+    }
+
+    #[test]
+    fn a_line_names_the_last_error() {
+        let mut progress = BenchProgressLines::default();
+        for error in [Some("first"), Some("second"), None] {
+            progress.push(&BenchIntervalSample {
+                seconds: 1.0,
+                errors: u64::from(error.is_some()),
+                last_error: error.map(str::to_owned),
+                ..Default::default()
+            });
+        }
+        let line = progress.flush().unwrap();
+        assert!(line.ends_with("errors 2; the last error: second"), "{line}");
     }
 }

@@ -47,6 +47,7 @@ pub(super) fn joined(intervals: &[BenchIntervalSample]) -> BenchIntervalSample {
         caught_up: total(all().map(|it| it.caught_up)),
         lag_records: last.lag_records,
         errors: all().map(|it| it.errors).fold(0, u64::saturating_add),
+        last_error: all().rev().find_map(|it| it.last_error.clone()),
         publish_latency: RecordedLatencies::merged(all().map(|it| &it.publish_latency)),
         end_to_end_latency: RecordedLatencies::merged(all().map(|it| &it.end_to_end_latency)),
     }

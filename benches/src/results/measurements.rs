@@ -133,6 +133,9 @@ pub struct BenchIntervalSample {
     pub lag_records: u64,
     /// The number of errors.
     pub errors: u64,
+    /// The message of the last of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
     /// The publish latencies of `produced`.
     pub publish_latency: RecordedLatencies,
     /// The end-to-end latencies of `consumed`.
@@ -161,7 +164,7 @@ pub struct BenchRecordAccounting {
     pub failed: u64,
     /// Sent records in transactions that the workload aborted.
     pub aborted: u64,
-    /// Records that were due at the fixed rate and never sent, because the producers' buffers were full.
+    /// Records that were due at the fixed rate and never sent, because the producers' buffers were full or the run failed.
     pub unsent: u64,
     /// Records that consumers received, summed over the groups.
     pub consumed: u64,
