@@ -29,6 +29,11 @@ pub fn block() -> io::Result<()> {
     }
 }
 
+/// Whether SIGHUP is ignored, as under `nohup`.
+pub fn is_hang_up_ignored() -> bool {
+    is_ignored(libc::SIGHUP)
+}
+
 /// Ignores SIGXFSZ, so that a write beyond the file size limit (`ulimit -f`) fails with EFBIG
 /// instead of ending the process.
 pub fn ignore_file_size_limit() {

@@ -1,4 +1,4 @@
-//! SIGINT and SIGTERM during a workload.
+//! SIGINT, SIGTERM and SIGHUP during a workload.
 
 use std::fs::{self, File};
 use std::process::{Child, Command};
@@ -26,7 +26,10 @@ impl RunningBenchCommand {
     fn start(arguments: &str, node: &Node) -> Self {
         let directory = TempDir::new().unwrap();
         let file = |name| File::create(directory.path().join(name)).unwrap();
-        let child = Command::new(chiplog_command())
+        // The tests may run under nohup.
+        let child = Command::new("env")
+            .arg("--default-signal=HUP")
+            .arg(chiplog_command())
             .arg("bench")
             .args(arguments.replace('@', &node.bootstrap()).split_whitespace())
             .stdout(file("output"))
@@ -67,6 +70,7 @@ impl Drop for RunningBenchCommand {
 fn a_signal_prints_what_was_measured_and_deletes_the_topics() {
     for (signal, code, arguments) in [
         (Signal::INT, 130, "run --bootstrap-server @"),
+        (Signal::HUP, 129, "run --bootstrap-server @"),
         (Signal::TERM, 143, "compare --target a=@ --target b=@"),
     ] {
         let node = Node::start_with(setup());

@@ -1,5 +1,5 @@
-//! SIGINT and SIGTERM during a workload. The first stops the load, so that the results are printed and the topics
-//! deleted. The second ends the process at once, and names the topics that remain.
+//! SIGINT, SIGTERM and SIGHUP during a workload. The first stops the load, so that the results are printed and the
+//! topics deleted. The second ends the process at once, and names the topics that remain.
 //!
 //! Unlike in `client::interrupt` the first sets no deadline: deleting thousands of partitions takes its time.
 
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use client::backoff::pause;
 use client::interrupt::{CHECK_INTERVAL, SIGNAL_STATUS_BASE};
 use client::note;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
 /// `timeout` and some shells signal both a process and its group. That counts as one signal.
@@ -35,7 +35,8 @@ impl BenchStopSignals {
     pub fn catch() -> io::Result<Arc<Self>> {
         let signals = Arc::new(Self::default());
         let (receiver, sender) = UnixStream::pair()?;
-        for signal in [SIGINT, SIGTERM] {
+        let hang_up = (!ring::signal::is_hang_up_ignored()).then_some(SIGHUP);
+        for signal in [SIGINT, SIGTERM].into_iter().chain(hang_up) {
             flag::register_usize(signal, Arc::clone(&signals.signal), signal as usize)?;
             low_level::pipe::register(signal, sender.try_clone()?)?;
         }
@@ -63,10 +64,13 @@ impl BenchStopSignals {
     fn wait(&self, mut receiver: UnixStream) {
         let mut first = None;
         while receiver.read_exact(&mut [0]).is_ok() {
+            // A terminal that closes can cause SIGHUP twice, from the shell and from the kernel.
+            let is_hang_up = self.signal.load(Ordering::SeqCst) == SIGHUP as usize;
             if !self.stop.swap(true, Ordering::SeqCst) && self.has_begun.load(Ordering::SeqCst) {
                 first = Some(Instant::now());
                 note_without_waiting("Stopping. Another signal ends the command at once.".into());
-            } else if first.is_none_or(|first| first.elapsed() >= SAME_SIGNAL_WITHIN) {
+            } else if first.is_none_or(|first| !is_hang_up && first.elapsed() >= SAME_SIGNAL_WITHIN)
+            {
                 if let Some(sentence) = self.remaining_topics().clone() {
                     let printing = note_without_waiting(format!("WARN {sentence}"));
                     let deadline = Instant::now() + Duration::from_secs(2);
