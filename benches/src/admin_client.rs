@@ -40,6 +40,8 @@ const RESPONSE_TIMEOUT: Duration = SOCKET_TIMEOUT;
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 /// The timeout for the leaders of a new topic.
 const LEADERS_WITHIN: Nanos = Nanos(30_000_000_000);
+/// The time for a broker to learn of a topic that another client has just created.
+const TOPIC_KNOWN_WITHIN: Nanos = Nanos(1_500_000_000);
 /// The delay between attempts.
 const POLL_INTERVAL: Nanos = Nanos(20_000_000);
 /// The version of ApiVersions, which brokers support since Kafka 2.4.
@@ -163,6 +165,20 @@ impl BenchAdminClient {
     /// Waits until all partitions of a topic have leaders, and returns the topic.
     pub fn topic(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {
         retry(Nanos::now(), || self.topic_now(name))
+    }
+
+    /// Like [`BenchAdminClient::topic`], for a topic that may not exist. `advice` ends the error about that.
+    pub(crate) fn existing_topic(&mut self, name: &str, advice: &str) -> Result<BenchTopicWithLeaders> {
+        let begun = Nanos::now();
+        retry(begun, || match self.topic_now(name) {
+            Err(error)
+                if error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+                    && begun.elapsed() >= TOPIC_KNOWN_WITHIN =>
+            {
+                Err(BenchError::Unusable(format!("the topic {name} does not exist{advice}")))
+            }
+            other => other,
+        })
     }
 
     fn topic_now(&mut self, name: &str) -> Result<BenchTopicWithLeaders> {

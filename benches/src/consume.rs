@@ -38,7 +38,7 @@ pub fn run_observed(
     options.check()?;
     let connector = client_properties::connector(options.command_config.as_deref())?;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
-    let topic = cluster.topic(&options.topic)?;
+    let topic = cluster.existing_topic(&options.topic, "")?;
     let mut api = cluster.negotiate(ApiKey::Fetch, 4..=17)?;
     // Requests contain topic ids from version 13 on, but not all brokers have ids.
     if topic.id.is_zero() {

@@ -143,8 +143,9 @@ fn find_topic(
             replicas: Vec::new(),
             settings: options.settings()?,
         })?;
+        return cluster.topic(&options.topic);
     }
-    cluster.topic(&options.topic)
+    cluster.existing_topic(&options.topic, "; add --create-topic")
 }
 
 fn senders(

@@ -141,6 +141,20 @@ fn mistakes_are_named_and_leave_nothing() {
 }
 
 #[test]
+fn a_missing_topic_is_named() {
+    let node = Node::start_with(setup());
+    let options = format!("--topic absent --bootstrap-server {}", node.bootstrap());
+    let cause = "the topic absent does not exist";
+    std::thread::scope(|scope| {
+        scope.spawn(|| assert_fails(&format!("consume {options}"), cause));
+        assert_fails(
+            &format!("produce {options}"),
+            &format!("{cause}; add --create-topic"),
+        );
+    });
+}
+
+#[test]
 fn records_that_the_broker_rejects_fail_the_command() {
     let node = Node::start_with(setup());
     let limit = "--set topics.config.max.message.bytes=70";
