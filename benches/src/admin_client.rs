@@ -93,7 +93,7 @@ impl BenchTopicWithLeaders {
 }
 
 impl BenchAdminClient {
-    /// Connects to the first reachable broker of a comma-separated list of `host:port`.
+    /// Connects to the first reachable broker of a list in the form of `bootstrap.servers`.
     pub fn connect(bootstrap: &str, connector: &ClientSecurityConnector) -> Result<Self> {
         Self::connect_within(bootstrap, connector, SOCKET_TIMEOUT)
     }
@@ -105,9 +105,9 @@ impl BenchAdminClient {
         timeout: Duration,
     ) -> Result<Self> {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
-        let names = bootstrap.split(',').map(str::trim);
-        for name in names.filter(|name| !name.is_empty()) {
-            let broker = BrokerConnector::resolve(name, connector);
+        let names = client::parse_bootstrap_servers(bootstrap);
+        for name in names.map_err(|error| BenchError::Unusable(error.to_string()))? {
+            let broker = BrokerConnector::resolve(&name, connector);
             match broker.and_then(|it| Self::connect_to(it.with_timeout(timeout))) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) => last = error,
@@ -168,14 +168,20 @@ impl BenchAdminClient {
     }
 
     /// Like [`BenchAdminClient::topic`], for a topic that may not exist. `advice` ends the error about that.
-    pub(crate) fn existing_topic(&mut self, name: &str, advice: &str) -> Result<BenchTopicWithLeaders> {
+    pub(crate) fn existing_topic(
+        &mut self,
+        name: &str,
+        advice: &str,
+    ) -> Result<BenchTopicWithLeaders> {
         let begun = Nanos::now();
         retry(begun, || match self.topic_now(name) {
             Err(error)
                 if error.code() == Some(ErrorCode::UnknownTopicOrPartition)
                     && begun.elapsed() >= TOPIC_KNOWN_WITHIN =>
             {
-                Err(BenchError::Unusable(format!("the topic {name} does not exist{advice}")))
+                Err(BenchError::Unusable(format!(
+                    "the topic {name} does not exist{advice}"
+                )))
             }
             other => other,
         })

@@ -63,6 +63,17 @@ fn produced_records_are_consumed() {
 }
 
 #[test]
+fn bootstrap_servers_may_have_a_protocol_and_blanks() {
+    let broker = FakeBroker::start(PARTITIONS, Fault::None);
+    let options = produce::ProduceBenchOptions {
+        bootstrap_server: format!("PLAINTEXT://{0} , PLAINTEXT://{0},", broker.address()),
+        records: Some(10),
+        ..produce_to(&broker)
+    };
+    assert_eq!(produce::run(options).expect("produce").records, 10);
+}
+
+#[test]
 fn the_checksum_depends_only_on_the_records() {
     let checksum = |seed| {
         let broker = FakeBroker::start(PARTITIONS, Fault::None);

@@ -38,7 +38,7 @@ use protocol::messages::metadata::MetadataRequest;
 use backoff::ExponentialBackoff;
 
 pub use aborted_transactions::AbortedTransactionFilter;
-pub use addresses::host_and_port;
+pub use addresses::{host_and_port, parse as parse_bootstrap_servers};
 pub use committed_offsets::{check_commit, commit_request};
 pub use config::{ToolClientSettings, unknown};
 pub use connection::{ToolBrokerConnection, ToolResponseTimeouts};
