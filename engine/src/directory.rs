@@ -58,7 +58,7 @@ pub struct LogDirectory {
     /// Read when the first log is opened, which also removes the marker.
     opened: OnceLock<LogDirectoryCheckpoints>,
     health: Arc<LogDirectoryHealth>,
-    _lock: LogDirectoryLock,
+    lock: LogDirectoryLock,
 }
 
 /// The checkpoints as found at start-up.
@@ -157,13 +157,18 @@ impl LogDirectory {
             health: Arc::default(),
             disk: ring::MountedFileSystem::holding(&path),
             path,
-            _lock: lock,
+            lock,
         })
     }
 
     /// Path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Whether the lock file was deleted, as it is with the whole directory. A rename does not count.
+    pub fn is_lock_deleted(&self) -> io::Result<bool> {
+        self.lock.is_deleted()
     }
 
     /// The file system of the directory.

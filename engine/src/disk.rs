@@ -208,6 +208,15 @@ pub(crate) fn length(file: &File) -> io::Result<u64> {
     Ok(found.len())
 }
 
+/// Whether an open file has lost its last name.
+#[track_caller]
+pub(crate) fn is_unlinked(file: &File) -> io::Result<bool> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::of("inspect", file))?;
+    let found = file.metadata().map_err(DiskError::of("inspect", file))?;
+    Ok(found.nlink() == 0)
+}
+
 /// Whether blocks are allocated beyond an open file's end. May also return true for a fragmented
 /// file.
 #[track_caller]

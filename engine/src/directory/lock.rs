@@ -16,14 +16,14 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 pub(crate) const FILE: &str = ".lock";
 
 /// Identifies a file: device and inode.
 type FileId = (u64, u64);
 
-static LOCKED: Mutex<BTreeMap<FileId, File>> = Mutex::new(BTreeMap::new());
+static LOCKED: Mutex<BTreeMap<FileId, Arc<File>>> = Mutex::new(BTreeMap::new());
 
 /// A locked directory. Dropping it unlocks.
 #[derive(Debug)]
@@ -61,8 +61,15 @@ impl LogDirectoryLock {
         fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
             .map_err(|error| to_lock_error(&file, error))?;
         let id = id_of(&path).map_err(LogDirectoryLockError::Io)?;
-        locked.insert(id, file);
+        locked.insert(id, Arc::new(file));
         Ok(Self { file: id })
+    }
+
+    /// Whether the locked file was deleted. A rename or an unmount does not delete it.
+    pub(crate) fn is_deleted(&self) -> io::Result<bool> {
+        // The table is not locked during the call, in which a disk may stall.
+        let file = locked().get(&self.file).cloned();
+        file.map_or(Ok(false), |file| disk::is_unlinked(&file))
     }
 }
 
@@ -72,7 +79,7 @@ impl Drop for LogDirectoryLock {
     }
 }
 
-fn locked() -> MutexGuard<'static, BTreeMap<FileId, File>> {
+fn locked() -> MutexGuard<'static, BTreeMap<FileId, Arc<File>>> {
     LOCKED.lock().expect("lock poisoned")
 }
 

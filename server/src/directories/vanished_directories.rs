@@ -41,6 +41,12 @@ impl LogDirectories {
         Err(cause)
     }
 
+    /// Whether a directory that is not present was deleted, so that its open files cannot return. Blocks.
+    pub fn is_deleted(&self, id: Uuid) -> bool {
+        let directory = &self.all[self.index_of_own(id)];
+        directory.is_lock_deleted().unwrap_or(false)
+    }
+
     /// Takes the directory with this id offline until the next start. No disk access.
     pub fn take_offline(&self, id: Uuid, reason: &str) {
         let directory = &self.all[self.index_of_own(id)];

@@ -2,6 +2,7 @@
 //!
 //! Kafka notices at its next checkpoint of high watermarks, which it always writes, and takes the directory
 //! offline at once. Here a mistaken rename can be undone for a few intervals, during which readiness has the cause.
+//! A deletion cannot be undone, and gets no such time.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -39,6 +40,12 @@ async fn check_until_offline(shard: Rc<Shard>, id: Uuid, disk: MountedFileSystem
             }
             continue;
         };
+        let shared = directories.clone();
+        let is_deleted = disk.offload(DiskCallKind::Read, move || shared.is_deleted(id));
+        if is_deleted.await {
+            directories.take_offline(id, &cause);
+            return;
+        }
         match failures {
             0 => {
                 let left = interval * REPETITIONS_MAX;

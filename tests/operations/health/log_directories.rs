@@ -72,3 +72,22 @@ fn a_log_directory_that_does_not_return_goes_offline_and_the_last_ends_the_node(
     });
     node.wait_for_line(&["ends: ", "first", GONE]);
 }
+
+#[test]
+fn a_deleted_log_directory_goes_offline_at_the_first_check() {
+    let places = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| places.path().join(name));
+    let directories = format!("{},{}", first.display(), second.display());
+    let setup = setup()
+        .set("log.dirs", &directories)
+        .set("replica.high.watermark.checkpoint.interval.ms", "200");
+    let node = Node::start_with(setup);
+    // A check may come in the middle of the deletion, and the node may write a checkpoint.
+    fs::remove_file(second.join(".lock")).unwrap();
+    reach_in_steps(POLL, "the directory is deleted", SOON, || {
+        fs::remove_dir_all(&second).ok()
+    });
+    node.wait_for_line(&["log directory is offline", "second"]);
+    let output = node.output();
+    assert!(!output.contains("unless it returns"), "{output}");
+}
