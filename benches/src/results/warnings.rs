@@ -19,6 +19,12 @@ impl BenchRunMeasurements {
 
     /// The reason, if the figures are those of the load generator and not of the cluster.
     pub fn generator_limit(&self) -> Option<String> {
+        let has_latencies = !self.publish_latency.is_empty();
+        // With idle producers the rate of the catch-up read is the only figure.
+        let has_read = self.catch_up.is_some_and(|it| it.read.records > 0);
+        if !has_latencies && !has_read {
+            return None;
+        }
         let share = self.generator.busiest_thread_share;
         if share >= THREAD_SHARE_MAX {
             let percent = share * 100.0;
@@ -28,7 +34,7 @@ impl BenchRunMeasurements {
         }
         let lateness = self.generator.lateness.at_quantile(0.99);
         let latency = self.publish_latency.at_quantile(0.99);
-        (lateness > LATENESS_HARMLESS && lateness.0 >= latency.0 / 2).then(|| {
+        (has_latencies && lateness > LATENESS_HARMLESS && lateness.0 >= latency.0 / 2).then(|| {
             let (lateness, latency) = (lateness.millis(), latency.millis());
             format!("at p99 it sent {lateness:.1} ms late, and the latency is {latency:.1} ms")
         })
@@ -74,7 +80,7 @@ impl BenchRunMeasurements {
             && rate < intended * INTENDED_RATE_SHARE_MIN
         {
             warnings.push(format!(
-                "Only {rate:.0} of the intended {intended:.0} records/s were acknowledged."
+                "The rate was {rate:.0} records/s instead of {intended:.0}: acknowledgements fell behind the schedule."
             ));
         }
         if let Some(reason) = self.generator_limit() {
@@ -111,7 +117,7 @@ mod tests {
     #[test]
     fn a_missed_rate_is_reported() {
         let (warning, _) = warnings_after(|it| it.intended_records_per_second = Some(1100.0));
-        assert!(warning.starts_with("Only 1000 of the intended 1100 "));
+        assert!(warning.starts_with("The rate was 1000 records/s instead of 1100: "));
     }
 
     #[test]
@@ -130,5 +136,13 @@ mod tests {
         };
         assert!(is_limit(8000, 10_000));
         assert!(!is_limit(8000, 100_000) && !is_limit(200, 300));
+    }
+
+    #[test]
+    fn the_generator_is_not_the_limit_of_a_run_without_latencies() {
+        let mut run = BenchRunMeasurements::default();
+        run.generator.busiest_thread_share = 1.0;
+        run.generator.lateness = RecordedLatencies::of(&[Nanos(8_000_000)]);
+        assert_eq!(run.generator_limit(), None);
     }
 }
