@@ -1,7 +1,7 @@
 //! A cluster that workloads run against, and the topics and groups that a run creates in it.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use benches::workload::BenchWorkloadTopics;
@@ -29,6 +29,7 @@ const GROUP_DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct BenchTargetCluster {
     pub name: String,
     pub bootstrap_servers: String,
+    pub command_config: Option<PathBuf>,
     pub settings: ToolClientSettings,
     pub broker_pids: Vec<u32>,
 }
@@ -50,6 +51,7 @@ impl BenchTargetCluster {
         Ok(Self {
             name: name.to_owned(),
             bootstrap_servers: bootstrap_servers.to_owned(),
+            command_config: properties.map(Path::to_path_buf),
             settings,
             broker_pids,
         })

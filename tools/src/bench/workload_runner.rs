@@ -12,11 +12,15 @@ use benches::results::{BenchResults, BenchRunEnd, BenchRunMeasurements, BenchRun
 use benches::workload::units::duration_text;
 use benches::workload::{BenchWorkload, BenchWorkloadAdjustments};
 use clap::Args;
-use client::note;
+use client::{ToolClientError, note};
+use protocol::error::ErrorCode;
 
 use super::output::BenchOutputOptions;
 use super::signals::BenchStopSignals;
 use super::target::BenchTargetCluster;
+
+/// What the names of all runs begin with, so that one ACL can cover them.
+const NAME_PREFIX: &str = "chiplog-bench-";
 
 /// The options that `run` and `compare` share.
 #[derive(Args)]
@@ -77,7 +81,7 @@ impl<'a> BenchWorkloadRunner<'a> {
         Ok(Self {
             options,
             signals,
-            prefix: format!("chiplog-bench-{:012x}", id >> 16),
+            prefix: format!("{NAME_PREFIX}{:012x}", id >> 16),
             runs: 0,
             remaining: None,
             has_failed: false,
@@ -172,7 +176,7 @@ impl<'a> BenchWorkloadRunner<'a> {
         let (names, existing) = (&plan.topics, &mut remaining.topics);
         target
             .create_topics(names, &workload.topics, existing, || signals.is_stopped())
-            .map_err(|error| format!("creating topics: {error}"))?;
+            .map_err(|error| creation_error(&error))?;
         if signals.is_stopped() {
             return Ok(BenchRunMeasurements {
                 end: BenchRunEnd::Interrupted,
@@ -209,6 +213,18 @@ pub fn is_complete(run: &BenchRunReport) -> bool {
     run.measurements.end == BenchRunEnd::Completed && !run.measurements.has_failed()
 }
 
+fn creation_error(error: &ToolClientError) -> String {
+    match error.code() {
+        Some(ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed) => {
+            format!(
+                "creating topics: {error}\nThe user needs all operations on topics, groups and \
+             transactional ids with the prefix {NAME_PREFIX}"
+            )
+        }
+        _ => format!("creating topics: {error}"),
+    }
+}
+
 /// Names topics that differ only in their last number, and the command that deletes them.
 fn remaining_sentence(target: &BenchTargetCluster, topics: &[String]) -> String {
     let (subject, pattern) = match topics {
@@ -218,9 +234,45 @@ fn remaining_sentence(target: &BenchTargetCluster, topics: &[String]) -> String 
         }
         one => (format!("topic {}", one.concat()), one.concat()),
     };
-    let servers = &target.bootstrap_servers;
+    let mut connection = format!(
+        "--bootstrap-server {}",
+        shell_word(&target.bootstrap_servers)
+    );
+    if let Some(file) = &target.command_config {
+        connection += &format!(" --command-config {}", shell_word(&file.to_string_lossy()));
+    }
     format!(
         "The {subject} may remain. To delete: \
-         chiplog topics --bootstrap-server {servers} --delete --topic '{pattern}'"
+         chiplog topics {connection} --delete --topic '{pattern}'"
     )
+}
+
+/// Quotes a text if a shell would split or expand it.
+fn shell_word(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.,:/".contains(c);
+    match text.chars().all(is_plain) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_authorization_error_names_the_prefix() {
+        let message = |code| creation_error(&ToolClientError::of(code));
+        assert!(message(ErrorCode::TopicAuthorizationFailed).ends_with("prefix chiplog-bench-"));
+        assert!(!message(ErrorCode::InvalidPartitions).contains("prefix"));
+    }
+
+    #[test]
+    fn the_command_to_delete_connects_as_the_run_did() {
+        let mut target = BenchTargetCluster::new("a", "a:1, b:2", None, Vec::new()).unwrap();
+        target.command_config = Some("tls.properties".into());
+        let sentence = remaining_sentence(&target, &["t".to_owned()]);
+        let options = "'a:1, b:2' --command-config tls.properties --delete --topic 't'";
+        assert!(sentence.ends_with(options), "{sentence}");
+    }
 }
