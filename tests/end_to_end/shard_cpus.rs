@@ -118,6 +118,7 @@ fn only_shards_are_pinned_and_they_follow_the_cpus_of_the_process() {
     wait_for_cpus(&node, &[&[second]], &[second]);
     give(&both);
     wait_for_cpus(&node, &[&[first], &[second]], &both);
+    node.wait_for_line(&["INFO shards are pinned", "change=2"]);
 }
 
 #[test]

@@ -25,19 +25,28 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Decides and logs whether the shards are pinned, and if so moves the other threads to their CPUs. Blocks.
 pub(super) fn plan(node: &SharedNodeState) -> Option<ShardCpuAssignment> {
+    plan_after(node, None)
+}
+
+/// `change` numbers the changes of the process's CPUs. Without it, the line about a return to an earlier state would be
+/// suppressed as a repeat.
+fn plan_after(node: &SharedNodeState, change: Option<u64>) -> Option<ShardCpuAssignment> {
     let mode = node.config.pin_shards;
     match decide(mode, node.shards) {
         Ok(cpus) => {
             affinity::share_cores(&cpus.of_other_threads);
-            tracing::info!(cpus = ?cpus.of_shards, "shards are pinned, because {}", cpus.reason);
+            tracing::info!(cpus = ?cpus.of_shards, change, "shards are pinned, because {}", cpus.reason);
             Some(cpus)
         }
         Err(reason) if mode == ShardPinningMode::Always => {
-            tracing::warn!("shards are not pinned although chiplog.pin.shards is true: {reason}");
+            tracing::warn!(
+                change,
+                "shards are not pinned although chiplog.pin.shards is true: {reason}"
+            );
             None
         }
         Err(reason) => {
-            tracing::info!("shards are not pinned, because {reason}");
+            tracing::info!(change, "shards are not pinned, because {reason}");
             None
         }
     }
@@ -68,17 +77,19 @@ pub(super) fn pin(cpus: &ShardCpuAssignment, id: ShardId) {
 /// Decides again whenever the CPUs of the process are no longer the `known` ones. A new cpuset undoes some or all pins,
 /// depending on the kernel, and threads that have set their affinity would not get added CPUs.
 pub(super) async fn follow_cpus_forever(shard: Rc<Shard>, mut known: Vec<usize>) {
+    let mut change = 0_u64;
     loop {
         ring::timer::sleep(CHECK_INTERVAL).await;
         match affinity::cores_of_process(process::id()) {
             Ok(cpus) if cpus != known => known = cpus,
             _ => continue,
         }
-        tracing::info!(cpus = ?known, "the CPUs of the process have changed");
+        change += 1;
+        tracing::info!(cpus = ?known, change, "the CPUs of the process have changed");
         let (node, given) = (shard.node.clone(), known.clone());
         let planned = ring::offload_concurrent(move || {
             affinity::share_cores(&given);
-            plan(&node)
+            plan_after(&node, Some(change))
         });
         let planned = planned.await;
         for to in shard.ids() {
