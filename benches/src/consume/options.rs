@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser};
 
+use crate::workload::units::parse_seconds;
 use crate::{BenchError, Result};
 
 /// Consumes the records that a topic contains at the start of the run, as fast as possible.
@@ -54,8 +55,8 @@ pub struct ConsumeBenchOptions {
     /// Process id of a broker on this machine, to measure its CPU time and memory; can be repeated.
     #[arg(long)]
     pub broker_pid: Vec<u32>,
-    /// Timeout of a response in seconds.
-    #[arg(long, default_value_t = 30.0)]
+    /// Timeout of a response, in seconds or with a unit.
+    #[arg(long, default_value_t = 30.0, value_name = "TIME", value_parser = parse_seconds)]
     pub timeout: f64,
     /// Print JSON.
     #[arg(long)]

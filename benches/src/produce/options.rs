@@ -7,6 +7,7 @@ use protocol::batch::Compression;
 
 use crate::clock::Nanos;
 use crate::produce::feed::ProduceBenchPartitioner;
+use crate::workload::units::parse_seconds;
 use crate::{BenchError, Result};
 
 /// The default duration of a run in seconds.
@@ -79,11 +80,11 @@ pub struct ProduceBenchOptions {
     /// Total number of records, including the warm-up.
     #[arg(long)]
     pub records: Option<u64>,
-    /// Duration after the warm-up in seconds; 10 by default, unless --records is set.
-    #[arg(long)]
+    /// Duration after the warm-up, in seconds or with a unit; 10 by default, unless --records is set.
+    #[arg(long, value_name = "TIME", value_parser = parse_seconds)]
     pub duration: Option<f64>,
-    /// Duration of the warm-up in seconds, which is not measured.
-    #[arg(long, default_value_t = 0.0)]
+    /// Duration of the warm-up, which is not measured, in seconds or with a unit.
+    #[arg(long, default_value_t = 0.0, value_name = "TIME", value_parser = parse_seconds)]
     pub warmup: f64,
     /// Distribution of records over partitions; only with --rate.
     #[arg(long, value_enum, default_value = "round-robin")]
@@ -109,8 +110,8 @@ pub struct ProduceBenchOptions {
     /// The server is a bare loop, whose responses are empty.
     #[arg(long)]
     pub raw_target: bool,
-    /// Timeout of a response in seconds.
-    #[arg(long, default_value_t = 30.0)]
+    /// Timeout of a response, in seconds or with a unit.
+    #[arg(long, default_value_t = 30.0, value_name = "TIME", value_parser = parse_seconds)]
     pub timeout: f64,
     /// Print JSON.
     #[arg(long)]

@@ -34,6 +34,12 @@ pub fn parse_duration(text: &str) -> Result<Nanos, String> {
     })
 }
 
+/// Parses a duration into seconds. A number without a unit is seconds.
+pub fn parse_seconds(text: &str) -> Result<f64, String> {
+    let plain = text.parse::<f64>();
+    plain.or_else(|_| parse_duration(text).map(Nanos::seconds))
+}
+
 /// Parses a size in bytes. The case of its unit does not matter.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     let text = text.trim();
@@ -121,5 +127,13 @@ mod tests {
         }
         assert_eq!(duration_text(Nanos(900_000_000_000)), "15min");
         assert_eq!(size_text(131_072), "128KiB");
+    }
+
+    #[test]
+    fn seconds_may_have_a_unit() {
+        for text in ["1.5", "1.5s", "1500ms"] {
+            assert_eq!(parse_seconds(text), Ok(1.5), "{text}");
+        }
+        assert!(parse_seconds("1 day").is_err());
     }
 }
