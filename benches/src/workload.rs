@@ -8,6 +8,7 @@ pub mod built_in;
 mod payload_file;
 mod read_settings;
 mod settings;
+mod syntax_hints;
 #[cfg(test)]
 mod tests;
 pub mod units;

@@ -10,6 +10,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::most_similar;
+use super::syntax_hints::syntax_hint;
 use super::units::{duration_text, parse_duration, parse_size, size_text};
 use crate::clock::Nanos;
 
@@ -109,11 +110,10 @@ impl WorkloadFileSettings {
                 return format!("{file}: {cause}");
             };
             let line = line_at(toml, span.start);
-            match toml.lines().nth(line - 1) {
-                Some(text) if text.contains('\\') && cause.contains("expected") => {
-                    format!("{file}:{line}: {cause}; {BACKSLASH_HINT}")
-                }
-                _ => format!("{file}:{line}: {cause}"),
+            let text = toml.lines().nth(line - 1).unwrap_or_default();
+            match syntax_hint(text, cause) {
+                Some(hint) => format!("{file}:{line}: {cause}; {hint}"),
+                None => format!("{file}:{line}: {cause}"),
             }
         })?;
         let mut settings = Self {
@@ -190,10 +190,21 @@ impl WorkloadFileSettings {
     pub fn read<T>(
         &self,
         key: &str,
-        convert: impl FnOnce(&WorkloadFileValue) -> Result<T, String>,
+        convert: impl Fn(&WorkloadFileValue) -> Result<T, String>,
     ) -> Result<Option<T>, String> {
-        let converted = self.value(key).map(convert).transpose();
-        converted.map_err(|cause| self.error(key, &cause))
+        let Some(value) = self.value(key) else {
+            return Ok(None);
+        };
+        convert(value).map(Some).map_err(|mut cause| {
+            if let WorkloadFileValue::Text(text) = value
+                && let unquoted = WorkloadFileValue::of_argument(text)
+                && !matches!(unquoted, WorkloadFileValue::Text(_))
+                && convert(&unquoted).is_ok()
+            {
+                cause += "; drop the quotes";
+            }
+            self.error(key, &cause)
+        })
     }
 
     pub fn text(&self, key: &str) -> Result<Option<String>, String> {

@@ -189,6 +189,25 @@ fn wrong_values_are_refused_with_their_line() {
 }
 
 #[test]
+fn common_slips_get_a_hint() {
+    for (toml, hint) in [
+        ("producers.rate=20,000", "; write 20_000"),
+        ("records.random_ratio = 0,5", "; write 0.5"),
+        ("duration = 30s # long", "; write \"30s\" with its quotes"),
+        ("duration = \u{201c}30s\u{201d}", "; replace curly quotes"),
+        (
+            "duration\u{a0}= '30s'",
+            "; column 9 has the invisible character U+00A0",
+        ),
+        ("producers.rate = '500'", "; drop the quotes"),
+    ] {
+        let error = load(toml).unwrap_err();
+        assert!(error.contains(hint), "{toml}: {error}");
+    }
+    assert!(!load("producers.acks = '2'").unwrap_err().contains("quotes"));
+}
+
+#[test]
 fn impossible_combinations_are_refused_with_a_line() {
     assert_errors(&[
         (
