@@ -20,6 +20,7 @@ mod frames;
 pub mod latency;
 pub mod login_burst;
 mod measurement_window;
+pub mod median;
 pub mod output;
 mod payload;
 mod poller;

@@ -4,6 +4,8 @@
 //! nothing changes any more, so the medians of three groups of rounds may agree instead: a median removes noise, but
 //! not a trend. Values that agree and still move in one direction are not steady.
 
+use crate::median::median;
+
 /// The number of rounds, or of groups of rounds, that must agree.
 pub const AGREEING_GROUPS: usize = 3;
 /// The sizes of groups that are tried. They are odd, so that a median is a measured value.
@@ -23,12 +25,6 @@ pub fn steady_group_size(values: &[f64]) -> Option<usize> {
         let medians: Vec<f64> = last.chunks(size).map(median).collect();
         last.iter().all(|value| value.is_finite()) && agree(&medians)
     })
-}
-
-fn median(group: &[f64]) -> f64 {
-    let mut sorted = group.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    sorted[sorted.len() / 2]
 }
 
 fn agree(values: &[f64]) -> bool {

@@ -4,6 +4,7 @@
 //! Its spread is the sign test's confidence interval of the median. That assumes no distribution, which suits
 //! percentiles with outliers: with six rounds it is the range of all six, and it narrows with more.
 
+use crate::median::median;
 use crate::results::{
     BenchComparedMetric, BenchComparedTarget, BenchComparison, BenchComparisonVerdict,
     BenchMedianAndRange, BenchRatioToBaseline, BenchRunMeasurements, RecordedLatencies,
@@ -214,7 +215,7 @@ fn median_and_spread(values: &[f64], excluded: usize) -> Option<BenchMedianAndRa
     sorted.sort_by(f64::total_cmp);
     let last = sorted.len().checked_sub(1)?;
     let spread = BenchMedianAndRange {
-        median: sorted[last / 2].midpoint(sorted[sorted.len() / 2]),
+        median: median(values),
         low: sorted[excluded],
         high: sorted[last - excluded],
     };

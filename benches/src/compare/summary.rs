@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use benches::median::median;
 use clap::ValueEnum;
 use serde::Serialize;
 
@@ -199,11 +200,7 @@ impl BenchMetricMedianAndRange {
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
         let (min, max) = (*values.first()?, *values.last()?);
-        let half = values.len() / 2;
-        let median = match values.len() % 2 {
-            0 => (values[half - 1] + values[half]) / 2.0,
-            _ => values[half],
-        };
+        let median = median(&values);
         Some(Self { median, min, max })
     }
 }
