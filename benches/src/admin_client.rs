@@ -105,9 +105,11 @@ impl BenchAdminClient {
         timeout: Duration,
     ) -> Result<Self> {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
-        let names = client::parse_bootstrap_servers(bootstrap);
-        for name in names.map_err(|error| BenchError::Unusable(error.to_string()))? {
-            let broker = BrokerConnector::resolve(&name, connector);
+        // A malformed entry counts as a broker that cannot be reached.
+        for entry in bootstrap.split(',').filter(|it| !it.trim().is_empty()) {
+            let broker = client::parse_bootstrap_servers(entry)
+                .map_err(|error| BenchError::Unusable(error.to_string()))
+                .and_then(|names| BrokerConnector::resolve(&names[0], connector));
             match broker.and_then(|it| Self::connect_to(it.with_timeout(timeout))) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) => last = error,

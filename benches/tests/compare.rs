@@ -96,39 +96,6 @@ fn a_run_writes_its_table_between_the_markers_and_a_plot() {
 }
 
 #[test]
-fn the_bare_loop_is_sustained_at_half_of_the_brokers_highest_rate() {
-    let dir = ComparisonDirectory::new();
-    dir.write("page.md", "# Figures\n");
-    let (_, json) = dir.succeed(
-        "document --scenario sustained --side chiplog --side floor --warmup 0 --sustained-minutes 0.03 \
-         --retained-gb 0.05 --markdown page.md",
-    );
-    let of = |metric, side| median(&json, "sustained", metric, side);
-    let half = (of("highest rate, records/s", "chiplog") / 2.0).ceil();
-    for (at, side) in ["chiplog", "floor"].into_iter().enumerate() {
-        assert_eq!(of("intended records/s", side), half);
-        let seconds: Vec<(f64, f64)> =
-            serde_json::from_value(json["pauses"][at][1].clone()).expect("pairs");
-        let longest = seconds
-            .iter()
-            .max_by(|a, b| a.1.total_cmp(&b.1))
-            .expect("a second");
-        assert_eq!(of("max from intended send, ms", side), longest.1);
-        assert_eq!(of("that max ended in second", side), longest.0.round());
-    }
-    let page = dir.read("page.md");
-    assert!(
-        page.starts_with("# Figures\n\n## One node\n\n<!-- bench-compare: begin -->"),
-        "{page}"
-    );
-    assert!(
-        page.contains("](page-plots/sustained.svg)") && !page.contains("Three replicas"),
-        "{page}"
-    );
-    assert!(dir.read("page-plots/sustained.svg").contains("bare loop"));
-}
-
-#[test]
 fn what_cannot_be_measured_is_refused_before_a_server_starts() {
     let dir = ComparisonDirectory::new();
     dir.write("kafka_2.13-3.9.1.jar", "");
@@ -256,6 +223,7 @@ mod long {
         dir.write("page.md", &format!("{markers}tail\n"));
         let (_, json) = dir.succeed(
             "document --scenario startup --scenario open-loop --scenario replicated-max --scenario fail-over \
+             --side chiplog --side kafka --side kafka-4 --side floor \
              --warmup 0 --led-partitions 2 --session-ms 12000 --markdown page.md",
         );
         let page = dir.read("page.md");
@@ -285,5 +253,28 @@ mod long {
             let after_kill = "leader of 2: kill -9 to writes in all, ms";
             assert!(median(&json, "fail-over", after_kill, side) > 4_000.0);
         }
+    }
+
+    #[test]
+    fn the_bare_loop_is_sustained_at_half_of_the_brokers_highest_rate() {
+        let dir = ComparisonDirectory::new();
+        let (_, json) = dir.succeed(
+            "run --scenario sustained --side chiplog --side floor --warmup 0 --sustained-minutes 0.03 \
+             --retained-gb 0.05 --plots page-plots",
+        );
+        let of = |metric, side| median(&json, "sustained", metric, side);
+        let half = (of("highest rate, records/s", "chiplog") / 2.0).ceil();
+        for (at, side) in ["chiplog", "floor"].into_iter().enumerate() {
+            assert_eq!(of("intended records/s", side), half);
+            let seconds: Vec<(f64, f64)> =
+                serde_json::from_value(json["pauses"][at][1].clone()).expect("pairs");
+            let longest = seconds
+                .iter()
+                .max_by(|a, b| a.1.total_cmp(&b.1))
+                .expect("a second");
+            assert_eq!(of("max from intended send, ms", side), longest.1);
+            assert_eq!(of("that max ended in second", side), longest.0.round());
+        }
+        assert!(dir.read("page-plots/sustained.svg").contains("bare loop"));
     }
 }

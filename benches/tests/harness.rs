@@ -66,7 +66,10 @@ fn produced_records_are_consumed() {
 fn bootstrap_servers_may_have_a_protocol_and_blanks() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
     let options = produce::ProduceBenchOptions {
-        bootstrap_server: format!("PLAINTEXT://{0} , PLAINTEXT://{0},", broker.address()),
+        bootstrap_server: format!(
+            "no-port, PLAINTEXT://{0} , PLAINTEXT://{0},",
+            broker.address()
+        ),
         records: Some(10),
         ..produce_to(&broker)
     };

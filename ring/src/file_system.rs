@@ -1,6 +1,6 @@
 //! The write path for each file system, with the measurements behind each choice.
 //!
-//! `docs/benchmarks.md` ("io_uring and epoll") says how to repeat the figures.
+//! `benches/README.md` ("io_uring and epoll") says how to repeat the figures.
 
 use crate::descriptor::SharedFd;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -33,14 +33,6 @@ fn check_replication(cluster: &mut Cluster) {
     assert_same(&cluster[KAFKA], &cluster[CHIPLOG], "r");
 }
 
-/// Fetches name their topics, and the controller's requests have the ids too.
-#[test]
-fn chiplog_is_a_full_member_with_the_protocol_of_2_8() {
-    let mut cluster = start_with(BrokerKind::Kafka, "2.8");
-    check_transactions(&cluster);
-    check_replication(&mut cluster);
-}
-
 #[test]
 fn chiplog_replicates_topics_whose_ids_the_controller_does_not_send() {
     check_replication(&mut start_with(BrokerKind::Kafka, "2.8-IV0"));
@@ -73,4 +65,16 @@ fn chiplog_controls_kafka_with_the_oldest_protocol_and_a_control_plane() {
     let kafka = cluster.setup(KAFKA, BrokerKind::Kafka);
     cluster.add(vec![(KAFKA, with_control_plane(kafka))]);
     check_replication(&mut cluster);
+}
+
+mod long {
+    use super::*;
+
+    /// Fetches name their topics, and the controller's requests have the ids too.
+    #[test]
+    fn chiplog_is_a_full_member_with_the_protocol_of_2_8() {
+        let mut cluster = start_with(BrokerKind::Kafka, "2.8");
+        check_transactions(&cluster);
+        check_replication(&mut cluster);
+    }
 }

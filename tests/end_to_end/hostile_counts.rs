@@ -165,18 +165,6 @@ fn fetch_of_millions_of_partitions() -> io::Result<()> {
 }
 
 #[test]
-fn offsets_of_millions_of_partitions() -> io::Result<()> {
-    assert_bounded(vec![
-        list_offsets("unknown"),
-        list_offsets(TOPIC),
-        offset_for_leader_epoch("unknown"),
-        offset_for_leader_epoch(TOPIC),
-        delete_records("unknown"),
-        delete_records(TOPIC),
-    ])
-}
-
-#[test]
 fn metadata_of_millions_of_topics() -> io::Result<()> {
     assert_bounded(vec![
         metadata_of_names(),
@@ -186,36 +174,8 @@ fn metadata_of_millions_of_topics() -> io::Result<()> {
 }
 
 #[test]
-fn configs_of_millions_of_resources() -> io::Result<()> {
-    assert_bounded(vec![
-        describe_configs(TOPIC),
-        describe_configs("!"),
-        describe_configs("u"),
-        describe_configs_of_keys(),
-    ])
-}
-
-#[test]
 fn coordinators_of_millions_of_groups() -> io::Result<()> {
     assert_bounded(vec![find_coordinator(true), find_coordinator(false)])
-}
-
-#[test]
-fn changes_of_millions_of_topics() -> io::Result<()> {
-    assert_bounded(vec![
-        create_topics(),
-        create_topics_with_settings(),
-        delete_topics(),
-        create_partitions(),
-        alter_configs(ALTER_CONFIGS),
-        alter_configs(INCREMENTAL_ALTER_CONFIGS),
-        alter_configs_of_keys(),
-    ])
-}
-
-#[test]
-fn committed_offsets_of_many_partitions() -> io::Result<()> {
-    assert_bounded_decoding(fully_decoded::offsets())
 }
 
 #[test]
@@ -368,5 +328,45 @@ mod long {
             Node::start_with(setup.set("super.users", "User:ANONYMOUS"))
         };
         assert_bounded_decoding_on(start, fully_decoded::acls())
+    }
+
+    #[test]
+    fn changes_of_millions_of_topics() -> io::Result<()> {
+        assert_bounded(vec![
+            create_topics(),
+            create_topics_with_settings(),
+            delete_topics(),
+            create_partitions(),
+            alter_configs(ALTER_CONFIGS),
+            alter_configs(INCREMENTAL_ALTER_CONFIGS),
+            alter_configs_of_keys(),
+        ])
+    }
+
+    #[test]
+    fn committed_offsets_of_many_partitions() -> io::Result<()> {
+        assert_bounded_decoding(fully_decoded::offsets())
+    }
+
+    #[test]
+    fn configs_of_millions_of_resources() -> io::Result<()> {
+        assert_bounded(vec![
+            describe_configs(TOPIC),
+            describe_configs("!"),
+            describe_configs("u"),
+            describe_configs_of_keys(),
+        ])
+    }
+
+    #[test]
+    fn offsets_of_millions_of_partitions() -> io::Result<()> {
+        assert_bounded(vec![
+            list_offsets("unknown"),
+            list_offsets(TOPIC),
+            offset_for_leader_epoch("unknown"),
+            offset_for_leader_epoch(TOPIC),
+            delete_records("unknown"),
+            delete_records(TOPIC),
+        ])
     }
 }

@@ -162,46 +162,6 @@ fn setup() -> Setup {
 }
 
 #[test]
-fn a_zookeeper_broker_migrates_to_chiplog_and_back() {
-    let zookeeper = ZooKeeper::start();
-    let kafka = Target::KafkaWithZooKeeper {
-        port: zookeeper.port(),
-    };
-    let mut node = Node::start_with(setup().of(kafka));
-    let by_kafka = filled_by_kafka(&mut node);
-
-    node.start_again_as(Target::Chiplog);
-    let taken_over = visible(&node);
-    assert_eq!(without_configs(&taken_over), without_configs(&by_kafka));
-    let said = node.output();
-    assert!(
-        said.contains("topic codec-zstd with id"),
-        "adopted topics are named: {said}"
-    );
-    run_swap_client(&node, "write");
-    let by_chiplog = visible(&node);
-    assert_holds_all_of(&by_chiplog, &taken_over);
-    node.stop();
-    assert_all_files_clean(&node);
-
-    let said_before = node.output().len();
-    node.start_again_as(kafka);
-    let again = visible(&node);
-    assert_eq!(without_configs(&again), without_configs(&by_chiplog));
-    assert_holds_all_of(&again, &by_kafka);
-    assert_not_recovered(&node.output()[said_before..]);
-    run_swap_client(&node, "write");
-    run_swap_client(&node, "transactions");
-    let by_kafka = visible(&node);
-    node.stop();
-    assert_producer_continued(&node);
-
-    // Starts chiplog again, which applies the changes that Kafka made.
-    node.start_again_as(Target::Chiplog);
-    assert_eq!(without_configs(&visible(&node)), without_configs(&by_kafka));
-}
-
-#[test]
 fn a_kraft_node_migrates_to_chiplog_and_back() {
     let setup = setup()
         .set("metadata.log.max.record.bytes.between.snapshots", "1500")
@@ -336,5 +296,49 @@ fn kafka_opens_a_truncated_metadata_log() {
             );
         }
         node.stop();
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn a_zookeeper_broker_migrates_to_chiplog_and_back() {
+        let zookeeper = ZooKeeper::start();
+        let kafka = Target::KafkaWithZooKeeper {
+            port: zookeeper.port(),
+        };
+        let mut node = Node::start_with(setup().of(kafka));
+        let by_kafka = filled_by_kafka(&mut node);
+
+        node.start_again_as(Target::Chiplog);
+        let taken_over = visible(&node);
+        assert_eq!(without_configs(&taken_over), without_configs(&by_kafka));
+        let said = node.output();
+        assert!(
+            said.contains("topic codec-zstd with id"),
+            "adopted topics are named: {said}"
+        );
+        run_swap_client(&node, "write");
+        let by_chiplog = visible(&node);
+        assert_holds_all_of(&by_chiplog, &taken_over);
+        node.stop();
+        assert_all_files_clean(&node);
+
+        let said_before = node.output().len();
+        node.start_again_as(kafka);
+        let again = visible(&node);
+        assert_eq!(without_configs(&again), without_configs(&by_chiplog));
+        assert_holds_all_of(&again, &by_kafka);
+        assert_not_recovered(&node.output()[said_before..]);
+        run_swap_client(&node, "write");
+        run_swap_client(&node, "transactions");
+        let by_kafka = visible(&node);
+        node.stop();
+        assert_producer_continued(&node);
+
+        // Starts chiplog again, which applies the changes that Kafka made.
+        node.start_again_as(Target::Chiplog);
+        assert_eq!(without_configs(&visible(&node)), without_configs(&by_kafka));
     }
 }

@@ -57,7 +57,8 @@ fn wait_for_cpus(node: &Node, shards: &[&[usize]], others: &[usize]) {
     });
 }
 
-/// Appends, so that shards start helper threads and the kernel its workers, which must have `cpus`.
+/// Appends, so that shards start helper threads and the kernel its workers, which must have `cpus`. Newer kernels
+/// keep a worker on the CPU of its shard.
 fn append_and_check_workers(node: &Node, cpus: &[usize]) {
     node.create_topic("ships", 1);
     let mut client = node.connect();
@@ -72,7 +73,13 @@ fn append_and_check_workers(node: &Node, cpus: &[usize]) {
             .into_iter()
             .filter(|(name, _)| name.starts_with(writer));
         let found: BTreeSet<_> = writers.map(|(_, cpus)| cpus).collect();
-        found.iter().eq([cpus]).then_some(())
+        let is_of_shard = |own: &Vec<usize>| {
+            let mut all = threads(node).into_iter();
+            writer == KERNEL_WORKER
+                && all.any(|(name, it)| name.starts_with("shard-") && it == *own)
+        };
+        let is_confined = found.iter().all(|own| own == cpus || is_of_shard(own));
+        (is_confined && !found.is_empty()).then_some(())
     });
 }
 

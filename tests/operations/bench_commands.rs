@@ -51,51 +51,6 @@ fn assert_nothing_remains(node: &Node) {
     });
 }
 
-/// Runs each built-in workload with few records, and with `options` for the connection.
-fn run_all_built_in(options: &str) {
-    let list = bench("workloads").succeeded();
-    let names: Vec<&str> = list.lines().flat_map(|it| it.split(' ').next()).collect();
-    assert!(names.len() > 30, "{list}");
-    for name in names {
-        let toml = bench(&format!("workloads {name}")).succeeded();
-        let mut shortened = "--replication-factor 1 --warmup 0".to_owned();
-        for (part, option) in [
-            ("backlog = ", "--set backlog=100kB"),
-            ("partitions = 10_000", "--set topics.partitions=50"),
-            ("count = 100\n", "--set topics.count=10"),
-            ("members = 100\n", "--set groups.1.members=10"),
-        ] {
-            if toml.contains(part) {
-                shortened = format!("{shortened} {option}");
-            }
-        }
-        if !toml.contains("\"idle\"") {
-            shortened += " --set producers.records=100";
-        }
-        let run = &results(&format!("run {name} {options} {shortened}"))["runs"][0];
-        let (measured, notes) = (&run["measurements"], run["notes"].to_string());
-        let count = |of: &str| measured["accounting"][of].as_u64().unwrap();
-        let groups = toml.matches("[[groups]]").count() as u64;
-        let said = format!("{name}: {} {}", measured["end"], measured["accounting"]);
-        assert_eq!(measured["end"], "completed", "{said}");
-        assert!(count("sent") >= 100 && count("acknowledged") > 0, "{said}");
-        assert_eq!(
-            count("sent"),
-            count("acknowledged") + count("aborted"),
-            "{said}"
-        );
-        assert_eq!(count("consumed"), groups * count("acknowledged"), "{said}");
-        assert!(notes.contains("Options changed the workload"), "{notes}");
-    }
-}
-
-#[test]
-fn every_built_in_workload_runs() {
-    let node = Node::start_with(setup());
-    run_all_built_in(&format!("--bootstrap-server {}", node.bootstrap()));
-    assert_nothing_remains(&node);
-}
-
 #[test]
 fn a_file_saved_by_windows_runs_with_its_payloads() {
     let (node, directory) = (Node::start_with(setup()), TempDir::new().unwrap());
@@ -193,6 +148,44 @@ mod long {
     use chiplog_tests::secured_node::{SecuredClient, SecuredNode, USER_PASSWORD};
 
     use super::*;
+
+    /// Runs each built-in workload with few records, and with `options` for the connection.
+    fn run_all_built_in(options: &str) {
+        let list = bench("workloads").succeeded();
+        let names: Vec<&str> = list.lines().flat_map(|it| it.split(' ').next()).collect();
+        assert!(names.len() > 30, "{list}");
+        for name in names {
+            let toml = bench(&format!("workloads {name}")).succeeded();
+            let mut shortened = "--replication-factor 1 --warmup 0".to_owned();
+            for (part, option) in [
+                ("backlog = ", "--set backlog=100kB"),
+                ("partitions = 10_000", "--set topics.partitions=50"),
+                ("count = 100\n", "--set topics.count=10"),
+                ("members = 100\n", "--set groups.1.members=10"),
+            ] {
+                if toml.contains(part) {
+                    shortened = format!("{shortened} {option}");
+                }
+            }
+            if !toml.contains("\"idle\"") {
+                shortened += " --set producers.records=100";
+            }
+            let run = &results(&format!("run {name} {options} {shortened}"))["runs"][0];
+            let (measured, notes) = (&run["measurements"], run["notes"].to_string());
+            let count = |of: &str| measured["accounting"][of].as_u64().unwrap();
+            let groups = toml.matches("[[groups]]").count() as u64;
+            let said = format!("{name}: {} {}", measured["end"], measured["accounting"]);
+            assert_eq!(measured["end"], "completed", "{said}");
+            assert!(count("sent") >= 100 && count("acknowledged") > 0, "{said}");
+            assert_eq!(
+                count("sent"),
+                count("acknowledged") + count("aborted"),
+                "{said}"
+            );
+            assert_eq!(count("consumed"), groups * count("acknowledged"), "{said}");
+            assert!(notes.contains("Options changed the workload"), "{notes}");
+        }
+    }
 
     fn run_all_plain_and_over_tls(target: Target) {
         let secured = SecuredNode::start_as(target, setup());

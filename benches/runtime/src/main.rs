@@ -1,7 +1,7 @@
 //! Compares runtimes by the CPU time of the same append server on `ring`, on tokio-uring and on a
 //! plain epoll loop, with one load generator.
 //!
-//! `runtime-bench compare` runs all servers and prints the table in `docs/benchmarks.md`; it uses
+//! `runtime-bench compare` runs all servers and prints a table (see `benches/README.md`); it uses
 //! `serve` and `load`. `write` measures file writes, and `mailbox` measures messages between cores.
 
 use clap::{Parser, Subcommand};

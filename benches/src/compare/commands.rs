@@ -9,12 +9,12 @@ use serde::Serialize;
 use crate::jvm_warm_up::JvmWarmUpOutcome;
 use crate::machine::MachineDescription;
 use crate::markdown::{self, BenchComparisonTable};
-use crate::options::BrokerComparisonBenchParticipant::{Chiplog, Floor, Kafka, Kafka4};
+use crate::options::BrokerComparisonBenchParticipant::{Chiplog, Floor, Kafka4};
 use crate::options::{BrokerComparisonBenchOptions, ComparedLoadClientKind};
 use crate::plots::{self, HEADLINE_ROWS};
 use crate::scenario::BenchScenario::{
     self, Consume, FailOver, OpenLoop, ProduceMax, ReplicatedMax, ReplicatedPaced, Small,
-    SmallPaced, Startup, Sustained,
+    SmallPaced, Startup,
 };
 use crate::scenario_runner::{self, BrokerComparisonResults};
 use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
@@ -36,9 +36,7 @@ const SECTIONS: [BenchmarkDocumentSection; 3] = [
     BenchmarkDocumentSection {
         marker: markdown::MARKER,
         heading: "One node",
-        scenarios: &[
-            Startup, ProduceMax, Consume, Small, SmallPaced, OpenLoop, Sustained,
-        ],
+        scenarios: &[Startup, ProduceMax, Consume, Small, SmallPaced, OpenLoop],
     },
     BenchmarkDocumentSection {
         marker: "bench-compare replicas",
@@ -51,6 +49,29 @@ const SECTIONS: [BenchmarkDocumentSection; 3] = [
         scenarios: &[FailOver],
     },
 ];
+
+/// Parts of the names of the values that the document leaves out. The runs are too short for the far tail.
+const NOT_IN_DOCUMENT: [&str; 7] = [
+    "CPU time until then",
+    "CPU in the first idle seconds",
+    "p50",
+    "p99.9",
+    "max from",
+    "session's end",
+    "until the exit",
+];
+
+/// Whether the document has this line. A fixed rate is given, and with it one unit of CPU time follows from the other.
+fn is_in_document(line: &BenchSummaryTableRow) -> bool {
+    let repeated = [
+        (OpenLoop, "records/s"),
+        (OpenLoop, "broker CPU-us/record"),
+        (ReplicatedPaced, "records/s"),
+        (ReplicatedPaced, "broker CPU-s/GB"),
+    ];
+    !NOT_IN_DOCUMENT.iter().any(|it| line.metric.contains(it))
+        && !repeated.iter().any(|(of, metric)| line.is(*of, metric))
+}
 
 /// The results in JSON.
 #[derive(Serialize)]
@@ -106,7 +127,7 @@ pub fn document(mut options: BrokerComparisonBenchOptions) -> Result<()> {
         .get_or_insert_with(|| PathBuf::from(DOCUMENT_DEFAULT))
         .clone();
     if options.sides.is_empty() {
-        options.sides = vec![Chiplog, Kafka, Kafka4, Floor];
+        options.sides = vec![Chiplog, Kafka4, Floor];
     }
     options
         .warmup_max
@@ -156,7 +177,8 @@ fn write_section(
     options: &BrokerComparisonBenchOptions,
     results: &BrokerComparisonResults,
 ) -> Result<()> {
-    let table = BenchComparisonTable::new(&results.lines(), options).without_empty_columns();
+    let lines: Vec<_> = results.lines().into_iter().filter(is_in_document).collect();
+    let table = BenchComparisonTable::new(&lines, options).without_empty_columns();
     println!("{}", table.text());
     let mut text = markdown::preface(&results.machine, &command(), options) + &table.markdown();
     let folder = format!("{}-plots", path.file_stem().unwrap_or_default().display());
@@ -212,5 +234,10 @@ fn write_json(
 /// The command that repeats this one.
 fn command() -> String {
     let arguments = std::env::args().skip(1).collect::<Vec<_>>().join(" ");
-    format!("cargo run --profile dist -p chiplog-benches --bin bench-compare -- {arguments}")
+    let program = std::env::current_exe().unwrap_or_default();
+    let profile = match program.ends_with("release/bench-compare") {
+        true => "release",
+        false => "dist",
+    };
+    format!("cargo run --profile {profile} -p chiplog-benches --bin bench-compare -- {arguments}")
 }

@@ -118,7 +118,7 @@ pub struct BrokerComparisonBenchOptions {
     /// Run servers only on core 0, and the load generator only on core 1.
     #[arg(long)]
     pub pin: bool,
-    /// Do not write to all free memory first; see docs/benchmarks.md.
+    /// Do not write to all free memory first; see benches/README.md.
     #[arg(long)]
     pub skip_memory_touch: bool,
     /// Also write all results to this file as JSON.

@@ -141,7 +141,7 @@ impl PartitionMutableState {
 
 /// The number of appends that the next flush waits for, after one that completed `completed` appends and ended
 /// when `waiting` others had arrived: half of all, since some producers append to another partition next, or
-/// stop (docs/benchmarks.md, group commit, has measurements of other fractions). Producers that do not wait
+/// stop (benches/README.md, "Group commit", has measurements). Producers that do not wait
 /// for responses are not delayed: as many appends arrive during a flush as it completes, so that enough of
 /// them wait when it ends.
 fn enough_to_flush(completed: usize, waiting: usize) -> usize {

@@ -61,84 +61,6 @@ fn a_cold_backup_of_the_last_leader_cuts_no_replica() {
 }
 
 #[test]
-fn other_older_directories_cut_no_replica() {
-    assert_nothing_is_lost(&[
-        ("hot-backup", |trial| {
-            trial.back_up_write_and_stop();
-            trial.restore(1, &DIRECTORIES);
-            trial.start(&[1, 2, 3]);
-        }),
-        ("two-brokers", |trial| {
-            trial.back_up_write_and_stop();
-            trial.restore(1, &DIRECTORIES);
-            trial.restore(2, &DIRECTORIES);
-            trial.start(&[1, 2, 3]);
-        }),
-        ("one-directory", |trial| {
-            trial.back_up_write_and_stop();
-            trial.restore(1, &[trial.directory_of_first_log()]);
-            trial.start(&[1, 2, 3]);
-        }),
-        ("restarted-twice", |trial| {
-            trial.back_up_write_and_stop();
-            trial.restore(1, &DIRECTORIES);
-            trial.start(&[1]);
-            trial.stop(&[1]);
-            trial.start(&[1, 3, 2]);
-        }),
-        ("from-another-broker", |trial| {
-            trial.stop(&[3]);
-            trial.back_up(3);
-            trial.start(&[3]);
-            trial.write_rest();
-            trial.stop(&[3, 2, 1]);
-            for name in DIRECTORIES {
-                let directory = trial.folder(1).join(name);
-                replace(&trial.backup(3).join(name), &directory);
-                fs::remove_file(directory.join("meta.properties")).expect("it exists");
-            }
-            trial.start(&[1, 2, 3]);
-        }),
-        ("of-a-deleted-topic", |trial| {
-            trial.back_up(1);
-            let zookeeper = &trial.cluster.zookeeper;
-            for (topic, in_sync_min) in trial.topics.iter().zip([1, 2]) {
-                let path = format!("/brokers/topics/{topic}");
-                zookeeper.write(&format!("/admin/delete_topics/{topic}"), "");
-                reach_in_steps(POLL, "the topic is deleted", SOON, || {
-                    let is_known = trial
-                        .cluster
-                        .brokers()
-                        .any(|it| it.describe().is_none_or(|it| it.first_of(topic).is_some()));
-                    (!is_known && !zookeeper.znodes().keys().any(|it| it.ends_with(topic)))
-                        .then_some(())
-                });
-                trial
-                    .cluster
-                    .create_topic_on(topic, &[1, 2, 3], in_sync_min);
-                write(
-                    trial.node(trial.cluster.leader_in_sync(topic)),
-                    topic,
-                    0..RECORDS,
-                );
-                // As a reassignment does. A znode that was never written again cannot have lost its id.
-                zookeeper.write(&path, &zookeeper.znodes()[&path]);
-            }
-            trial.stop(&[3, 2, 1]);
-            trial.restore(1, &DIRECTORIES);
-            trial.start(&[1, 2, 3]);
-        }),
-        ("while-others-run", |trial| {
-            trial.back_up(1);
-            trial.write_rest();
-            trial.stop(&[1]);
-            trial.restore(1, &DIRECTORIES);
-            trial.start(&[1]);
-        }),
-    ]);
-}
-
-#[test]
 fn missing_or_shortened_logs_cut_no_replica() {
     assert_nothing_is_lost(&[
         ("folder-restored", |trial| {
@@ -371,5 +293,87 @@ impl<'a> Trial<'a> {
         let [log, _] = self.logs();
         let holds = |name: &&str| log.starts_with(self.folder(1).join(name));
         DIRECTORIES.into_iter().find(holds).expect("one has it")
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn other_older_directories_cut_no_replica() {
+        assert_nothing_is_lost(&[
+            ("hot-backup", |trial| {
+                trial.back_up_write_and_stop();
+                trial.restore(1, &DIRECTORIES);
+                trial.start(&[1, 2, 3]);
+            }),
+            ("two-brokers", |trial| {
+                trial.back_up_write_and_stop();
+                trial.restore(1, &DIRECTORIES);
+                trial.restore(2, &DIRECTORIES);
+                trial.start(&[1, 2, 3]);
+            }),
+            ("one-directory", |trial| {
+                trial.back_up_write_and_stop();
+                trial.restore(1, &[trial.directory_of_first_log()]);
+                trial.start(&[1, 2, 3]);
+            }),
+            ("restarted-twice", |trial| {
+                trial.back_up_write_and_stop();
+                trial.restore(1, &DIRECTORIES);
+                trial.start(&[1]);
+                trial.stop(&[1]);
+                trial.start(&[1, 3, 2]);
+            }),
+            ("from-another-broker", |trial| {
+                trial.stop(&[3]);
+                trial.back_up(3);
+                trial.start(&[3]);
+                trial.write_rest();
+                trial.stop(&[3, 2, 1]);
+                for name in DIRECTORIES {
+                    let directory = trial.folder(1).join(name);
+                    replace(&trial.backup(3).join(name), &directory);
+                    fs::remove_file(directory.join("meta.properties")).expect("it exists");
+                }
+                trial.start(&[1, 2, 3]);
+            }),
+            ("of-a-deleted-topic", |trial| {
+                trial.back_up(1);
+                let zookeeper = &trial.cluster.zookeeper;
+                for (topic, in_sync_min) in trial.topics.iter().zip([1, 2]) {
+                    let path = format!("/brokers/topics/{topic}");
+                    zookeeper.write(&format!("/admin/delete_topics/{topic}"), "");
+                    reach_in_steps(POLL, "the topic is deleted", SOON, || {
+                        let is_known = trial
+                            .cluster
+                            .brokers()
+                            .any(|it| it.describe().is_none_or(|it| it.first_of(topic).is_some()));
+                        (!is_known && !zookeeper.znodes().keys().any(|it| it.ends_with(topic)))
+                            .then_some(())
+                    });
+                    trial
+                        .cluster
+                        .create_topic_on(topic, &[1, 2, 3], in_sync_min);
+                    write(
+                        trial.node(trial.cluster.leader_in_sync(topic)),
+                        topic,
+                        0..RECORDS,
+                    );
+                    // As a reassignment does. A znode that was never written again cannot have lost its id.
+                    zookeeper.write(&path, &zookeeper.znodes()[&path]);
+                }
+                trial.stop(&[3, 2, 1]);
+                trial.restore(1, &DIRECTORIES);
+                trial.start(&[1, 2, 3]);
+            }),
+            ("while-others-run", |trial| {
+                trial.back_up(1);
+                trial.write_rest();
+                trial.stop(&[1]);
+                trial.restore(1, &DIRECTORIES);
+                trial.start(&[1]);
+            }),
+        ]);
     }
 }

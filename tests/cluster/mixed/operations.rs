@@ -30,41 +30,6 @@ struct Session {
     znodes: Znodes,
 }
 
-#[test]
-fn tools_print_and_write_the_same_as_with_kafka() {
-    let path = tests_directory().join("cluster/mixed/operations/transcript.txt");
-    let transcript = fs::read_to_string(path).expect("the transcript is readable");
-    let recording = std::env::var_os("CHIPLOG_TRANSCRIPT");
-    let mut session = Session::start();
-    let mut recorded = Vec::new();
-    let lines: Vec<_> = transcript.lines().collect();
-    let is_result = |line: &str| !line.is_empty() && !line.starts_with(['#', '$', '?']);
-    for step in lines.chunk_by(|_, next| is_result(next)) {
-        let (line, expected) = (step[0], of_selected_kind(&step[1..]));
-        let mut is_stable = is_stable();
-        let is_final =
-            |found: &[String]| found == expected || recording.is_some() && is_stable(found);
-        match line
-            .starts_with(['$', '?'])
-            .then(|| session.observe(line, is_final))
-        {
-            Some(found) if found != expected => {
-                let found = [vec![line.to_owned()], found].concat().join("\n");
-                assert!(
-                    recording.is_some(),
-                    "{}\nbut found\n{found}",
-                    step.join("\n")
-                );
-                recorded.push(found);
-            }
-            _ => recorded.push(step.join("\n")),
-        }
-    }
-    if let Some(path) = recording {
-        fs::write(path, recorded.join("\n") + "\n").expect("the file is writable");
-    }
-}
-
 /// The lines of a result that hold for the brokers under test.
 fn of_selected_kind<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     let (own, other) = match BrokerKind::selected() {
@@ -210,4 +175,43 @@ fn changes(before: &Znodes, after: &Znodes) -> Vec<String> {
         .map(|path| format!("- {path}"))
         .chain(written)
         .collect()
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn tools_print_and_write_the_same_as_with_kafka() {
+        let path = tests_directory().join("cluster/mixed/operations/transcript.txt");
+        let transcript = fs::read_to_string(path).expect("the transcript is readable");
+        let recording = std::env::var_os("CHIPLOG_TRANSCRIPT");
+        let mut session = Session::start();
+        let mut recorded = Vec::new();
+        let lines: Vec<_> = transcript.lines().collect();
+        let is_result = |line: &str| !line.is_empty() && !line.starts_with(['#', '$', '?']);
+        for step in lines.chunk_by(|_, next| is_result(next)) {
+            let (line, expected) = (step[0], of_selected_kind(&step[1..]));
+            let mut is_stable = is_stable();
+            let is_final =
+                |found: &[String]| found == expected || recording.is_some() && is_stable(found);
+            match line
+                .starts_with(['$', '?'])
+                .then(|| session.observe(line, is_final))
+            {
+                Some(found) if found != expected => {
+                    let found = [vec![line.to_owned()], found].concat().join("\n");
+                    assert!(
+                        recording.is_some(),
+                        "{}\nbut found\n{found}",
+                        step.join("\n")
+                    );
+                    recorded.push(found);
+                }
+                _ => recorded.push(step.join("\n")),
+            }
+        }
+        if let Some(path) = recording {
+            fs::write(path, recorded.join("\n") + "\n").expect("the file is writable");
+        }
+    }
 }

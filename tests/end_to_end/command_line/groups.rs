@@ -214,71 +214,75 @@ fn planned_offset_resets_match_kafka() {
     assert_eq!(offsets, ["1", "1"], "{described}");
 }
 
-#[test]
-fn executed_offset_resets_match_kafka() {
-    let node = node_with_group();
-    let bootstrap = node.bootstrap();
-    let second = [
-        "console-consumer",
-        "--bootstrap-server",
-        &bootstrap,
-        "--topic",
-        "words",
-    ];
-    let group = [
-        "--group",
-        "seconds",
-        "--from-beginning",
-        "--max-messages",
-        "6",
-    ];
-    chiplog(&[&second[..], &group].concat()).succeeded();
-    let directory = tempfile::tempdir().expect("a temporary directory can be made");
-    let file = |name: &str, text: &str| {
-        let path = directory.path().join(name);
-        std::fs::write(&path, text).expect("it can be written");
-        path.to_str().expect("a UTF-8 path").to_owned()
-    };
-    let one = file("one.csv", "words,0,1\nwords,1,0\n");
-    let several = file("several.csv", "readers,words,0,1\nseconds,words,1,1\n");
-    let start = ["--bootstrap-server", &bootstrap, "--reset-offsets"];
-    let scope = ["--group", "readers", "--topic", "words"];
-    let both = ["--group", "readers", "--group", "seconds"];
-    for how in [
-        &[&scope[..], &["--to-earliest"]].concat()[..],
-        &[&scope[..], &["--to-latest"]].concat(),
-        &[&scope[..], &["--to-offset", "1"]].concat(),
-        &[&scope[..], &["--to-current"]].concat(),
-        &[&scope[..], &["--shift-by", "-99"]].concat(),
-        &[&scope[..], &["--to-datetime", "2000-01-01T00:00:00.000"]].concat(),
-        &[&scope[..], &["--by-duration", "P1D"]].concat(),
-        &[&both[..], &["--all-topics", "--to-latest"]].concat(),
-        &["--all-groups", "--topic", "words:0", "--to-earliest"],
-        &["--group", "readers", "--from-file", &one],
-        &[&both[..], &["--from-file", &several]].concat(),
-    ] {
-        let execute = [&start[..], how, &["--execute"]].concat();
-        let outcome = |run: &dyn Fn() -> ToolOutput| {
-            for group in ["readers", "seconds"] {
-                let to_2 = ["--reset-offsets", "--group", group, "--topic", "words"];
-                ours(
-                    &node,
-                    &[&to_2[..], &["--to-offset", "2", "--execute"]].concat(),
-                )
-                .succeeded();
-            }
-            let printed = run();
-            let described = ours(&node, &["--describe", "--all-groups"]).succeeded();
-            (printed.exit, sorted(&printed.output), sorted(&described))
+mod long {
+    use super::*;
+
+    #[test]
+    fn executed_offset_resets_match_kafka() {
+        let node = node_with_group();
+        let bootstrap = node.bootstrap();
+        let second = [
+            "console-consumer",
+            "--bootstrap-server",
+            &bootstrap,
+            "--topic",
+            "words",
+        ];
+        let group = [
+            "--group",
+            "seconds",
+            "--from-beginning",
+            "--max-messages",
+            "6",
+        ];
+        chiplog(&[&second[..], &group].concat()).succeeded();
+        let directory = tempfile::tempdir().expect("a temporary directory can be made");
+        let file = |name: &str, text: &str| {
+            let path = directory.path().join(name);
+            std::fs::write(&path, text).expect("it can be written");
+            path.to_str().expect("a UTF-8 path").to_owned()
         };
-        let by_kafka = outcome(&|| java::run(Tool::ConsumerGroups, &execute));
-        let by_us = outcome(&|| chiplog(&[&["consumer-groups"], &execute[..]].concat()));
-        assert_eq!(by_us, by_kafka, "{how:?}");
-        assert!(by_us.1.contains("NEW-OFFSET"), "{how:?}: {by_us:?}");
-        let export = [&execute[..], &["--export"]].concat();
-        assert_same_normalized(Tool::ConsumerGroups, "consumer-groups", &export, sorted);
+        let one = file("one.csv", "words,0,1\nwords,1,0\n");
+        let several = file("several.csv", "readers,words,0,1\nseconds,words,1,1\n");
+        let start = ["--bootstrap-server", &bootstrap, "--reset-offsets"];
+        let scope = ["--group", "readers", "--topic", "words"];
+        let both = ["--group", "readers", "--group", "seconds"];
+        for how in [
+            &[&scope[..], &["--to-earliest"]].concat()[..],
+            &[&scope[..], &["--to-latest"]].concat(),
+            &[&scope[..], &["--to-offset", "1"]].concat(),
+            &[&scope[..], &["--to-current"]].concat(),
+            &[&scope[..], &["--shift-by", "-99"]].concat(),
+            &[&scope[..], &["--to-datetime", "2000-01-01T00:00:00.000"]].concat(),
+            &[&scope[..], &["--by-duration", "P1D"]].concat(),
+            &[&both[..], &["--all-topics", "--to-latest"]].concat(),
+            &["--all-groups", "--topic", "words:0", "--to-earliest"],
+            &["--group", "readers", "--from-file", &one],
+            &[&both[..], &["--from-file", &several]].concat(),
+        ] {
+            let execute = [&start[..], how, &["--execute"]].concat();
+            let outcome = |run: &dyn Fn() -> ToolOutput| {
+                for group in ["readers", "seconds"] {
+                    let to_2 = ["--reset-offsets", "--group", group, "--topic", "words"];
+                    ours(
+                        &node,
+                        &[&to_2[..], &["--to-offset", "2", "--execute"]].concat(),
+                    )
+                    .succeeded();
+                }
+                let printed = run();
+                let described = ours(&node, &["--describe", "--all-groups"]).succeeded();
+                (printed.exit, sorted(&printed.output), sorted(&described))
+            };
+            let by_kafka = outcome(&|| java::run(Tool::ConsumerGroups, &execute));
+            let by_us = outcome(&|| chiplog(&[&["consumer-groups"], &execute[..]].concat()));
+            assert_eq!(by_us, by_kafka, "{how:?}");
+            assert!(by_us.1.contains("NEW-OFFSET"), "{how:?}: {by_us:?}");
+            let export = [&execute[..], &["--export"]].concat();
+            assert_same_normalized(Tool::ConsumerGroups, "consumer-groups", &export, sorted);
+        }
+        // Without `--execute`, the offsets do not change.
+        let hint = [&start[..], &scope, &["--to-latest"]].concat();
+        assert_same_normalized(Tool::ConsumerGroups, "consumer-groups", &hint, sorted);
     }
-    // Without `--execute`, the offsets do not change.
-    let hint = [&start[..], &scope, &["--to-latest"]].concat();
-    assert_same_normalized(Tool::ConsumerGroups, "consumer-groups", &hint, sorted);
 }
