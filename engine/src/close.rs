@@ -34,7 +34,7 @@ impl Log {
     /// If a write or a flush is in flight.
     pub fn close(mut self) -> io::Result<ClosedLogCheckpoint> {
         self.check_idle()?;
-        if self.epochs_dirty {
+        if self.epochs_dirty || self.has_trimmed_epochs {
             self.store_epochs()?;
         }
         FinalIndexEntries::of(&self.segments.active).store_blocking(&self.directory)?;

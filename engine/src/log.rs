@@ -41,8 +41,11 @@ pub struct Log {
     pub(crate) log_end: Offset,
     pub(crate) recovery_point: Offset,
     pub(crate) epochs: LeaderEpochCache,
-    /// The epochs have changed since the checkpoint was written.
+    /// The epochs have changed since the checkpoint was written, and the next write stores them first.
     pub(crate) epochs_dirty: bool,
+    /// The checkpoint may begin before the log does. Opening a log corrects that, so no append waits for it: replacing
+    /// a file can wait for the disk.
+    pub(crate) has_trimmed_epochs: bool,
     pub(crate) producers: ProducerStateTable,
     pub(crate) snapshots: ProducerSnapshotFileOffsets,
     pub(crate) queue: AppendQueue,
@@ -143,7 +146,7 @@ impl Log {
         }
         self.log_start = offset;
         self.recovery_point = self.recovery_point.max(offset);
-        self.epochs_dirty |= self.epochs.truncate_from_start(offset);
+        self.has_trimmed_epochs |= self.epochs.truncate_from_start(offset);
         true
     }
 

@@ -83,7 +83,7 @@ impl BenchTimedOffsetRange {
     fn joined(&self, next: &Self, span_max: Nanos) -> Option<Self> {
         let first = self.first_time().min(next.first_time());
         let last = self.last_time().max(next.last_time());
-        (self.offsets.end == next.offsets.start && last.since(first) <= span_max).then(|| Self {
+        (self.offsets.end == next.offsets.start && last.since(first) <= span_max).then_some(Self {
             offsets: self.offsets.start..next.offsets.end,
             times: BenchRecordTimes::Even(first, last),
         })

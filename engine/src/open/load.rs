@@ -213,6 +213,7 @@ impl LogLoader {
             recovery_point: recovery_point.max(log_start),
             epochs: self.epochs,
             epochs_dirty: false,
+            has_trimmed_epochs: false,
             producers,
             snapshots,
             queue: Default::default(),
