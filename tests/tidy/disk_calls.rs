@@ -30,6 +30,11 @@ const EXCEPT: &[(&str, &str)] = &[
         "server/src/directories/vanished_directories.rs",
         "std::fs::metadata(",
     ),
+    // Reads the CPUs of the process from the kernel, before the shards start and on the main thread.
+    (
+        "server/src/start/pin_shards/process_cpus.rs",
+        "fs::read_to_string(",
+    ),
     // Reads /proc/self, on the thread of a scrape.
     ("server/src/monitor/process_samples.rs", "fs::"),
 ];

@@ -254,3 +254,25 @@ fn segments_are_found_by_modification_time() {
     log.advance_log_start(Offset(45));
     assert_eq!(ask(&log, at(2), 9), [45, 45]);
 }
+
+#[test]
+fn no_append_waits_for_the_epochs_after_the_log_start_has_moved() {
+    let dir = TestLog::new(config());
+    let path = dir.directory.join("leader-epoch-checkpoint");
+    let stored = || std::fs::read_to_string(&path).unwrap();
+    let mut log = hourly(&dir, 3);
+    let before = stored();
+    assert!(log.advance_log_start(Offset(50)));
+    append(&mut log, batch(1, NOW.0)).unwrap();
+    assert_eq!(stored(), before);
+    drop(log);
+    let log = dir.open_from(
+        Shutdown::Crashed {
+            recovery_point: Offset(50),
+        },
+        Offset(50),
+    );
+    assert_eq!(log.epochs.entries()[0].start_offset, Offset(50));
+    log.close().unwrap();
+    assert!(stored().ends_with(" 50\n"), "{}", stored());
+}
