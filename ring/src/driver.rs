@@ -74,6 +74,13 @@ impl IoDriver {
         }
     }
 
+    /// Another thread continues to use this socket.
+    pub(crate) fn forget(&mut self, socket: &SharedFd) {
+        if let IoDriverBackend::Epoll(epoll) = &mut self.kernel {
+            epoll.forget(socket);
+        }
+    }
+
     fn on(kernel: IoDriverBackend) -> Self {
         Self {
             in_flight: InFlightIoOperations::default(),

@@ -7,6 +7,7 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::{SharedFd, owned_or_errno};
 use crate::driver::{IoOperationFuture, Syscall};
+use crate::executor::with_core;
 use crate::in_flight::{IoOperationResources, RawSocketAddress};
 use crate::offload::offload_lookup;
 use std::io;
@@ -240,6 +241,15 @@ impl TcpStream {
     pub fn shutdown(&self) {
         // SAFETY: shutdown takes no pointers. Its only failure is a socket that is closed already.
         unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_RDWR) };
+    }
+
+    /// Returns the stream for another thread. Its events no longer wake this one, as they would with epoll.
+    ///
+    /// # Panics
+    /// Outside of a runtime.
+    pub fn hand_over(&self) -> TcpStream {
+        with_core(|core| core.driver.borrow_mut().forget(self.descriptor()));
+        self.clone()
     }
 
     /// Sends small segments at once (`TCP_NODELAY`).

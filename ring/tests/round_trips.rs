@@ -8,6 +8,8 @@ use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
 use std::future::Future;
 use std::net::SocketAddr;
+use std::os::fd::{AsFd, AsRawFd};
+use std::os::unix::fs::MetadataExt;
 use std::rc::Rc;
 
 fn run<F: Future>(future: F) -> F::Output {
@@ -224,6 +226,28 @@ fn files_work_with_both_write_paths() {
             assert_eq!((read.unwrap(), &buffer[..]), (7, &[0; 7][..]));
             let (read, _) = file.read_exact_at(PooledBuffer::new(), 8, 0).await;
             assert_eq!(read.unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
+        }
+    });
+}
+
+#[test]
+fn a_stream_that_was_handed_over_is_not_watched_until_it_returns() {
+    run(async {
+        let (server, client) = pair().await;
+        let descriptor = server.as_fd().as_raw_fd().to_string();
+        let inode = std::fs::metadata(format!("/proc/self/fd/{descriptor}")).unwrap();
+        let watched = format!(" ino:{:x} ", inode.ino());
+        let is_watched = || {
+            let all = std::fs::read_dir("/proc/self/fdinfo").unwrap().flatten();
+            let mut all = all.filter_map(|it| std::fs::read_to_string(it.path()).ok());
+            all.any(|info| info.contains(&watched))
+        };
+        for _ in 0..2 {
+            let bytes = BytesOrFileSliceToSend::Bytes(Bytes::from_static(b"ship"));
+            client.send_pieces(vec![bytes]).await.unwrap();
+            assert_eq!(receive_all(&server, 4).await, b"ship");
+            drop(server.hand_over());
+            assert!(!is_watched());
         }
     });
 }

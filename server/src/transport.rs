@@ -98,7 +98,7 @@ impl PlaintextOrTlsSocket {
     pub fn hand_over(&self) -> PlaintextOrTlsSocket {
         let tls = self.tls.get().map(|tls| Box::new(tls.hand_over()));
         PlaintextOrTlsSocket {
-            socket: self.socket.clone(),
+            socket: self.socket.hand_over(),
             tls: tls.map_or_else(OnceCell::new, OnceCell::from),
         }
     }

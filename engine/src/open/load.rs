@@ -178,7 +178,7 @@ impl LogLoader {
         let first_base = *self.segments.keys().next().expect("the log has a segment");
         let log_start = self.from.log_start.max(first_base);
         self.epochs.truncate_from_end(log_end);
-        self.epochs.truncate_from_start(self.from.log_start);
+        self.epochs.truncate_from_start(log_start);
         let in_directory = LogOpenError::at(&self.directory);
         let (snapshots, producers) = self
             .load_producers(&active, (log_start, log_end))

@@ -256,23 +256,25 @@ fn segments_are_found_by_modification_time() {
 }
 
 #[test]
-fn no_append_waits_for_the_epochs_after_the_log_start_has_moved() {
-    let dir = TestLog::new(config());
+fn no_append_waits_for_the_epochs_after_retention() {
+    let dir = TestLog::new(LogConfig {
+        retention_ms_max: Some(2 * HOUR_MS),
+        ..config()
+    });
     let path = dir.directory.join("leader-epoch-checkpoint");
     let stored = || std::fs::read_to_string(&path).unwrap();
-    let mut log = hourly(&dir, 3);
-    let before = stored();
-    assert!(log.advance_log_start(Offset(50)));
-    append(&mut log, batch(1, NOW.0)).unwrap();
+    let mut log = hourly(&dir, 5);
+    let (before, end) = (stored(), log.log_end_offset());
+    let now = TimestampMs(NOW.0 + 4 * HOUR_MS);
+    let _ = expire(&mut log, end, now).unwrap();
+    append(&mut log, batch(1, now.0)).unwrap();
     assert_eq!(stored(), before);
     drop(log);
-    let log = dir.open_from(
-        Shutdown::Crashed {
-            recovery_point: Offset(50),
-        },
-        Offset(50),
-    );
-    assert_eq!(log.epochs.entries()[0].start_offset, Offset(50));
+    // No checkpoint has a log start that is the first segment's.
+    let log = dir.open(Shutdown::Crashed {
+        recovery_point: end,
+    });
+    assert_eq!(log.epochs.entries()[0].start_offset, Offset(80));
     log.close().unwrap();
-    assert!(stored().ends_with(" 50\n"), "{}", stored());
+    assert!(stored().ends_with(" 80\n"), "{}", stored());
 }

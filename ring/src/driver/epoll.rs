@@ -85,6 +85,17 @@ impl EpollDriver {
         }
     }
 
+    /// Stops watching a socket for which no call waits. The next call registers it again.
+    pub(super) fn forget(&mut self, descriptor: &SharedFd) {
+        let place = self.sockets.get_mut(descriptor.raw() as usize);
+        let is_idle = |socket: &mut EpollSocket| socket.is(descriptor) && !socket.has_parked();
+        if place.and_then(|it| it.take_if(is_idle)).is_some() {
+            let (epoll, no_event) = (self.epoll.as_raw_fd(), std::ptr::null_mut());
+            // SAFETY: a removal reads no event. It cannot fail for a descriptor that is registered.
+            unsafe { libc::epoll_ctl(epoll, libc::EPOLL_CTL_DEL, descriptor.raw(), no_event) };
+        }
+    }
+
     /// Processes events, and waits for them if no result is available.
     pub(super) fn enter(&mut self, wait: IoDriverWaitTimeout) {
         self.file_calls.start_writes();

@@ -73,6 +73,10 @@ impl ConnectionRegistry {
             let there = there.clone();
             ring::spawn(async move {
                 let connection = ConnectionRegistry::of(&there).arrive(moved, closings);
+                // That shard may have completed its requests already.
+                if there.is_stopping() {
+                    connection.close("the node is stopping");
+                }
                 ConnectionRegistry::serve(there, connection, permit).await;
             });
         });

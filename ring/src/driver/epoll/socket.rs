@@ -51,6 +51,10 @@ impl EpollSocket {
         outcome
     }
 
+    pub(super) fn has_parked(&self) -> bool {
+        !self.parked.is_empty()
+    }
+
     /// Removes a waiting call. Returns whether it existed.
     pub(super) fn unpark(&mut self, key: IoOperationKey) -> bool {
         let before = self.parked.len();
