@@ -1,7 +1,7 @@
 //! Space prepared ahead of the active segment's end, so that writes and flushes are cheaper.
 //!
-//! Blocks, for a log that grows fast: a 128 KiB append to ext4 into reserved blocks takes two
-//! thirds of the CPU time of one that must allocate them. They do not change the file's length.
+//! Blocks, for a log that grows fast: a 128 KiB append to ext4 into reserved blocks takes four
+//! fifths of the CPU time of one that must allocate them. They do not change the file's length.
 //!
 //! Zeroes, for a log that is flushed a little at a time: a sync that finds the file's length and
 //! blocks unchanged writes only the data, not the inode and its extents (8,000 bytes at the end of

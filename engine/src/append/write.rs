@@ -9,6 +9,7 @@
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::preallocate;
 use crate::append::preallocate::PreallocationRange;
+use crate::append::reserve_blocks::reserve_blocks;
 use crate::append::roll::PlannedSegmentRoll;
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
@@ -267,15 +268,6 @@ impl ActiveSegmentIndexWrites {
             }
         }
         Ok(self)
-    }
-}
-
-/// Runs in the background. If the file system cannot reserve blocks, writes allocate them
-/// themselves.
-async fn reserve_blocks(file: File, ahead: Range<u64>) {
-    let len = ahead.end - ahead.start;
-    if let Err(error) = disk::reserve_in_ring(&file, ahead.start, len).await {
-        tracing::debug!(%error, "no blocks reserved ahead");
     }
 }
 
