@@ -180,7 +180,9 @@ fn groups_survive_kills_and_restarts() {
         node.create_topic("source", 4);
         let settings = [
             ("partition.assignment.strategy", strategy),
-            ("session.timeout.ms", "10000"),
+            // A member whose session ends before it has reconnected reads a record twice.
+            ("session.timeout.ms", "45000"),
+            ("reconnect.backoff.max.ms", "500"),
         ];
         let mut members = vec![
             member(&node, "readers", &settings, "source"),

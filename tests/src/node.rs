@@ -394,6 +394,19 @@ impl Node {
         kill_process(id, signal).expect("the node is a child that was not waited for");
     }
 
+    /// Sends SIGSTOP, and waits until all threads have stopped: until then they may still respond.
+    pub fn pause(&self) {
+        self.signal(Signal::STOP);
+        let threads = format!("/proc/{}/task", self.child.id());
+        reach("all threads of the node stop", SOON, || {
+            let all = std::fs::read_dir(&threads)
+                .expect("the node runs")
+                .flatten();
+            let mut all = all.filter_map(|it| std::fs::read_to_string(it.path().join("stat")).ok());
+            all.all(|stat| stat.contains(") T ")).then_some(())
+        });
+    }
+
     fn wait_for_end(&mut self) -> ExitStatus {
         reach("the node's process ends", SOON, || {
             self.child

@@ -172,7 +172,7 @@ fn a_consumer_commits_on_a_signal_or_says_that_it_cannot() {
         let mut output = BufReader::new(tool.child.stdout.take().expect("it is a pipe"));
         output.read_line(&mut String::new()).expect("a record");
         if is_paused {
-            node.signal(Signal::STOP);
+            node.pause();
             assert_ne!(tool.stop(Signal::INT), Some(0));
             assert!(tool.errors().contains("ERROR"), "{}", tool.errors());
         } else {
