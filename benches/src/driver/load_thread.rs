@@ -51,7 +51,7 @@ impl BenchLoadThread {
         }
     }
 
-    /// Runs until it is told to stop.
+    /// Runs until a message ends it.
     pub fn run(mut self, messages: &Receiver<BenchLoadThreadMessage>) {
         if let Err(error) = self.serve(messages) {
             self.services.run.errors.fail(error);

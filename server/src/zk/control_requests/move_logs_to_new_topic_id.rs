@@ -1,5 +1,5 @@
 //! Assigns an id to a topic that had none, after the controller was upgraded to a version with topic
-//! ids (KIP-516). Partitions are known by the id, so they are placed on shards anew, and their logs move there.
+//! ids (KIP-516). Partitions are known by the id, so each gets a new owner, and its log moves to that shard.
 
 use std::rc::Rc;
 use std::sync::Arc;
