@@ -36,6 +36,7 @@ fn on_shards(source: &Source) -> bool {
     [
         "server/src/",
         "replication/src/",
+        "raft/src/",
         "controller/src/",
         "coordinator/src/",
     ]
@@ -45,9 +46,14 @@ fn on_shards(source: &Source) -> bool {
 
 /// Pure code, which uses no clocks, threads, sockets or files.
 fn pure(source: &Source) -> bool {
-    ["replication/src/", "controller/src/", "coordinator/src/"]
-        .iter()
-        .any(|folder| source.path.starts_with(folder))
+    [
+        "replication/src/",
+        "raft/src/",
+        "controller/src/",
+        "coordinator/src/",
+    ]
+    .iter()
+    .any(|folder| source.path.starts_with(folder))
 }
 
 /// Code of the node, which logs instead of printing.

@@ -43,6 +43,7 @@ const QUICK_TESTS: &[&str] = &[
     "--package=chiplog-engine",
     "--package=chiplog-metrics",
     "--package=chiplog-protocol",
+    "--package=chiplog-raft",
     "--package=chiplog-replication",
     "--package=chiplog-ring",
     "--package=chiplog-security",
