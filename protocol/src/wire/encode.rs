@@ -161,6 +161,15 @@ impl WireEncoder {
         }
     }
 
+    /// The value of `throttle_time_ms`; 0 if the version of the written response does not have that field.
+    #[must_use]
+    pub fn written_throttle_time_ms(&self) -> i32 {
+        let bytes = self
+            .throttle_time_at
+            .and_then(|at| self.bytes.get(at..)?.first_chunk());
+        bytes.map_or(0, |bytes| i32::from_be_bytes(*bytes))
+    }
+
     /// The error codes that were written, at any depth of the message.
     #[must_use]
     pub fn error_codes(&self) -> &ResponseErrorCodeCounts {

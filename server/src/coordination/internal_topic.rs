@@ -3,14 +3,13 @@
 
 use std::rc::Rc;
 
-use controller::topic_name::CONSUMER_OFFSETS;
 use controller::topics::CommitOrValidate;
 use controller::topics::internal::new_topic;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
+use crate::inter_broker::forwarding::auto_topic_creation;
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::node::metadata_mode::MetadataMode;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -41,9 +40,9 @@ pub fn leader_of(
     let topic = image.topic(topic);
     let partition = topic.and_then(|topic| topic.partition(partition));
     let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    match shard.node.metadata_mode {
-        MetadataMode::Standalone => Ok(shard.node.broker_id),
-        MetadataMode::ZooKeeper(_) => partition.leader.ok_or(ErrorCode::LeaderNotAvailable),
+    match shard.node.metadata_mode.has_other_brokers() {
+        false => Ok(shard.node.broker_id),
+        true => partition.leader.ok_or(ErrorCode::LeaderNotAvailable),
     }
 }
 
@@ -66,6 +65,13 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
     if shard.image().topic(topic).is_some() {
         return Ok(());
     }
+    if let Some(status) = shard.node.kraft_control() {
+        auto_topic_creation::create(shard, status, vec![topic.to_owned()], None).await;
+        let exists = shard.image().topic(topic).is_some();
+        return exists
+            .then_some(())
+            .ok_or(ErrorCode::CoordinatorNotAvailable);
+    }
     let new = new_topic(topic, &shard.config.internal_topics);
     let change =
         MetadataChangeShardRequest::new_topics(&shard.node, vec![new], CommitOrValidate::Commit);
@@ -78,10 +84,7 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
     let Some(rejection) = rejection.filter(|it| it.code != ErrorCode::TopicAlreadyExists) else {
         return Ok(());
     };
-    let affected = match topic {
-        CONSUMER_OFFSETS => "no group has a coordinator (see offsets.topic.replication.factor)",
-        _ => "no transaction can begin (see transaction.state.log.replication.factor)",
-    };
+    let affected = auto_topic_creation::without_internal_topic(topic);
     tracing::error!(
         topic,
         error = rejection.code.name(),

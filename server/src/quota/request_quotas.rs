@@ -150,6 +150,19 @@ impl QuotasOfRequest {
         Some(self.0.as_ref()?.mutations.as_ref()?.counter())
     }
 
+    /// Holds the connection for the throttle time of the controller that the request was forwarded to. That is the
+    /// controller's own count of one of the client's quotas.
+    pub fn throttle_for_controller(&self, delay: Duration, now: Instant) {
+        let Some(request) = &self.0 else {
+            return;
+        };
+        let kind = match request.mutations {
+            Some(_) => ClientQuotaKind::ControllerMutations,
+            None => ClientQuotaKind::RequestPercentage,
+        };
+        request.throttle(kind, delay, now);
+    }
+
     /// Counts the rest of the request, holds the connection if a quota is exceeded, and writes the throttle time into
     /// the complete response.
     #[inline]
@@ -263,5 +276,6 @@ fn is_between_brokers(api: ApiKey) -> bool {
             | ApiKey::WriteTxnMarkers
             | ApiKey::AlterPartition
             | ApiKey::AllocateProducerIds
+            | ApiKey::Envelope
     )
 }
