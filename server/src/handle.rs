@@ -7,10 +7,12 @@ mod apis;
 pub(crate) mod authorized_operations;
 mod change_chunks;
 mod cluster;
-mod cluster_denials;
 mod configs;
 mod duplicates;
+mod enabled_apis;
 mod error_fields;
+mod error_responses;
+mod forward;
 mod groups;
 mod partition_walker;
 pub(crate) mod records;
@@ -22,11 +24,9 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub use apis::{
-    ApiDispatchTableEntry, RequestHandler, RequestMemoryEstimationMethod, RequestOrdering, api,
-    is_enabled,
-};
+pub use apis::{ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering, api};
 pub use cluster::api_versions::{
     names_valid_software, response as api_versions_response,
     unsupported as api_versions_unsupported,
 };
+pub use enabled_apis::is_enabled;

@@ -85,6 +85,16 @@ impl RegisteredBroker {
         self.endpoints.iter().find(|it| it.name == listener)
     }
 
+    /// Whether a replica that is recorded in this directory is available. That holds for every directory of a broker
+    /// that has registered none, and while the directory is not known.
+    pub fn has_online_directory(&self, directory: Uuid) -> bool {
+        match directory {
+            DIRECTORY_MIGRATING | DIRECTORY_UNASSIGNED => true,
+            DIRECTORY_LOST => false,
+            _ => self.log_dirs.is_empty() || self.log_dirs.contains(&directory),
+        }
+    }
+
     /// The directory to record for a new replica: the only one, or a reserved id if there are
     /// several or none is reported.
     pub fn default_directory(&self) -> Uuid {

@@ -105,7 +105,7 @@ pub fn begin(
     admitted: RequestAdmissionGuards,
     slot: ResponseSlot,
 ) {
-    let (request, handler) = match parse(shard, frame, admitted, connection) {
+    let (request, api) = match parse(shard, frame, admitted, connection) {
         Ok(parsed) => parsed,
         Err(reason) => return slot.fill(Err(ConnectionCloseReason(reason))),
     };
@@ -116,7 +116,7 @@ pub fn begin(
     let quotas = request.quotas.clone();
     let times = times.start(request.api, request.api_version);
     let has_no_response = |it: &RequestOutcome| it.as_ref().is_ok_and(|it| it.pieces.is_empty());
-    let handler = handler(shard.clone(), request);
+    let handler = api.start(shard.clone(), request);
     let handler = quotas.measure(&shard.quotas, handler, has_no_response);
     if may_wait_long {
         let connection = connection.clone();
@@ -171,7 +171,7 @@ fn parse(
     frame: Bytes,
     admitted: RequestAdmissionGuards,
     connection: &ClientConnection,
-) -> Result<(ApiRequest, handle::RequestHandler), String> {
+) -> Result<(ApiRequest, ApiDispatchTableEntry), String> {
     let (key, version, api) = api_of(&frame)?;
     if !handle::is_enabled(key, &shard.node) {
         return Err(disabled(key));
@@ -216,5 +216,5 @@ fn parse(
         permit: Cell::new(admitted.permit),
         next: Cell::new(admitted.next),
     };
-    Ok((request, api.handler))
+    Ok((request, api))
 }

@@ -6,15 +6,18 @@
 //! Each row states its access, which decides the signature of its handler:
 //! - `Open`: any client may send it.
 //! - `Cluster(operation, denial)`: the handler runs if the client has this right on the cluster. Otherwise
-//!   the function `denial` of `cluster_denials` responds.
+//!   the function `denial` of `error_responses` responds.
 //! - `Resources`: the rights depend on the body. The handler gets a `RequestAuthorizer`, and does not compile
 //!   if it leaves that unused.
+//!
+//! A row with `forwarded` is served by the KRaft controller if the broker has one (`forward`).
 
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 
 use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
 use protocol::messages::alter_configs::in_frame::AlterConfigsRequest;
 use protocol::messages::create_partitions::in_frame::CreatePartitionsRequest;
 use protocol::messages::create_topics::in_frame::CreateTopicsRequest;
@@ -31,17 +34,16 @@ use protocol::messages::produce::in_frame::ProduceRequest;
 use protocol::wire::WireDecoder;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use crate::handle::forward::{self, ErrorResponseFn, KraftControllerForwarding};
 use crate::handle::{
-    cluster, cluster_denials, configs, groups, records, security, topics, transactions,
+    cluster, configs, error_responses, groups, records, security, topics, transactions,
 };
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::MetadataMode;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The function that serves the requests of one API.
-pub type RequestHandler =
-    fn(Rc<Shard>, ApiRequest) -> Pin<Box<dyn Future<Output = RequestOutcome>>>;
+pub type RequestHandler = fn(Rc<Shard>, ApiRequest) -> RunningRequestHandler;
+pub type RunningRequestHandler = Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
 /// The properties of an API that clients may call.
 pub struct ApiDispatchTableEntry {
@@ -50,6 +52,7 @@ pub struct ApiDispatchTableEntry {
     pub order: RequestOrdering,
     /// How its memory is estimated.
     pub weight: RequestMemoryEstimationMethod,
+    pub forwarding: KraftControllerForwarding,
 }
 
 /// The basis for estimating the memory of a request.
@@ -83,23 +86,28 @@ pub enum RequestOrdering {
     ChangesLogs,
 }
 
-/// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
-/// a standalone node those of KRaft.
-pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
-    let is_of_members = matches!(
-        key,
-        ApiKey::LeaderAndIsr
-            | ApiKey::StopReplica
-            | ApiKey::UpdateMetadata
-            | ApiKey::AlterPartition
-            | ApiKey::AllocateProducerIds
-            | ApiKey::ControlledShutdown
-    );
-    api(key).is_some()
-        && match node.metadata_mode {
-            MetadataMode::Standalone => !is_of_members,
-            MetadataMode::ZooKeeper(_) => key.spec().on_zookeeper_broker,
+impl ApiDispatchTableEntry {
+    /// Starts serving a request, here or at the KRaft controller.
+    pub fn start(&self, shard: Rc<Shard>, request: ApiRequest) -> RunningRequestHandler {
+        if let KraftControllerForwarding::Whole(error_response) = self.forwarding
+            && let Some(status) = shard.node.kraft_control().cloned()
+        {
+            return Box::pin(async move {
+                forward::whole(&shard, &status, &request, error_response).await
+            });
         }
+        (self.handler)(shard, request)
+    }
+
+    fn forwarded(mut self, error_response: ErrorResponseFn) -> Self {
+        self.forwarding = KraftControllerForwarding::Whole(error_response);
+        self
+    }
+
+    fn forwarded_by_handler(mut self) -> Self {
+        self.forwarding = KraftControllerForwarding::ByHandler;
+        self
+    }
 }
 
 /// Wraps a handler in the access of its row.
@@ -113,7 +121,8 @@ macro_rules! authorized {
             if authorizer.allows(AclOperation::$operation, AclResource::Cluster) {
                 return Box::pin($handler(shard, request));
             }
-            Box::pin(async move { cluster_denials::$denial(&request) })
+            let denied = ErrorCode::ClusterAuthorizationFailed;
+            Box::pin(async move { error_responses::$denial(&request, denied) })
         }
     };
     ($handler:path, Resources) => {
@@ -132,6 +141,7 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
                 handler: authorized!($handler, $access $(($($right)*))?),
                 order: RequestOrdering::$order,
                 weight: weight!($($in_frame)?),
+                forwarding: KraftControllerForwarding::Never,
             }
         };
     }
@@ -178,19 +188,22 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
             Changes,
             Resources,
             CreateTopicsRequest
-        ),
+        )
+        .forwarded(error_responses::create_topics),
         ApiKey::DeleteTopics => api!(
             topics::delete_topics::handle,
             Changes,
             Resources,
             DeleteTopicsRequest
-        ),
+        )
+        .forwarded(error_responses::delete_topics),
         ApiKey::CreatePartitions => api!(
             topics::create_partitions::handle,
             Changes,
             Resources,
             CreatePartitionsRequest
-        ),
+        )
+        .forwarded(error_responses::create_partitions),
         ApiKey::DescribeTopicPartitions => {
             api!(topics::describe_topic_partitions::handle, Reads, Resources)
         }
@@ -200,13 +213,15 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
             Changes,
             Resources,
             AlterConfigsRequest
-        ),
+        )
+        .forwarded_by_handler(),
         ApiKey::IncrementalAlterConfigs => api!(
             configs::alter_configs::incremental_alter_configs,
             Changes,
             Resources,
             IncrementalAlterConfigsRequest
-        ),
+        )
+        .forwarded_by_handler(),
         ApiKey::DescribeConfigs => api!(
             configs::describe_configs::handle,
             Reads,
@@ -222,7 +237,8 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
             configs::client_quotas::alter_client_quotas,
             Changes,
             Cluster(AlterConfigs, alter_client_quotas)
-        ),
+        )
+        .forwarded(error_responses::alter_client_quotas),
         ApiKey::DescribeUserScramCredentials => {
             api!(
                 configs::describe_user_scram_credentials::handle,
@@ -230,13 +246,12 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
                 Cluster(Describe, describe_user_scram_credentials)
             )
         }
-        ApiKey::AlterUserScramCredentials => {
-            api!(
-                configs::alter_user_scram_credentials::handle,
-                Changes,
-                Cluster(Alter, alter_user_scram_credentials)
-            )
-        }
+        ApiKey::AlterUserScramCredentials => api!(
+            configs::alter_user_scram_credentials::handle,
+            Changes,
+            Cluster(Alter, alter_user_scram_credentials)
+        )
+        .forwarded(error_responses::alter_user_scram_credentials),
         ApiKey::ListClientMetricsResources => {
             api!(
                 configs::list_client_metrics_resources::handle,
@@ -308,45 +323,51 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
             cluster::elect_leaders::handle,
             Changes,
             Cluster(Alter, elect_leaders)
-        ),
-        ApiKey::AlterPartitionReassignments => {
-            api!(
-                cluster::partition_reassignments::alter,
-                Changes,
-                Cluster(Alter, alter_partition_reassignments)
-            )
-        }
+        )
+        .forwarded(error_responses::elect_leaders),
+        ApiKey::AlterPartitionReassignments => api!(
+            cluster::partition_reassignments::alter,
+            Changes,
+            Cluster(Alter, alter_partition_reassignments)
+        )
+        .forwarded(error_responses::alter_partition_reassignments),
         ApiKey::ListPartitionReassignments => api!(
             cluster::partition_reassignments::list,
             Reads,
             Cluster(Describe, list_partition_reassignments)
-        ),
+        )
+        .forwarded(error_responses::list_partition_reassignments),
         ApiKey::DescribeQuorum => api!(
             cluster::describe_quorum::handle,
             Reads,
             Cluster(Describe, describe_quorum)
-        ),
+        )
+        .forwarded(error_responses::describe_quorum),
         ApiKey::UpdateFeatures => api!(
             cluster::update_features::handle,
             Changes,
             Cluster(Alter, update_features)
-        ),
+        )
+        .forwarded(error_responses::update_features),
         ApiKey::DescribeCluster => api!(cluster::describe_cluster::handle, Reads, Resources),
         ApiKey::UnregisterBroker => api!(
             cluster::unregister_broker::handle,
             Changes,
             Cluster(Alter, unregister_broker)
-        ),
+        )
+        .forwarded(error_responses::unregister_broker),
         ApiKey::AddRaftVoter => api!(
             cluster::raft_voters::add_raft_voter,
             Changes,
             Cluster(Alter, add_raft_voter)
-        ),
+        )
+        .forwarded(error_responses::add_raft_voter),
         ApiKey::RemoveRaftVoter => api!(
             cluster::raft_voters::remove_raft_voter,
             Changes,
             Cluster(Alter, remove_raft_voter)
-        ),
+        )
+        .forwarded(error_responses::remove_raft_voter),
         // The controller's requests to brokers in ZooKeeper mode. They wait for each other.
         ApiKey::LeaderAndIsr => api!(
             cluster::leader_and_isr::handle,
@@ -382,6 +403,11 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
                 Cluster(ClusterAction, controlled_shutdown)
             )
         }
+        ApiKey::Envelope => api!(
+            cluster::envelope::handle,
+            Changes,
+            Cluster(ClusterAction, envelope)
+        ),
         // Authentication and authorization.
         ApiKey::SaslHandshake => api!(security::sasl::sasl_handshake, Free, Open),
         ApiKey::SaslAuthenticate => api!(security::sasl::sasl_authenticate, Free, Open),
@@ -394,20 +420,22 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
             security::acls::create_acls,
             Changes,
             Cluster(Alter, create_acls)
-        ),
+        )
+        .forwarded(error_responses::create_acls),
         ApiKey::DeleteAcls => api!(
             security::acls::delete_acls,
             Changes,
             Cluster(Alter, delete_acls)
-        ),
+        )
+        .forwarded(error_responses::delete_acls),
         ApiKey::CreateDelegationToken => {
-            api!(security::delegation_tokens::create, Changes, Resources)
+            api!(security::delegation_tokens::create, Changes, Resources).forwarded_by_handler()
         }
         ApiKey::RenewDelegationToken => {
-            api!(security::delegation_tokens::renew, Changes, Resources)
+            api!(security::delegation_tokens::renew, Changes, Resources).forwarded_by_handler()
         }
         ApiKey::ExpireDelegationToken => {
-            api!(security::delegation_tokens::expire, Changes, Resources)
+            api!(security::delegation_tokens::expire, Changes, Resources).forwarded_by_handler()
         }
         ApiKey::DescribeDelegationToken => {
             api!(security::delegation_tokens::describe, Reads, Resources)
@@ -416,7 +444,6 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ApiKey::Vote
         | ApiKey::BeginQuorumEpoch
         | ApiKey::EndQuorumEpoch
-        | ApiKey::Envelope
         | ApiKey::FetchSnapshot
         | ApiKey::BrokerRegistration
         | ApiKey::BrokerHeartbeat

@@ -7,6 +7,7 @@ pub(crate) mod describe_cluster;
 pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_quorum;
 pub(crate) mod elect_leaders;
+pub(crate) mod envelope;
 pub(crate) mod leader_and_isr;
 pub(crate) mod partition_reassignments;
 pub(crate) mod raft_voters;

@@ -21,7 +21,11 @@ const NOTES: &[(&[ApiKey], &str)] = &[
             ApiKey::RemoveRaftVoter,
             ApiKey::UnregisterBroker,
         ],
-        "refused: the node is alone",
+        "refused by a standalone node, which is alone",
+    ),
+    (
+        &[ApiKey::Envelope],
+        "from Kafka's brokers to a ZooKeeper controller, during a migration to KRaft",
     ),
     (
         &[ApiKey::DescribeAcls, ApiKey::CreateAcls, ApiKey::DeleteAcls],
@@ -54,7 +58,6 @@ const NOTES: &[(&[ApiKey], &str)] = &[
 const NOT_SERVED: &[(&[ApiKey], &str)] = &[
     (
         &[
-            ApiKey::Envelope,
             ApiKey::BrokerRegistration,
             ApiKey::BrokerHeartbeat,
             ApiKey::ControllerRegistration,
@@ -65,7 +68,7 @@ const NOT_SERVED: &[(&[ApiKey], &str)] = &[
             ApiKey::FetchSnapshot,
             ApiKey::UpdateRaftVoter,
         ],
-        "between nodes of a KRaft quorum: this node is a quorum of one",
+        "served by the controllers of a KRaft cluster",
     ),
     (
         &[ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry],

@@ -7,4 +7,4 @@ pub(crate) mod delete_topics;
 mod deletion_authorizer;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod metadata;
-mod reachable_brokers;
+pub(crate) mod reachable_brokers;

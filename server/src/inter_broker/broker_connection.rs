@@ -1,7 +1,8 @@
 //! A client connection to another broker. Requests are sent without waiting for the responses to earlier
 //! ones; responses arrive in the order of the requests.
 //!
-//! TLS and SASL (`login`) have the settings of this node's listener with the endpoint's name.
+//! TLS and SASL (`login`) have the settings of this node's listener with the endpoint's name, or those for
+//! KRaft controllers.
 //!
 //! Used on one thread. Invariant: the connection is closed as soon as one response is late, so a later
 //! response is never mistaken for it.
@@ -19,7 +20,7 @@ use bytes::Bytes;
 use controller::image::AdvertisedEndpoint;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
-use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, EncodeError, WireDecoder, WireEncoder};
 use ring::event::{
@@ -31,6 +32,7 @@ use crate::config::listeners::SecurityProtocol;
 use crate::inter_broker::broker_connection::login::InterBrokerReauthenticationState;
 use crate::logging::repeated;
 use crate::node::SharedNodeState;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::FrameReader;
@@ -40,6 +42,8 @@ use crate::transport::{PlaintextOrTlsSocket, TransportError};
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A version that every broker since Kafka 0.10 supports.
 const API_VERSIONS_VERSION: i16 = 0;
+/// The first version with features, which every KRaft controller supports.
+const API_VERSIONS_VERSION_WITH_FEATURES: i16 = 3;
 
 /// Why a request to another broker failed.
 #[derive(Debug, thiserror::Error)]
@@ -167,6 +171,15 @@ impl BrokerConnection {
             let cause = format!("this broker's listener {} is not open", endpoint.name);
             return Err(BrokerConnectionError::Security(cause));
         };
+        Self::open_with(&security, endpoint, client_id, timeout).await
+    }
+
+    async fn open_with(
+        security: &ListenerSecurity,
+        endpoint: &AdvertisedEndpoint,
+        client_id: String,
+        timeout: Duration,
+    ) -> Result<BrokerConnection, BrokerConnectionError> {
         let stream = ring::timer::timeout(timeout, connect(endpoint, timeout)).await;
         let stream = stream
             .map_err(|_| BrokerConnectionError::ConnectTimeout(timeout))?
@@ -187,7 +200,7 @@ impl BrokerConnection {
             is_receiving: Cell::new(false),
         });
         let connection = BrokerConnection { shared };
-        let started = ring::timer::timeout(timeout, connection.shared.start(&security)).await;
+        let started = ring::timer::timeout(timeout, connection.shared.start(security)).await;
         started.map_err(|_| BrokerConnectionError::ResponseTimeout(timeout))??;
         Ok(connection)
     }
@@ -265,10 +278,33 @@ impl BrokerConnectionWithApiVersions {
         let (listeners, client_id) = (&node.listener_security, node.broker_id.to_string());
         let connection =
             BrokerConnection::open(listeners, endpoint, client_id, CONNECT_TIMEOUT).await?;
-        let request = ApiVersionsRequest::default();
+        Self::request_versions(connection, API_VERSIONS_VERSION, CONNECT_TIMEOUT).await
+    }
+
+    /// Connects to a KRaft controller, and requests its API versions and features. `timeout` is for each step.
+    pub async fn open_to_controller(
+        status: &KraftBrokerStatus,
+        endpoint: &AdvertisedEndpoint,
+        timeout: Duration,
+    ) -> Result<Self, BrokerConnectionError> {
+        let (security, client_id) = (status.controller_security(), status.broker_id.to_string());
+        let connection =
+            BrokerConnection::open_with(&security, endpoint, client_id, timeout).await?;
+        Self::request_versions(connection, API_VERSIONS_VERSION_WITH_FEATURES, timeout).await
+    }
+
+    async fn request_versions(
+        connection: BrokerConnection,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Self, BrokerConnectionError> {
+        let request = ApiVersionsRequest {
+            client_software_name: "chiplog".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+        };
         let encode = |encoder: &mut _, version| request.encode(encoder, version);
-        let pending = connection.send_request(ApiKey::ApiVersions, API_VERSIONS_VERSION, encode)?;
-        let received = pending.response(CONNECT_TIMEOUT).await?;
+        let pending = connection.send_request(ApiKey::ApiVersions, version, encode)?;
+        let received = pending.response(timeout).await?;
         let versions = received.decode(ApiVersionsResponse::decode)?.into_owned();
         Ok(Self {
             connection,
@@ -280,6 +316,24 @@ impl BrokerConnectionWithApiVersions {
         let mut supported = self.versions.api_keys.iter();
         let supported = supported.find(|it| it.api_key == api.code())?;
         Some(supported.min_version..=supported.max_version)
+    }
+
+    /// The newest version up to `version_max` that both sides support.
+    pub fn newest_version(&self, api: ApiKey, version_max: i16) -> Option<i16> {
+        let theirs = self.versions_of(api)?;
+        let version = version_max.min(*theirs.end());
+        (version >= api.spec().version_min.max(*theirs.start())).then_some(version)
+    }
+
+    /// All APIs of the other node.
+    pub fn api_versions(&self) -> &[ApiVersion] {
+        &self.versions.api_keys
+    }
+
+    /// The features of a KRaft cluster with their finalized levels, when the connection was opened.
+    pub fn finalized_features(&self) -> impl Iterator<Item = (&str, i16)> {
+        let features = self.versions.finalized_features.iter();
+        features.map(|it| (&*it.name, it.max_version_level))
     }
 }
 

@@ -5,15 +5,13 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::features::SUPPORTED;
-use protocol::api::{API_TABLE, ApiKey, ApiSpec};
+use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::api_versions::{
-    ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+    ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
 
-use crate::handle;
-use crate::node::SharedNodeState;
-use crate::node::metadata_mode::MetadataMode;
+use crate::handle::enabled_apis;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -39,21 +37,22 @@ pub fn response(
             ..Default::default()
         };
     }
-    let image = shard.image();
+    let (image, zk_broker) = (shard.image(), shard.node.zk_broker());
     let finalized = image.features().map(|(name, level)| FinalizedFeatureKey {
         name: Cow::Owned(name.to_owned()),
         max_version_level: level,
         min_version_level: level,
     });
     ApiVersionsResponse {
-        api_keys: enabled(&shard.node),
-        supported_features: match shard.node.metadata_mode {
-            MetadataMode::Standalone => supported(version),
+        api_keys: enabled_apis::advertised(&shard.node),
+        supported_features: match zk_broker {
+            None => supported(version),
             // Brokers with ZooKeeper support no features.
-            MetadataMode::ZooKeeper(_) => Vec::new(),
+            Some(_) => Vec::new(),
         },
         finalized_features_epoch: shard.metadata_offset.get().0,
         finalized_features: finalized.collect(),
+        zk_migration_ready: zk_broker.is_some_and(|it| it.migration().is_some()),
         ..Default::default()
     }
 }
@@ -64,7 +63,7 @@ pub fn unsupported(mut request: ApiRequest) -> RequestOutcome {
     request.api_version = 0;
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
-        api_keys: vec![versions(ApiKey::ApiVersions.spec())],
+        api_keys: vec![enabled_apis::all_versions(ApiKey::ApiVersions.spec())],
         ..Default::default()
     };
     request.respond(&response, ApiVersionsResponse::encode)
@@ -82,21 +81,6 @@ fn supported(version: i16) -> Vec<SupportedFeatureKey<'static>> {
             max_version: *max,
         })
         .collect()
-}
-
-fn enabled(node: &SharedNodeState) -> Vec<ApiVersion> {
-    let enabled = API_TABLE
-        .iter()
-        .filter(|spec| handle::is_enabled(spec.key, node));
-    enabled.map(versions).collect()
-}
-
-fn versions(spec: &ApiSpec) -> ApiVersion {
-    ApiVersion {
-        api_key: spec.key.code(),
-        min_version: spec.version_min,
-        max_version: spec.version_max,
-    }
 }
 
 /// Whether the request has a valid name and version of the client's software.

@@ -10,6 +10,7 @@ use protocol::messages::describe_cluster::{
 
 use crate::authorizer::RequestAuthorizer;
 use crate::handle::authorized_operations;
+use crate::handle::topics::reachable_brokers::controller_for_clients;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -37,6 +38,7 @@ pub async fn handle(
     }
     let image = shard.image();
     let brokers = shard.node.brokers_for(&image, request.listener);
+    let controller = controller_for_clients(&shard, &brokers);
     let brokers = brokers.iter().map(|broker| DescribeClusterBroker {
         broker_id: broker.id.0,
         host: Cow::Borrowed(&broker.host),
@@ -46,7 +48,7 @@ pub async fn handle(
     let response = DescribeClusterResponse {
         endpoint_type: body.endpoint_type,
         cluster_id: Cow::Borrowed(image.cluster_id()),
-        controller_id: shard.node.controller().map_or(-1, |id| id.0),
+        controller_id: controller.0,
         brokers: brokers.collect(),
         cluster_authorized_operations: match body.include_cluster_authorized_operations {
             true => authorized_operations::of_cluster(&authorizer),

@@ -21,12 +21,15 @@ const BY_ID_SINCE: i16 = 5;
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = LeaderAndIsrRequest::decode(decoder, version)?;
-        Ok((ControlRequestEpochs::from(&body), assigned_topics(&body)))
+        let epochs = ControlRequestEpochs::from(&body);
+        let is_full = epochs.is_full_request(body.r#type);
+        Ok((epochs, is_full, assigned_topics(&body)))
     });
-    let (epochs, topics) = decoded.await?;
+    let (epochs, is_full, topics) = decoded.await?;
     let topics: Arc<[ReceivedLeaderAndIsrTopic]> = topics.into();
     let assignment = QueueLeaderAndIsrShardRequest {
         epochs,
+        is_full,
         topics: topics.clone(),
     };
     let results = shard.send_request(METADATA_SHARD, assignment).await;

@@ -2,6 +2,9 @@
 //! metrics subscriptions (KIP-133, 226, 339, 714). The first replaces all overrides, the second
 //! changes single ones. Changes are effective before the response is sent.
 
+mod encode_passwords;
+mod forward_to_controller;
+
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
@@ -43,12 +46,14 @@ const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
 /// The requested changes of one resource.
+#[derive(Clone)]
 struct ResourceConfigChanges {
     kind: i8,
     name: String,
     changes: FullOrIncrementalConfigs,
 }
 
+#[derive(Clone)]
 enum FullOrIncrementalConfigs {
     /// Replaces all overrides.
     Whole(Vec<(String, Option<String>)>),
@@ -151,7 +156,14 @@ async fn alter_each<'a, R: AlterableConfigResource<'a>>(
                 changes: resource.changes(),
             }
         });
-        let results = alter(shard, requested.collect(), validate_only).await;
+        let requested = requested.collect();
+        let results = match shard.node.kraft_control() {
+            Some(status) => {
+                forward_to_controller::alter(shard, (status, request), requested, validate_only)
+                    .await
+            }
+            None => alter(shard, requested, validate_only).await,
+        };
         let mut results = results.into_iter();
         for (resource, authorized) in chunk.into_iter().zip(authorized) {
             let result = match authorized {
@@ -248,26 +260,13 @@ async fn alter(
         return Vec::new();
     }
     let (node, count) = (shard.node.clone(), requested.len());
-    if let Some(own) = requested.iter_mut().find(|it| it.is_broker(node.broker_id)) {
-        let settings = match &mut own.changes {
-            FullOrIncrementalConfigs::Whole(all) => {
-                all.iter_mut().map(|it| (&it.0, &mut it.1)).collect()
-            }
-            FullOrIncrementalConfigs::Single(all) => {
-                all.iter_mut().map(|it| (&it.0, &mut it.2)).collect()
-            }
-        };
-        super::encode_passwords::encode(&node.config, settings).await;
-    }
+    encode_passwords::encode(&node.config, &mut requested).await;
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
     let listeners = check_listeners(shard, &requested).await;
     let listeners_rejection = listeners.clone().err();
     let change = MetadataChangeShardRequest::new(move |image| {
-        let mut times: HashMap<(i8, &str), usize> = HashMap::new();
-        for resource in &requested {
-            *times.entry((resource.kind, &resource.name)).or_default() += 1;
-        }
+        let times = occurrences(&requested);
         let mut records = Vec::new();
         let outcome = requested.iter().map(|resource| {
             resource.check(&times)?;
@@ -295,6 +294,15 @@ async fn alter(
         listener_stores::reload(shard, listeners.unwrap_or_default()).await;
     }
     results.unwrap_or_else(|rejection| vec![Err(rejection); count])
+}
+
+/// How often the request names each resource.
+fn occurrences(requested: &[ResourceConfigChanges]) -> HashMap<(i8, &str), usize> {
+    let mut times = HashMap::new();
+    for resource in requested {
+        *times.entry((resource.kind, &*resource.name)).or_default() += 1;
+    }
+    times
 }
 
 /// Tries the listeners that the changes of this broker concern, and returns their names.

@@ -32,6 +32,7 @@ use crate::config::delegation_tokens::DelegationTokenSettings;
 use crate::config::listeners::SecurityProtocol;
 use crate::delegation_tokens;
 use crate::entropy;
+use crate::handle::{error_responses, forward};
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::change::MetadataChangeShardRequest;
@@ -56,16 +57,45 @@ pub async fn create(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(CreateDelegationTokenRequest::decode)?;
-    let owner = match body.owner_principal_name.as_deref() {
-        None | Some("") => (USER, request.principal.name()),
-        Some(name) => (
-            body.owner_principal_type.as_deref().unwrap_or_default(),
-            name,
-        ),
+    let owner = match check_creation(&shard, &request, &authorizer, &body) {
+        Ok(owner) => owner,
+        Err(error) => return creation_error(&request, error),
     };
+    if let Some(status) = shard.node.kraft_control() {
+        return forward::whole(&shard, status, &request, creation_error).await;
+    }
+    let (token, hmac) = match create_token(&shard, &request, owner, &body).await {
+        Ok(created) => created,
+        Err(error) => return creation_error(&request, error),
+    };
+    let response = CreateDelegationTokenResponse {
+        issue_timestamp_ms: token.issue_timestamp,
+        expiry_timestamp_ms: token.expiration_timestamp,
+        max_timestamp_ms: token.max_timestamp,
+        token_id: token.token_id,
+        hmac: hmac.into(),
+        ..response_without_token(&request, &body)
+    };
+    request.respond(&response, CreateDelegationTokenResponse::encode)
+}
+
+fn creation_error(request: &ApiRequest, error: ErrorCode) -> RequestOutcome {
+    let body = request.body(CreateDelegationTokenRequest::decode)?;
+    let response = CreateDelegationTokenResponse {
+        error_code: rejected(request, error),
+        ..response_without_token(request, &body)
+    };
+    request.respond(&response, CreateDelegationTokenResponse::encode)
+}
+
+fn response_without_token<'a>(
+    request: &'a ApiRequest,
+    body: &'a CreateDelegationTokenRequest<'_>,
+) -> CreateDelegationTokenResponse<'a> {
+    let (owner_type, owner_name) = owner_of(request, body);
     let mut response = CreateDelegationTokenResponse {
-        principal_type: owner.0.into(),
-        principal_name: owner.1.into(),
+        principal_type: owner_type.into(),
+        principal_name: owner_name.into(),
         issue_timestamp_ms: NEVER_MS,
         expiry_timestamp_ms: NEVER_MS,
         max_timestamp_ms: NEVER_MS,
@@ -75,33 +105,35 @@ pub async fn create(
         response.token_requester_principal_type = USER.into();
         response.token_requester_principal_name = request.principal.name().into();
     }
-    match create_token(&shard, &request, &authorizer, owner, &body).await {
-        Ok((token, hmac)) => {
-            response.issue_timestamp_ms = token.issue_timestamp;
-            response.expiry_timestamp_ms = token.expiration_timestamp;
-            response.max_timestamp_ms = token.max_timestamp;
-            response.token_id = token.token_id;
-            response.hmac = hmac.into();
-        }
-        Err(error) => response.error_code = rejected(&request, error),
-    }
-    request.respond(&response, CreateDelegationTokenResponse::encode)
+    response
 }
 
-/// Returns the token and its HMAC.
-async fn create_token(
-    shard: &Rc<Shard>,
+/// The type and the name of a new token's owner.
+fn owner_of<'a>(
+    request: &'a ApiRequest,
+    body: &'a CreateDelegationTokenRequest<'_>,
+) -> (&'a str, &'a str) {
+    match body.owner_principal_name.as_deref() {
+        None | Some("") => (USER, request.principal.name()),
+        Some(name) => (
+            body.owner_principal_type.as_deref().unwrap_or_default(),
+            name,
+        ),
+    }
+}
+
+/// The checks of a broker, also under a KRaft controller, which does not know the client's connection. Returns the
+/// owner.
+fn check_creation(
+    shard: &Shard,
     request: &ApiRequest,
     authorizer: &RequestAuthorizer,
-    (owner_type, owner_name): (&str, &str),
     body: &CreateDelegationTokenRequest<'_>,
-) -> Result<(DelegationToken, Vec<u8>), ErrorCode> {
+) -> Result<String, ErrorCode> {
     check_connection(shard, request)?;
-    let (owner, requester) = (
-        format!("{owner_type}:{owner_name}"),
-        request.principal.as_str(),
-    );
-    if owner != requester
+    let (owner_type, owner_name) = owner_of(request, body);
+    let owner = format!("{owner_type}:{owner_name}");
+    if owner != request.principal.as_str()
         && !authorizer.allows(AclOperation::CreateTokens, AclResource::User(&owner))
     {
         return Err(ErrorCode::DelegationTokenAuthorizationFailed);
@@ -110,6 +142,17 @@ async fn create_token(
     if owner_type != USER || body.renewers.iter().any(|it| it.principal_type != USER) {
         return Err(ErrorCode::InvalidPrincipalType);
     }
+    Ok(owner)
+}
+
+/// Returns the token and its HMAC.
+async fn create_token(
+    shard: &Rc<Shard>,
+    request: &ApiRequest,
+    owner: String,
+    body: &CreateDelegationTokenRequest<'_>,
+) -> Result<(DelegationToken, Vec<u8>), ErrorCode> {
+    let requester = request.principal.as_str();
     let settings = enabled(shard)?;
     // One more than the limit shows that it is exceeded.
     let renewers = body.renewers.iter().take(RENEWERS_MAX + 1);
@@ -149,6 +192,17 @@ async fn create_token(
 /// No ACL concerns it: owner and renewers may renew.
 pub async fn renew(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) -> RequestOutcome {
     let body = request.body(RenewDelegationTokenRequest::decode)?;
+    if let Some(status) = shard.node.kraft_control()
+        && check_connection(&shard, &request).is_ok()
+    {
+        return forward::whole(
+            &shard,
+            status,
+            &request,
+            error_responses::renew_delegation_token,
+        )
+        .await;
+    }
     let change = DelegationTokenRenewOrExpire::Renew {
         period_ms: body.renew_period_ms,
     };
@@ -164,6 +218,17 @@ pub async fn renew(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) 
 /// No ACL concerns it: owner and renewers may expire.
 pub async fn expire(shard: Rc<Shard>, request: ApiRequest, _: RequestAuthorizer) -> RequestOutcome {
     let body = request.body(ExpireDelegationTokenRequest::decode)?;
+    if let Some(status) = shard.node.kraft_control()
+        && check_connection(&shard, &request).is_ok()
+    {
+        return forward::whole(
+            &shard,
+            status,
+            &request,
+            error_responses::expire_delegation_token,
+        )
+        .await;
+    }
     let change = DelegationTokenRenewOrExpire::Expire {
         period_ms: body.expiry_time_period_ms,
     };

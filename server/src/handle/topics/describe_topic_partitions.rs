@@ -133,8 +133,10 @@ fn described_partition(
 ) -> DescribeTopicPartitionsResponsePartition {
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
     let leader = reachable.leader(&key, partition);
+    // Kafka's KRaft brokers report a missing leader only by its id.
+    let error = leader.err().filter(|_| !reachable.is_kraft_cluster());
     DescribeTopicPartitionsResponsePartition {
-        error_code: leader.err().unwrap_or(ErrorCode::None).code(),
+        error_code: error.unwrap_or(ErrorCode::None).code(),
         partition_index: key.partition.0,
         leader_id: leader.unwrap_or(BrokerId::NONE).0,
         leader_epoch: partition.leader_epoch.0,

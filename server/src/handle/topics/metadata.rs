@@ -25,7 +25,8 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::topics::reachable_brokers::BrokersReachableByClients;
+use crate::handle::topics::reachable_brokers::{BrokersReachableByClients, controller_for_clients};
+use crate::inter_broker::forwarding::auto_topic_creation;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::change::MetadataChangeShardRequest;
@@ -92,7 +93,7 @@ pub async fn handle(
     let response = MetadataResponse {
         brokers: described.collect(),
         cluster_id: Some(Cow::Borrowed(image.cluster_id())),
-        controller_id: shard.node.controller().map_or(-1, |id| id.0),
+        controller_id: controller_for_clients(&shard, &brokers).0,
         cluster_authorized_operations: match with_operations {
             true => authorized_operations::of_cluster(&authorizer),
             false => authorized_operations::NOT_REQUESTED,
@@ -191,6 +192,10 @@ async fn create(
     request: &ApiRequest,
     missing: Vec<String>,
 ) -> Vec<(String, ErrorCode)> {
+    if let Some(status) = shard.node.kraft_control() {
+        auto_topic_creation::create(shard, status, missing, Some(request)).await;
+        return Vec::new();
+    }
     let settings = shard.config.internal_topics;
     let new = missing.iter().map(|it| new_topic(it, &settings)).collect();
     let change = MetadataChangeShardRequest::new_topics(&shard.node, new, CommitOrValidate::Commit);

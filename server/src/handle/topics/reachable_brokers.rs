@@ -4,11 +4,24 @@ use std::borrow::Cow;
 
 use controller::image::{MetadataImage, PartitionImage};
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, Uuid};
 
+use crate::entropy::random_u64;
 use crate::node::AdvertisedBrokerAddress;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
+
+/// The controller in Metadata and DescribeCluster. Clients cannot reach a KRaft controller, so as in Kafka they get
+/// a random one of `brokers`, which forwards their requests.
+pub fn controller_for_clients(shard: &Shard, brokers: &[AdvertisedBrokerAddress]) -> BrokerId {
+    let controller = match shard.node.kraft_control() {
+        Some(_) => (random_u64() as usize)
+            .checked_rem(brokers.len())
+            .map(|at| brokers[at].id),
+        None => shard.node.controller(),
+    };
+    controller.unwrap_or(BrokerId::NONE)
+}
 
 /// The brokers that clients can reach.
 pub struct BrokersReachableByClients<'a> {
@@ -70,11 +83,29 @@ impl<'a> BrokersReachableByClients<'a> {
     ) -> Vec<i32> {
         let me = self.shard.node.broker_id;
         let is_broken = self.shard.node.offline.contains(key);
+        if self.is_kraft_cluster() {
+            let replicas = partition.replicas.iter().enumerate();
+            let offline = replicas.filter(|(at, id)| {
+                (is_broken && **id == me) || !self.is_online(**id, partition.directories.get(*at))
+            });
+            return offline.map(|(_, id)| id.0).collect();
+        }
         let others = partition
             .offline_replicas()
             .filter(|id| !is_broken || *id != me);
         let own = is_broken.then_some(me);
         others.chain(own).map(|id| id.0).collect()
+    }
+
+    /// Whether the brokers are registered with KRaft controllers.
+    pub fn is_kraft_cluster(&self) -> bool {
+        self.shard.node.kraft_broker().is_some()
+    }
+
+    /// Whether a replica in a KRaft cluster is on a reachable broker, and not in a directory that it has lost.
+    fn is_online(&self, broker: BrokerId, directory: Option<&Uuid>) -> bool {
+        let registered = self.image.broker(broker).filter(|_| self.has(broker));
+        registered.is_some_and(|it| directory.is_none_or(|id| it.has_online_directory(*id)))
     }
 
     fn has(&self, broker: BrokerId) -> bool {

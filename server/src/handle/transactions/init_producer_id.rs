@@ -10,9 +10,9 @@ use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use crate::coordination::producer_ids::ProducerIdManager;
 use crate::coordination::transactions;
 use crate::handle::request_fields::txn_producer;
-use crate::metadata::producer_ids::ProducerIdManager;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 

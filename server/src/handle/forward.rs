@@ -1,0 +1,170 @@
+//! Serves a request whose decision belongs to the KRaft controller: sends it there, and passes the response on.
+//!
+//! The controller authorizes the client and counts its `controller_mutation_rate`. This broker holds the connection
+//! for the throttle time of either.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::api::{AnyResponse, ApiKey};
+use protocol::error::ErrorCode;
+use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
+
+use crate::handle::apis::{self, RequestOrdering};
+use crate::inter_broker::broker_connection::BrokerConnectionError;
+use crate::inter_broker::forwarding::envelope::EnvelopedClientRequest;
+use crate::inter_broker::forwarding::{ForwardedRequestEffect, ForwardingError};
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
+use crate::node::kraft_status::KraftBrokerStatus;
+use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
+use crate::shard::Shard;
+
+/// Larger responses are decoded and encoded on a computing thread.
+const RESPONSE_BYTES_ON_SHARD_MAX: usize = 64 * 1024;
+
+/// A function of `error_responses`.
+pub type ErrorResponseFn = fn(&ApiRequest, ErrorCode) -> RequestOutcome;
+
+/// What happens to the requests of an API under a KRaft controller.
+#[derive(Clone, Copy)]
+pub enum KraftControllerForwarding {
+    Never,
+    /// They are forwarded in place of the handler and of its check of access.
+    Whole(ErrorResponseFn),
+    /// The handler forwards what is left after its own part.
+    ByHandler,
+}
+
+/// Forwards the request unchanged. `error_response` responds if the controller does not.
+pub async fn whole(
+    shard: &Shard,
+    status: &KraftBrokerStatus,
+    request: &ApiRequest,
+    error_response: ErrorResponseFn,
+) -> RequestOutcome {
+    match controller_response(shard, status, request).await {
+        Ok(encoder) => {
+            on_controller_throttle(request, encoder.written_throttle_time_ms());
+            request.finish_response(encoder)
+        }
+        Err(error @ (ForwardingError::UnsupportedVersion | ForwardingError::TooLarge(_))) => {
+            let (api, version) = (request.api, request.version());
+            let reason = format!("{api:?} version {version} cannot be forwarded: {error}");
+            Err(ConnectionCloseReason(reason))
+        }
+        Err(error) => {
+            log_failure(request, &error);
+            error_response(request, error.code())
+        }
+    }
+}
+
+/// Sends `frame`, which has the request's API and version, as its client. Returns the body of the response.
+pub async fn send_frame(
+    shard: &Shard,
+    status: &KraftBrokerStatus,
+    request: &ApiRequest,
+    frame: Bytes,
+) -> Result<Bytes, ForwardingError> {
+    let envelope = EnvelopedClientRequest {
+        api: request.api,
+        version: request.version(),
+        frame,
+        principal: request.principal.clone(),
+        address: request.peer.ip(),
+    };
+    let effect = match apis::api(request.api).map(|row| row.order) {
+        Some(RequestOrdering::Reads) => ForwardedRequestEffect::Reads,
+        _ => ForwardedRequestEffect::Changes,
+    };
+    envelope.send(shard, status, effect).await
+}
+
+/// Takes the `throttle_time_ms` of the controller's response.
+pub fn on_controller_throttle(request: &ApiRequest, time_ms: i32) {
+    let delay = Duration::from_millis(u64::try_from(time_ms).unwrap_or(0));
+    request
+        .quotas
+        .throttle_for_controller(delay, ring::timer::now());
+}
+
+pub fn log_failure(request: &ApiRequest, error: &ForwardingError) {
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    if let Some(more) = LINES.due((request.api.code(), error.code().code())) {
+        tracing::warn!(
+            api = ?request.api,
+            principal = %QuotedTextForLogging(request.principal.as_str()),
+            %error,
+            "could not forward a request to the controller{more}"
+        );
+    }
+}
+
+/// The error of a request that cannot be encoded, or of a response that cannot be decoded.
+pub fn codec_failure(error: impl Into<BrokerConnectionError>) -> ForwardingError {
+    let error: BrokerConnectionError = error.into();
+    ForwardingError::Failed(error.into())
+}
+
+async fn controller_response(
+    shard: &Shard,
+    status: &KraftBrokerStatus,
+    request: &ApiRequest,
+) -> Result<WireEncoder, ForwardingError> {
+    let body = send_frame(shard, status, request, request.frame.clone()).await?;
+    let bytes = body.len();
+    request.wait_for_room(shard, bytes).await;
+    let (api, version, encoder) = (request.api, request.version(), request.begin_response());
+    let encode = move || encode_again(api, version, &body, encoder);
+    let encoded = match bytes <= RESPONSE_BYTES_ON_SHARD_MAX {
+        true => encode(),
+        false => ring::compute(encode).await,
+    };
+    encoded.map_err(codec_failure)
+}
+
+/// Appends the body of a response through the codec, which notes its error codes and its throttle time.
+pub fn encode_again(
+    api: ApiKey,
+    version: i16,
+    body: &[u8],
+    mut encoder: WireEncoder,
+) -> Result<WireEncoder, DecodeError> {
+    let response = AnyResponse::decode(api, &mut WireDecoder::from_peer(body), version)?;
+    // The encoder keeps the first error.
+    let _ = response.encode(&mut encoder, version);
+    Ok(encoder)
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::messages::delete_topics::{DeletableTopicResult, DeleteTopicsResponse};
+
+    use super::*;
+
+    #[test]
+    fn a_response_keeps_its_bytes_errors_and_throttle_time() {
+        let error = ErrorCode::ThrottlingQuotaExceeded;
+        let response = DeleteTopicsResponse {
+            throttle_time_ms: 700,
+            responses: vec![DeletableTopicResult {
+                error_code: error.code(),
+                ..Default::default()
+            }],
+        };
+        for version in 0..=DeleteTopicsResponse::VERSION_MAX {
+            let mut original = WireEncoder::new();
+            response.encode(&mut original, version).unwrap();
+            let body = original.finish().bytes;
+            let again =
+                |body| encode_again(ApiKey::DeleteTopics, version, body, WireEncoder::new());
+            let encoder = again(&body).unwrap();
+            assert!(encoder.error_codes().contains(error));
+            let throttle_time_ms = if version == 0 { 0 } else { 700 };
+            assert_eq!(encoder.written_throttle_time_ms(), throttle_time_ms);
+            assert_eq!(encoder.finish().bytes, body);
+            assert!(again(&body[..3]).is_err());
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! The state of this broker in a KRaft cluster, which the shards and the thread `kraft` share: its
+//! registration, the active controller, and what the next heartbeat reports.
+//!
+//! No lock is held during work. Any thread can wait for a change with [`KraftBrokerStatus::wait_until`].
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Poll, Waker};
+
+use controller::image::AdvertisedEndpoint;
+use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
+use protocol::messages::api_versions::ApiVersion;
+
+use super::kraft_statistics::KraftObserverStatistics;
+use super::listener_security::ListenerSecurity;
+
+/// The leader of the metadata quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KraftActiveController {
+    pub id: BrokerId,
+    /// See [`KraftBrokerStatus::controller_endpoint`].
+    pub endpoint: AdvertisedEndpoint,
+}
+
+/// The state of a broker under KRaft controllers.
+pub struct KraftBrokerStatus {
+    pub broker_id: BrokerId,
+    pub cluster_id: String,
+    pub observer_statistics: KraftObserverStatistics,
+    controller_security: Mutex<Arc<ListenerSecurity>>,
+    controller: Mutex<Option<KraftActiveController>>,
+    controller_api_versions: Mutex<Option<Arc<[ApiVersion]>>>,
+    epoch: AtomicI64,
+    installed_offset: AtomicI64,
+    failed_directories: Mutex<Vec<Uuid>>,
+    is_ready_to_unfence: AtomicBool,
+    is_fenced: AtomicBool,
+    is_leaving: AtomicBool,
+    may_shut_down: AtomicBool,
+    fatal_error: Mutex<Option<String>>,
+    /// The tasks in [`Self::wait_until`], by the number of their wait.
+    waiting: Mutex<BTreeMap<u64, Waker>>,
+    next_wait: AtomicU64,
+}
+
+impl KraftBrokerStatus {
+    /// A broker that has not registered yet. `controller_security` is from
+    /// [`ListenerSecurity::load_for_controllers`].
+    pub fn new(
+        broker_id: BrokerId,
+        cluster_id: String,
+        controller_security: ListenerSecurity,
+    ) -> KraftBrokerStatus {
+        KraftBrokerStatus {
+            broker_id,
+            cluster_id,
+            observer_statistics: KraftObserverStatistics::default(),
+            controller_security: Mutex::new(Arc::new(controller_security)),
+            controller: Mutex::default(),
+            controller_api_versions: Mutex::default(),
+            epoch: AtomicI64::new(BrokerEpoch::NONE.0),
+            installed_offset: AtomicI64::new(-1),
+            failed_directories: Mutex::default(),
+            is_ready_to_unfence: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(true),
+            is_leaving: AtomicBool::new(false),
+            may_shut_down: AtomicBool::new(false),
+            fatal_error: Mutex::default(),
+            waiting: Mutex::default(),
+            next_wait: AtomicU64::new(0),
+        }
+    }
+
+    /// Waits until `find` returns a value. It is called at once, and after each change of this status.
+    pub async fn wait_until<T>(&self, mut find: impl FnMut(&Self) -> Option<T>) -> T {
+        let wait = KraftStatusWaitGuard {
+            status: self,
+            number: self.next_wait.fetch_add(1, Ordering::Relaxed),
+        };
+        poll_fn(|context| {
+            // Before the check, so that no change falls between the two.
+            locked(&self.waiting).insert(wait.number, context.waker().clone());
+            find(self).map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+
+    /// The certificates and the login for new connections to controllers.
+    pub fn controller_security(&self) -> Arc<ListenerSecurity> {
+        locked(&self.controller_security).clone()
+    }
+
+    /// The stores for connections to controllers were loaded again.
+    pub fn replace_controller_security(&self, security: ListenerSecurity) {
+        *locked(&self.controller_security) = Arc::new(security);
+    }
+
+    /// The address of a controller, with the name and the protocol of the controller listener.
+    pub fn controller_endpoint(&self, host: &str, port: u16) -> AdvertisedEndpoint {
+        let security = self.controller_security();
+        AdvertisedEndpoint {
+            name: security.name.clone(),
+            host: host.to_owned(),
+            port,
+            security_protocol: security.settings.protocol.wire_id(),
+        }
+    }
+
+    /// The leader of the quorum, if it and its address are known.
+    pub fn active_controller(&self) -> Option<KraftActiveController> {
+        locked(&self.controller).clone()
+    }
+
+    /// The observer has found the leader of the quorum, or has lost it.
+    pub fn set_active_controller(&self, controller: Option<KraftActiveController>) {
+        let before = std::mem::replace(&mut *locked(&self.controller), controller.clone());
+        if before != controller {
+            self.wake();
+        }
+    }
+
+    /// The APIs of the last active controller that this broker has connected to.
+    pub fn controller_api_versions(&self) -> Option<Arc<[ApiVersion]>> {
+        locked(&self.controller_api_versions).clone()
+    }
+
+    /// A connection to the active controller was opened, which has these APIs.
+    pub fn set_controller_api_versions(&self, versions: &[ApiVersion]) {
+        *locked(&self.controller_api_versions) = Some(versions.into());
+    }
+
+    /// The epoch of this process's registration; [`BrokerEpoch::NONE`] before it is accepted.
+    pub fn epoch(&self) -> BrokerEpoch {
+        BrokerEpoch(self.epoch.load(Ordering::Acquire))
+    }
+
+    /// The controller has accepted the registration.
+    pub fn registered(&self, epoch: BrokerEpoch) {
+        self.epoch.store(epoch.0, Ordering::Release);
+        self.wake();
+    }
+
+    /// The offset of the last metadata record that all shards work with; -1 before the first image.
+    pub fn installed_offset(&self) -> Offset {
+        Offset(self.installed_offset.load(Ordering::Acquire))
+    }
+
+    /// All shards have installed the image whose last record has this offset. The controlled shutdown of other
+    /// brokers waits for it.
+    pub fn set_installed_offset(&self, offset: Offset) {
+        self.installed_offset.store(offset.0, Ordering::Release);
+        self.wake();
+    }
+
+    /// The registered log directories that have failed.
+    pub fn failed_directories(&self) -> Vec<Uuid> {
+        locked(&self.failed_directories).clone()
+    }
+
+    /// Has all further heartbeats report this directory as failed.
+    pub fn add_failed_directory(&self, directory: Uuid) {
+        let mut failed = locked(&self.failed_directories);
+        if !failed.contains(&directory) {
+            failed.push(directory);
+            drop(failed);
+            self.wake();
+        }
+    }
+
+    /// Whether the broker can serve its replicas.
+    pub fn is_ready_to_unfence(&self) -> bool {
+        self.is_ready_to_unfence.load(Ordering::Acquire)
+    }
+
+    /// The broker can serve its replicas: heartbeats no longer ask to stay fenced.
+    pub fn set_ready_to_unfence(&self) {
+        self.set(&self.is_ready_to_unfence, true);
+    }
+
+    /// Whether the last response to a heartbeat called the broker fenced, or there was none yet.
+    pub fn is_fenced(&self) -> bool {
+        self.is_fenced.load(Ordering::Acquire)
+    }
+
+    /// Takes `IsFenced` of a response to a heartbeat.
+    pub fn set_fenced(&self, is_fenced: bool) {
+        self.set(&self.is_fenced, is_fenced);
+    }
+
+    /// Whether the broker is about to stop.
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Acquire)
+    }
+
+    /// The broker hands its leaderships over, and stops afterwards: heartbeats ask for the shutdown.
+    pub fn begin_leaving(&self) {
+        self.set(&self.is_leaving, true);
+    }
+
+    /// Whether the controller has completed the controlled shutdown.
+    pub fn may_shut_down(&self) -> bool {
+        self.may_shut_down.load(Ordering::Acquire)
+    }
+
+    /// The controller has completed the controlled shutdown.
+    pub fn allow_shutdown(&self) {
+        self.set(&self.may_shut_down, true);
+    }
+
+    /// Why the broker cannot stay in its cluster, if it cannot.
+    pub fn fatal_error(&self) -> Option<String> {
+        locked(&self.fatal_error).clone()
+    }
+
+    /// Has the broker close its logs and end with this error. The first error counts.
+    pub fn fail(&self, reason: String) {
+        locked(&self.fatal_error).get_or_insert(reason);
+        self.wake();
+    }
+
+    fn set(&self, flag: &AtomicBool, value: bool) {
+        if flag.swap(value, Ordering::AcqRel) != value {
+            self.wake();
+        }
+    }
+
+    fn wake(&self) {
+        let waiting = std::mem::take(&mut *locked(&self.waiting));
+        waiting.into_values().for_each(Waker::wake);
+    }
+}
+
+impl fmt::Debug for KraftBrokerStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("KraftBrokerStatus")
+            .field("epoch", &self.epoch())
+            .field("controller", &self.active_controller())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Removes the waker of a wait that ends, so that waits which time out do not add up while nothing changes.
+struct KraftStatusWaitGuard<'a> {
+    status: &'a KraftBrokerStatus,
+    number: u64,
+}
+
+impl Drop for KraftStatusWaitGuard<'_> {
+    fn drop(&mut self) {
+        locked(&self.status.waiting).remove(&self.number);
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("lock poisoned")
+}
