@@ -14,7 +14,7 @@ use crate::schedule::{Fault, Restart, other_hosts};
 
 /// A partition between two brokers lasts long enough for leaders to give up on a follower.
 const PARTITION_TIME: Duration = SESSION_TIMEOUT.saturating_mul(2);
-/// The longest time without an acknowledgement while ZooKeeper is down. It allows for a busy machine.
+/// The longest time without an acknowledgement while the metadata service is down. It allows for a busy machine.
 const OUTAGE_GAP_MAX: Duration = Duration::from_secs(10);
 
 /// Returns when the fault is repaired. The cluster may still be recovering.
@@ -39,14 +39,21 @@ pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
         }
         Fault::TwoWay(one, other) => partition(&both_ways(one, other), cluster, progress),
         Fault::OneWay(cut) => partition(&[cut], cluster, progress),
-        Fault::ZooKeeperDown(outage) => {
-            cluster.zookeeper.kill();
+        Fault::KillController(when) => kill_controller(when, cluster, progress),
+        Fault::MetadataServiceDown(outage) => {
+            match &mut cluster.quorum {
+                Some(quorum) => quorum.kill(),
+                None => cluster.zookeeper.kill(),
+            }
             let begin = Instant::now();
             while begin.elapsed() < outage {
                 progress.wait_for_acknowledgements(OUTAGE_GAP_MAX);
             }
             println!("    while it was down: {}", progress.figures_since(begin));
-            cluster.zookeeper.start_again();
+            match &mut cluster.quorum {
+                Some(quorum) => quorum.start_again(),
+                None => cluster.zookeeper.start_again(),
+            }
             // Sessions that the brokers have given up expire only now.
             hold(2 * SESSION_TIMEOUT);
         }
@@ -76,12 +83,26 @@ fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &LoadProgres
     cluster[id].start_again();
 }
 
+fn kill_controller(when: Restart, cluster: &mut Cluster, progress: &LoadProgress) {
+    let Some(quorum) = &mut cluster.quorum else {
+        return apply(Fault::Kill(cluster.controller(), when), cluster, progress);
+    };
+    let active = quorum.active();
+    quorum[active].kill();
+    if when == Restart::AfterFailOver && quorum.ids().len() > 1 {
+        println!("    controller {} follows {active}", quorum.active());
+    }
+    progress.wait_for_acknowledgements(SOON);
+    quorum.start_again();
+}
+
 /// Cuts the link between two hosts.
 fn partition(cuts: &[NetworkCut], cluster: &Cluster, progress: &LoadProgress) {
     cluster
         .namespaces()
         .with_cuts(cuts, || match (cuts[0].from, cuts[0].to) {
-            (Host::Broker(id), Host::ZooKeeper) | (Host::ZooKeeper, Host::Broker(id)) => {
+            (Host::Broker(id), Host::MetadataService)
+            | (Host::MetadataService, Host::Broker(id)) => {
                 wait_for_fail_over(id, cluster, progress);
             }
             // No progress is required: a leader that cannot reach the controller cannot remove a follower.

@@ -1,5 +1,5 @@
 //! Shows: clients of three brokers observe no anomaly while brokers are killed, paused and cut off, and while
-//! ZooKeeper is down. After each fault the cluster recovers, and at the end all replicas are equal.
+//! ZooKeeper or the KRaft controllers are down. After each fault the cluster recovers, and at the end all replicas are equal.
 //!
 //! `schedule` draws faults from a seed, and `faults` applies them. A seed repeats the faults, but not the timing of
 //! the processes. `cargo xtask chaos` selects longer runs.
@@ -14,7 +14,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService, Network};
+use chiplog_tests::cluster::{
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService, Network,
+};
 use chiplog_tests::load::{Load, LoadOptions};
 use chiplog_tests::own_network;
 use chiplog_tests::paths::target_directory;
@@ -24,7 +26,7 @@ use schedule::Schedule;
 
 /// The ids of the brokers.
 const BROKERS: [i32; 3] = [1, 2, 3];
-/// The time after which ZooKeeper gives up on a broker, and a leader on a follower.
+/// The time after which the metadata service gives up on a broker, and a leader on a follower.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[test]
@@ -75,7 +77,11 @@ fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
         if options.ends_before(round, begin.elapsed()) {
             break;
         }
-        let (seconds, controller) = (begin.elapsed().as_secs(), cluster.controller());
+        let seconds = begin.elapsed().as_secs();
+        let controller = match &cluster.quorum {
+            Some(quorum) => quorum.active(),
+            None => cluster.controller(),
+        };
         println!("{round:3} at {seconds:4} s, controller {controller}: {fault:?}");
         let fault_begin = Instant::now();
         let figures = load.measure(|| {
@@ -105,13 +111,21 @@ fn start_cluster(kafka: usize) -> Cluster {
                 .set("log.cleaner.enable", "false")
         },
         network: Network::Namespaces,
-        metadata: MetadataService::own_zookeeper(),
+        metadata: KraftQuorumOptions::selected()
+            .map_or_else(MetadataService::own_zookeeper, MetadataService::Kraft),
         ..ClusterOptions::replicated(kinds)
     })
 }
 
-/// Writes each broker's log, its description of the cluster and its data to `directory`.
+/// Writes each broker's log, its description of the cluster and its data to `directory`, and the logs of KRaft
+/// controllers.
 fn save_logs(cluster: &Cluster, directory: &Path) {
+    if let Some(quorum) = &cluster.quorum {
+        for id in quorum.ids() {
+            let file = directory.join(format!("controller-{id}.log"));
+            fs::write(file, quorum[id].output()).expect("writable");
+        }
+    }
     for (broker, id) in cluster.brokers().zip(BROKERS) {
         let text = format!("{}{:#?}\n", broker.output(), broker.describe());
         fs::write(directory.join(format!("broker-{id}.log")), text).expect("writable");

@@ -18,7 +18,7 @@ pub struct Options {
     pub faults: Vec<&'static str>,
     /// The least time between the beginnings of two faults.
     pub interval: Duration,
-    /// How long ZooKeeper is down.
+    /// How long the metadata service is down.
     pub outage: Duration,
     /// The number of brokers that are Kafka.
     pub kafka: usize,
@@ -84,7 +84,10 @@ impl fmt::Display for Options {
                 write!(f, " --{name} {value}")?;
             }
         }
-        Ok(())
+        match std::env::var("CHIPLOG_TEST_KRAFT") {
+            Ok(quorum) => write!(f, " --kraft {quorum}"),
+            Err(_) => Ok(()),
+        }
     }
 }
 

@@ -22,8 +22,10 @@ pub enum Fault {
     TwoWay(Host, Host),
     /// Packets are lost in one direction.
     OneWay(NetworkCut),
-    /// ZooKeeper is killed, and started after this time.
-    ZooKeeperDown(Duration),
+    /// ZooKeeper or all KRaft controllers are killed, and started after this time.
+    MetadataServiceDown(Duration),
+    /// SIGKILL for the active controller.
+    KillController(Restart),
     /// SIGKILL for all brokers at once.
     KillAll,
 }
@@ -38,7 +40,7 @@ pub enum Restart {
 type Draw = fn(&mut Schedule) -> Fault;
 
 /// The kinds of faults, by their names in the options.
-pub const KINDS: [(&str, Draw); 8] = [
+pub const KINDS: [(&str, Draw); 9] = [
     ("kill", |it| Fault::Kill(it.broker(), it.restart())),
     ("stop", |it| Fault::Stop(it.broker(), it.restart())),
     ("pause", |it| Fault::Pause(it.broker())),
@@ -48,7 +50,8 @@ pub const KINDS: [(&str, Draw); 8] = [
         Fault::TwoWay(from, to)
     }),
     ("one-way", |it| Fault::OneWay(it.cut())),
-    ("zookeeper", |it| Fault::ZooKeeperDown(it.outage)),
+    ("zookeeper", |it| Fault::MetadataServiceDown(it.outage)),
+    ("controller", |it| Fault::KillController(it.restart())),
     ("kill-all", |_| Fault::KillAll),
 ];
 
@@ -101,7 +104,7 @@ pub fn other_hosts(host: Host) -> Vec<Host> {
     let all = BROKERS
         .map(Host::Broker)
         .into_iter()
-        .chain([Host::ZooKeeper]);
+        .chain([Host::MetadataService]);
     all.filter(|other| *other != host).collect()
 }
 

@@ -1,7 +1,9 @@
-//! chiplog as a member of a cluster with ZooKeeper: beside Kafka 3.9.1, and among its own kind.
+//! chiplog as a member of a cluster: beside Kafka 3.9.1, and among its own kind. `kraft` has Kafka's
+//! controllers, and the other modules have ZooKeeper.
 
 mod controller;
 mod coordinators;
+mod kraft;
 mod metadata;
 mod old_data;
 mod outcomes;

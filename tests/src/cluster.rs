@@ -4,6 +4,7 @@
 //! and started again. `waits` has the states that tests wait for, and `replicas` compares logs. `link` and
 //! `namespaces` interrupt connections.
 
+mod kraft_quorum;
 mod namespaces;
 mod options;
 mod replicas;
@@ -11,6 +12,7 @@ mod tcp_proxy;
 mod waits;
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::ops::{Index, IndexMut};
 use std::thread;
 
@@ -24,6 +26,7 @@ use crate::raw::{Body, CREATE_TOPICS, batch, produce_to};
 use crate::state::{SOON, reach, reach_in_steps};
 use crate::zookeeper::ZooKeeper;
 
+pub use kraft_quorum::{KraftQuorum, KraftQuorumOptions, KraftVoterSource, METADATA_LOG};
 pub use namespaces::{DroppedPackets, Host, Namespaces, NetworkCut};
 pub use options::{BrokerKind, ClusterOptions, MetadataService, Network};
 pub use replicas::stored_batches;
@@ -38,12 +41,16 @@ const SETTINGS: &[(&str, &str)] = &[
     ("log.cleaner.dedupe.buffer.size", "2097152"),
 ];
 
+const NO_QUORUM: &str = "the cluster has KRaft controllers";
+
 /// The servers, which end in the order of the fields when it is dropped.
 #[derive(Debug)]
 pub struct Cluster {
     brokers: BTreeMap<i32, Node>,
-    /// The metadata service.
+    /// The metadata service, unless the cluster was started with KRaft controllers.
     pub zookeeper: ZooKeeper,
+    /// The KRaft controllers, if there are any. A test that migrates a cluster adds them.
+    pub quorum: Option<KraftQuorum>,
     links: BTreeMap<i32, BrokerProxies>,
     namespaces: Option<Namespaces>,
     settings: Vec<(String, String)>,
@@ -55,71 +62,95 @@ pub struct Cluster {
 pub struct BrokerProxies {
     /// The connections from other brokers.
     pub from_brokers: TcpProxy,
-    /// The connections to ZooKeeper.
-    pub to_zookeeper: TcpProxy,
+    /// The connections to ZooKeeper, or to all KRaft controllers. Those of controllers are repaired for all
+    /// brokers at once.
+    pub to_metadata_service: TcpProxy,
     listener_port: u16,
 }
 
 impl Cluster {
     /// Starts the servers, and waits until all brokers know each other.
     pub fn start(options: ClusterOptions<'_>) -> Cluster {
-        let zookeeper = match options.metadata {
-            MetadataService::SharedZooKeeper => ZooKeeper::shared(),
-            MetadataService::ZooKeeper(zookeeper) => zookeeper,
-        };
         let ids: Vec<_> = options.brokers.iter().map(|(id, _)| *id).collect();
+        let (zookeeper, quorum) = match options.metadata {
+            MetadataService::SharedZooKeeper => (ZooKeeper::shared(), None),
+            MetadataService::ZooKeeper(zookeeper) => (zookeeper, None),
+            MetadataService::Kraft(quorum) => {
+                let quorum = KraftQuorum::reserve_addresses(quorum, options.network);
+                (ZooKeeper::absent(), Some(quorum))
+            }
+        };
         let proxied = ids.iter().filter(|_| options.network == Network::Proxies);
         let settings = SETTINGS.iter().chain(options.settings);
         let mut cluster = Cluster {
             brokers: BTreeMap::new(),
             links: proxied
-                .map(|id| (*id, BrokerProxies::start(&zookeeper)))
+                .map(|id| (*id, BrokerProxies::start(&zookeeper, quorum.as_ref())))
                 .collect(),
             zookeeper,
+            quorum,
             namespaces: (options.network == Network::Namespaces).then(|| Namespaces::create(&ids)),
             settings: settings
                 .map(|&(key, value)| (key.into(), value.into()))
                 .collect(),
             properties: options.properties.map(str::to_owned),
         };
-        // The first broker is alone until it is the controller.
-        let (first, others) = options.brokers.split_at(ids.len().min(1));
-        for brokers in [first, others] {
-            let setup = |&(id, kind)| (id, (options.adapt)(id, cluster.setup(id, kind)));
-            cluster.add(brokers.iter().map(setup).collect());
+        let setup = |&(id, kind)| (id, (options.adapt)(id, cluster.setup(id, kind)));
+        let mut setups: Vec<_> = options.brokers.iter().map(setup).collect();
+        if let Some(quorum) = &mut cluster.quorum {
+            let first = setups.first().map(|(_, setup)| setup.clone());
+            quorum.start_controllers(&first.unwrap_or_default());
+            for (_, setup) in &mut setups {
+                *setup = KraftQuorum::map_listener(mem::take(setup));
+            }
+        } else {
+            // The first broker is alone until it is the controller.
+            cluster.add(setups.drain(..ids.len().min(1)).collect());
         }
+        cluster.add(setups);
         cluster.wait_until_all_say("all brokers are alive", |it| it.brokers.len() == ids.len());
         cluster
     }
 
     /// The setup of a broker of this cluster, for [`Cluster::add`] or for a start that must fail.
     pub fn setup(&self, id: i32, kind: BrokerKind) -> Setup {
-        let setup = Setup::new().of(self.target(kind));
+        let mut setup = Setup::new().of(self.target(kind));
+        let connect = self.zookeeper_connect(id);
         if let Some(text) = &self.properties {
             let text = text.replace("{id}", &id.to_string());
-            return setup.properties(&text.replace("{zookeeper}", &self.zookeeper.connect()));
+            setup = setup.properties(&text.replace("{zookeeper}", &connect));
+        } else {
+            setup = setup
+                .set("broker.id", &id.to_string())
+                .set("zookeeper.connect", &connect);
+            if let Some(links) = self.links.get(&id) {
+                setup = links.connect(setup);
+            }
+            if let Some(namespaces) = &self.namespaces {
+                setup = namespaces.connect(id, setup);
+            }
+            let settings = self.settings.iter();
+            setup = settings.fold(setup, |setup, (key, value)| setup.set(key, value));
         }
-        let mut setup = setup
-            .set("broker.id", &id.to_string())
-            .set("zookeeper.connect", &self.zookeeper.connect());
-        if let Some(links) = self.links.get(&id) {
-            setup = links.connect(setup, &self.zookeeper);
+        match self.zookeeper.exists() {
+            true => setup,
+            false => self.quorum().connect(id, setup),
         }
-        if let Some(namespaces) = &self.namespaces {
-            setup = namespaces.connect(id, setup, &self.zookeeper);
-        }
-        let settings = self.settings.iter();
-        settings.fold(setup, |setup, (key, value)| setup.set(key, value))
     }
 
     /// Starts more brokers at the same time, and waits until each one responds.
     pub fn add(&mut self, brokers: Vec<(i32, Setup)>) {
-        thread::scope(|scope| {
-            let start = |(id, setup)| scope.spawn(move || (id, Node::start_with(setup)));
-            let starts: Vec<_> = brokers.into_iter().map(start).collect();
-            let started = starts.into_iter().map(|it| it.join().expect("it starts"));
-            self.brokers.extend(started);
-        });
+        self.brokers.extend(Node::start_all(brokers));
+    }
+
+    /// The KRaft controllers.
+    pub fn quorum(&self) -> &KraftQuorum {
+        self.quorum.as_ref().expect(NO_QUORUM)
+    }
+
+    /// The KRaft controllers.
+    pub fn quorum_mut(&mut self) -> &mut KraftQuorum {
+        self.quorum.as_mut().expect(NO_QUORUM)
     }
 
     /// Hands a broker over to the caller.
@@ -160,7 +191,11 @@ impl Cluster {
 
     /// Starts this program in the place of a broker that has ended, with its port and directories.
     pub fn replace(&mut self, id: i32, kind: BrokerKind) {
-        let target = self.target(kind);
+        let is_kraft_broker = self[id].setting("process.roles").is_some();
+        let target = match kind {
+            BrokerKind::Kafka if is_kraft_broker => Target::KafkaWithKraftControllers,
+            _ => self.target(kind),
+        };
         self[id].start_again_as(target);
     }
 
@@ -184,19 +219,20 @@ impl Cluster {
     }
 
     /// Makes a broker with proxies the controller: the others learn of the election only when it is over.
+    /// Under KRaft controllers nothing changes.
     pub fn move_controller_to(&self, id: i32) {
-        if self.controller() == id {
+        if self.quorum.is_some() || self.controller() == id {
             return;
         }
         // The first use of the ZooKeeper client takes longer than a session lasts without contact.
         self.zookeeper.znodes();
         let others = || self.links.iter().filter(|(other, _)| **other != id);
         for (other, links) in others() {
-            links.to_zookeeper.cut(self[*other].process_id());
+            links.to_metadata_service.cut(self[*other].process_id());
         }
         self.zookeeper.delete("/controller");
         self.zookeeper.wait_until_created("/controller");
-        others().for_each(|(_, links)| links.to_zookeeper.repair());
+        others().for_each(|(_, links)| links.to_metadata_service.repair());
         self.wait_until_all_say("the controller has moved", |it| it.controller == id);
         self.wait_until_settled();
     }
@@ -256,10 +292,25 @@ impl Cluster {
     }
 
     fn target(&self, kind: BrokerKind) -> Target {
-        let port = self.zookeeper.port();
         match kind {
             BrokerKind::Chiplog => Target::Chiplog,
-            BrokerKind::Kafka => Target::KafkaWithZooKeeper { port },
+            BrokerKind::Kafka if self.zookeeper.exists() => Target::KafkaWithZooKeeper {
+                port: self.zookeeper.port(),
+            },
+            BrokerKind::Kafka => Target::KafkaWithKraftControllers,
+        }
+    }
+
+    /// The value of `zookeeper.connect` in a broker's network; empty without ZooKeeper.
+    fn zookeeper_connect(&self, id: i32) -> String {
+        if !self.zookeeper.exists() {
+            return String::new();
+        }
+        let (port, chroot) = (self.zookeeper.port(), self.zookeeper.chroot());
+        match (self.links.get(&id), &self.namespaces) {
+            (Some(links), _) => format!("127.0.0.1:{}{chroot}", links.to_metadata_service.port()),
+            (None, Some(_)) => format!("{}:{port}{chroot}", Host::MetadataService.address()),
+            (None, None) => self.zookeeper.connect(),
         }
     }
 }
@@ -289,18 +340,20 @@ impl Drop for Cluster {
 }
 
 impl BrokerProxies {
-    fn start(zookeeper: &ZooKeeper) -> BrokerProxies {
+    fn start(zookeeper: &ZooKeeper, quorum: Option<&KraftQuorum>) -> BrokerProxies {
         let listener_port = free_port();
         BrokerProxies {
             from_brokers: TcpProxy::to(listener_port),
-            to_zookeeper: TcpProxy::to(zookeeper.port()),
+            to_metadata_service: match quorum {
+                Some(quorum) => quorum.proxy().clone(),
+                None => TcpProxy::to(zookeeper.port()),
+            },
             listener_port,
         }
     }
 
-    fn connect(&self, setup: Setup, zookeeper: &ZooKeeper) -> Setup {
+    fn connect(&self, setup: Setup) -> Setup {
         let listeners = |port| format!("PLAINTEXT://127.0.0.1:{{port}},BROKERS://127.0.0.1:{port}");
-        let proxy = format!("127.0.0.1:{}", self.to_zookeeper.port());
         setup
             .set("listeners", &listeners(self.listener_port))
             .set("advertised.listeners", &listeners(self.from_brokers.port()))
@@ -309,6 +362,5 @@ impl BrokerProxies {
                 "listener.security.protocol.map",
                 "PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT",
             )
-            .set("zookeeper.connect", &(proxy + zookeeper.chroot()))
     }
 }

@@ -65,6 +65,8 @@ pub enum Tool {
     MetadataQuorum,
     /// `kafka-reassign-partitions`
     ReassignPartitions,
+    /// `kafka-storage`
+    Storage,
     /// `kafka-transactions`
     Transactions,
     /// `kafka-replica-verification`, which runs until it is stopped
@@ -101,6 +103,7 @@ impl Tool {
             Tool::MetadataQuorum => "org.apache.kafka.tools.MetadataQuorumCommand",
             Tool::ReassignPartitions => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
             Tool::ReplicaVerification => "org.apache.kafka.tools.ReplicaVerificationTool",
+            Tool::Storage => "kafka.tools.StorageTool",
             Tool::Transactions => "org.apache.kafka.tools.TransactionsCommand",
         }
     }

@@ -27,6 +27,14 @@ pub fn options() -> Vec<String> {
     options
 }
 
+/// The options of a JVM with Kafka 4's jars.
+pub fn kafka_4_options() -> Vec<String> {
+    let log4j = tests_directory().join("java/log4j2.properties");
+    let mut options = SHORT_LIVED.map(String::from).to_vec();
+    options.push(format!("-Dlog4j2.configurationFile={}", log4j.display()));
+    options
+}
+
 /// The directory with the classes of tests/java. The first process that needs this version of the
 /// sources compiles them.
 pub fn compiled_classes() -> &'static Path {

@@ -23,6 +23,7 @@ pub mod node;
 pub mod own_network;
 pub mod paths;
 pub mod raw;
+pub mod records;
 pub mod sandbox;
 pub mod secured_node;
 pub mod session_reader;

@@ -6,7 +6,9 @@
 pub(crate) mod command_line;
 mod description;
 mod peers;
+mod reconfigure;
 mod setup;
+mod storage;
 
 use std::fs::{self, File, OpenOptions};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -23,7 +25,7 @@ use crate::raw::{API_VERSIONS, Body, CREATE_TOPICS, Connection, METADATA, try_en
 use crate::state::{SOON, reach};
 use crate::zookeeper;
 
-pub use command_line::Target;
+pub use command_line::{KafkaRelease, Target};
 pub use description::{ClusterDescription, PartitionDescription};
 pub use setup::{Disk, Setup};
 
@@ -71,12 +73,13 @@ impl Node {
     pub fn try_start_with(setup: Setup) -> Result<Node, FailedStart> {
         let target = setup.target.unwrap_or_else(Target::selected);
         let directory = TempDir::new().expect("a temporary directory can be made");
-        let port = free_port();
+        let port = setup.port.unwrap_or_else(free_port);
         let place = command_line::NodeLocation {
             port,
             directory: directory.path(),
         };
         target.prepare(&place, &setup);
+        storage::format(target, &place, &setup);
         let begin = Instant::now();
         let child = spawn(target, &place, &setup);
         let first_response_after = Duration::ZERO;
@@ -91,6 +94,16 @@ impl Node {
         };
         node.wait_for_first_response(begin)?;
         Ok(node)
+    }
+
+    /// Starts nodes with ids at the same time, and waits until each one responds.
+    pub(crate) fn start_all(setups: Vec<(i32, Setup)>) -> Vec<(i32, Node)> {
+        std::thread::scope(|scope| {
+            let start = |(id, setup)| scope.spawn(move || (id, Node::start_with(setup)));
+            let starts: Vec<_> = setups.into_iter().map(start).collect();
+            let started = starts.into_iter().map(|it| it.join().expect("it starts"));
+            started.collect()
+        })
     }
 
     /// Stops the node with SIGTERM, and returns the exit status.
@@ -129,29 +142,26 @@ impl Node {
 
     /// Restarts the node, and returns an error if its process ends.
     pub fn try_start_again(&mut self) -> Result<(), FailedStart> {
-        let place = command_line::NodeLocation {
-            port: self.port,
-            directory: self.directory.path(),
-        };
         if let Target::KafkaWithZooKeeper { port } = self.target {
             // That of a killed process exists until its session expires, and Kafka does not start before that.
             let registration = command_line::registration_path(self.directory.path());
             zookeeper::wait_for_ephemeral(port, &registration, false);
         }
         let begin = Instant::now();
-        self.child = spawn(self.target, &place, &self.setup);
+        self.spawn_again();
         self.wait_for_first_response(begin)?;
         self.wait_for_peers();
         Ok(())
     }
 
+    /// Restarts the node, and waits for nothing.
+    pub fn spawn_again(&mut self) {
+        self.child = spawn(self.target, &self.location(), &self.setup);
+    }
+
     /// The options with which `chiplog serve` runs this node.
     pub fn options(&self) -> Vec<String> {
-        let place = command_line::NodeLocation {
-            port: self.port,
-            directory: self.directory.path(),
-        };
-        command_line::chiplog_words(&place, &self.setup).split_off(2)
+        command_line::chiplog_words(&self.location(), &self.setup).split_off(2)
     }
 
     /// Restarts the node with another value of a setting.
@@ -164,11 +174,7 @@ impl Node {
     /// Starts another broker with the same port and directory.
     pub fn start_again_as(&mut self, target: Target) {
         self.target = target;
-        let place = command_line::NodeLocation {
-            port: self.port,
-            directory: self.directory.path(),
-        };
-        target.prepare(&place, &self.setup);
+        target.prepare(&self.location(), &self.setup);
         self.start_again();
     }
 
@@ -345,16 +351,28 @@ impl Node {
         self.target
     }
 
+    fn location(&self) -> command_line::NodeLocation<'_> {
+        command_line::NodeLocation {
+            port: self.port,
+            directory: self.directory.path(),
+        }
+    }
+
     fn address(&self) -> SocketAddr {
         (self.setup.host.unwrap_or(Ipv4Addr::LOCALHOST), self.port).into()
     }
 
     fn wait_for_first_response(&mut self, begin: Instant) -> Result<(), FailedStart> {
+        // A controller's only listener may be encrypted, and serves no Metadata.
+        let is_controller = matches!(self.target, Target::KafkaController(_));
         let responded = reach("the node responds to ApiVersions", 3 * SOON, || {
             if let Some(status) = self.child.try_wait().expect("the node is a child") {
                 return Some(Err(status));
             }
             let mut node = Connection::open_at(self.address()).ok()?;
+            if is_controller {
+                return Some(Ok(()));
+            }
             let mut response = node.try_ask(API_VERSIONS, 0, &Body::new()).ok()?;
             (response.i16() == 0).then_some(Ok(()))
         });
@@ -364,7 +382,7 @@ impl Node {
             output: self.output(),
         })?;
         reach("the node knows itself as a broker", SOON, || {
-            self.is_registered().then_some(())
+            (is_controller || self.is_registered()).then_some(())
         });
         Ok(())
     }

@@ -72,12 +72,17 @@ fn sources_in(rule: &str) -> Vec<PathBuf> {
 
 /// The class path of Kafka's jars.
 pub fn kafka_class_path() -> String {
-    let libs = target_directory().join("peers/libs");
-    assert!(
-        libs.exists(),
-        "{} is missing: cargo xtask peers",
-        libs.display()
-    );
+    class_path("peers/libs", "cargo xtask peers")
+}
+
+/// The class path of Kafka 4's jars.
+pub fn kafka_4_class_path() -> String {
+    class_path("peers/kafka-4/libs", "cargo xtask peers kafka-4")
+}
+
+fn class_path(folder: &str, download: &str) -> String {
+    let libs = target_directory().join(folder);
+    assert!(libs.exists(), "{} is missing: {download}", libs.display());
     format!("{}/*", libs.display())
 }
 

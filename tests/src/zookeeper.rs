@@ -28,7 +28,8 @@ const NOT_SHARED: &str = "a test that disturbs ZooKeeper has a server of its own
 /// A ZooKeeper server, which may be stopped, or a chroot in the shared one.
 #[derive(Debug)]
 pub struct ZooKeeper {
-    port: u16,
+    /// `None` in a cluster without ZooKeeper.
+    port: Option<u16>,
     /// The prefix of all paths, which is empty in a server of its own.
     chroot: String,
     server: Option<ServerProcess>,
@@ -86,6 +87,20 @@ impl ZooKeeper {
         }
     }
 
+    /// The ZooKeeper of a KRaft cluster. Every use of it fails the test.
+    pub(crate) fn absent() -> ZooKeeper {
+        ZooKeeper {
+            port: None,
+            chroot: String::new(),
+            server: None,
+        }
+    }
+
+    /// Whether the cluster has a ZooKeeper.
+    pub(crate) fn exists(&self) -> bool {
+        self.port.is_some()
+    }
+
     fn start_by(settings: &str, command: impl FnOnce(&Path) -> String) -> ZooKeeper {
         let directory = TempDir::new().expect("a temporary directory can be made");
         let port = free_port();
@@ -96,7 +111,7 @@ impl ZooKeeper {
         fs::write(configuration_file(directory.path()), configuration).expect("it can be written");
         let command = command(directory.path());
         let zookeeper = ZooKeeper {
-            port,
+            port: Some(port),
             chroot: String::new(),
             server: Some(ServerProcess {
                 child: spawn(&command),
@@ -144,7 +159,7 @@ impl ZooKeeper {
 
     /// All paths with their data.
     pub fn znodes(&self) -> BTreeMap<String, String> {
-        let root = format!("{}{}", self.port, self.chroot);
+        let root = format!("{}{}", self.port(), self.chroot);
         let output = run_client("Znodes", &["read", &root]).succeeded();
         let lines = output.lines().map(|line| line.split_once('\t'));
         let znodes = lines.map(|line| line.expect("a path and data"));
@@ -156,7 +171,7 @@ impl ZooKeeper {
     /// The access control lists of znodes, as a client without a login sees them: none if it may not read
     /// the znode.
     pub fn access(&self, paths: &[&str]) -> Vec<String> {
-        let root = format!("{}{}", self.port, self.chroot);
+        let root = format!("{}{}", self.port(), self.chroot);
         let output = run_client("Znodes", &[&["access", &root], paths].concat()).succeeded();
         output.lines().map(str::to_owned).collect()
     }
@@ -164,29 +179,29 @@ impl ZooKeeper {
     /// Creates a znode with its parents, or replaces its data. ZooKeeper appends a number to a path that
     /// ends in `_`.
     pub fn write(&self, path: &str, data: &str) {
-        let port = self.port.to_string();
+        let port = self.port().to_string();
         run_client("Znodes", &["write", &port, &self.absolute(path), data]).succeeded();
     }
 
     /// Deletes a znode that has no children.
     pub fn delete(&self, path: &str) {
-        let port = self.port.to_string();
+        let port = self.port().to_string();
         run_client("Znodes", &["delete", &port, &self.absolute(path)]).succeeded();
     }
 
     /// Waits until an ephemeral znode exists.
     pub fn wait_until_created(&self, path: &str) {
-        wait_for_ephemeral(self.port, &self.absolute(path), true);
+        wait_for_ephemeral(self.port(), &self.absolute(path), true);
     }
 
     /// Waits until an ephemeral znode is deleted.
     pub fn wait_until_deleted(&self, path: &str) {
-        wait_for_ephemeral(self.port, &self.absolute(path), false);
+        wait_for_ephemeral(self.port(), &self.absolute(path), false);
     }
 
     /// The value of `zookeeper.connect`.
     pub fn connect(&self) -> String {
-        format!("127.0.0.1:{}{}", self.port, self.chroot)
+        format!("127.0.0.1:{}{}", self.port(), self.chroot)
     }
 
     /// The end of `zookeeper.connect` after the servers.
@@ -205,14 +220,14 @@ impl ZooKeeper {
 
     fn wait_until_it_listens(&self) {
         reach("ZooKeeper listens", 3 * SOON, || {
-            TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).ok()
+            TcpStream::connect((Ipv4Addr::LOCALHOST, self.port())).ok()
         });
     }
 
     /// On a busy machine that is seconds after it listens. Until then it may never respond on a connection.
     fn wait_until_it_serves(&self) {
         reach_in_steps(SOON / 1000, "ZooKeeper serves requests", 3 * SOON, || {
-            let sessions = sessions(self.port, SOON / 30);
+            let sessions = sessions(self.port(), SOON / 30);
             sessions.ok().filter(|it| it.contains("Ephemerals"))
         });
     }
@@ -220,6 +235,7 @@ impl ZooKeeper {
     /// The port of the server.
     pub fn port(&self) -> u16 {
         self.port
+            .expect("the test needs ZooKeeper, not CHIPLOG_TEST_KRAFT")
     }
 }
 

@@ -12,10 +12,13 @@ usage: cargo xtask chaos [options]
   --seed S             selects the order of faults and their brokers; a new one by default
   --minutes M          no fault begins after this time; 5 unless --rounds is given
   --rounds N           the number of faults
-  --faults A,B         of kill, stop, pause, isolate, two-way, one-way, zookeeper, kill-all; all by default
+  --faults A,B         of kill, stop, pause, isolate, two-way, one-way, zookeeper, controller, kill-all;
+                       all by default
   --interval SECONDS   from one fault to the next, if the cluster has recovered by then; 15 by default
-  --outage SECONDS     how long ZooKeeper is down; 60 by default
+  --outage SECONDS     how long ZooKeeper or all KRaft controllers are down; 60 by default
   --kafka N            N of the three brokers are Kafka
+  --kraft QUORUM       Kafka's KRaft controllers instead of ZooKeeper: 3.9 or 4.3, then optionally
+                       ,dynamic and ,three
   --acks 1             producers do not wait for followers: the checker should find lost records";
 
 const NUMBERS: [&str; 7] = [
@@ -35,6 +38,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     for option in arguments.chunks(2) {
         match (option[0].strip_prefix("--"), option.get(1)) {
             (Some("faults"), Some(names)) => options.insert("faults", names),
+            (Some("kraft"), Some(quorum)) => options.insert("kraft", quorum),
             (Some(name), value) if NUMBERS.contains(&name) => {
                 let number = value.filter(|value| value.parse::<u64>().is_ok());
                 let invalid = || XtaskError::new(format!("--{name} needs a whole number"));
@@ -46,11 +50,13 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     if !options.contains_key("rounds") {
         options.entry("minutes").or_insert("5");
     }
-    peers::run()?;
+    let quorum = options.remove("kraft");
+    peers::run_for_quorum(quorum)?;
     let mut command = cargo_command();
     command
         .args(["test", "--locked", "--package", "chiplog-chaos-tests", "--"])
         .args(["--exact", "faults_cause_no_anomaly", "--nocapture"])
+        .envs(quorum.map(|quorum| ("CHIPLOG_TEST_KRAFT", quorum)))
         .env("CHIPLOG_COMMAND", chiplog_command(CargoProfile::Debug)?);
     for (name, value) in options {
         command.env(format!("CHIPLOG_CHAOS_{}", name.to_uppercase()), value);

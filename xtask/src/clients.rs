@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use crate::peers;
 use crate::step::{CargoProfile, XtaskError, cargo_command, chiplog_command, succeed, timed};
 
-const USAGE: &str = "usage: cargo xtask clients [NAME] [--long] [--cluster]";
+const USAGE: &str = "usage: cargo xtask clients [NAME] [--long] [--cluster [--kraft QUORUM]]";
 
 /// The duration of the crowded group's long run.
 const CROWD_SECONDS_LONG: &str = "300";
@@ -18,15 +18,22 @@ const CROWD_SECONDS_LONG: &str = "300";
 /// Downloads and builds the clients, and runs their tests one by one.
 pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let (mut name, mut settings) = (None, Vec::<(&str, OsString)>::new());
-    for argument in arguments {
+    let (mut words, mut quorum) = (arguments.iter(), None);
+    while let Some(argument) = words.next() {
         match *argument {
             "--long" => settings.push(("CHIPLOG_CROWD_SECONDS", CROWD_SECONDS_LONG.into())),
             "--cluster" => settings.push(("CHIPLOG_TEST_CLUSTER", "1".into())),
+            "--kraft" if arguments.contains(&"--cluster") => {
+                quorum = Some(*words.next().ok_or_else(|| XtaskError::new(USAGE))?);
+            }
             word if name.is_none() && !word.starts_with('-') => name = Some(word),
             _ => return Err(XtaskError::new(USAGE)),
         }
     }
-    timed("Kafka's jars", "cargo xtask peers", peers::run)?;
+    settings.extend(quorum.map(|quorum| ("CHIPLOG_TEST_KRAFT", OsString::from(quorum))));
+    timed("Kafka's jars", "cargo xtask peers", || {
+        peers::run_for_quorum(quorum)
+    })?;
     download()?;
     let again = format!("cargo xtask clients {}", arguments.join(" "));
     timed("build of the chiplog command", &again, || {

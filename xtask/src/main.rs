@@ -30,10 +30,11 @@ usage: cargo xtask <chore>
                  format, build, lints and one test of every behaviour, with the time of each program;
                  --quick leaves out what needs Java, a download or a running node; --full adds
                  repetitions, long simulations, all faults of chaos, and the tests of `clients`
-  clients [NAME] [--long] [--cluster]
+  clients [NAME] [--long] [--cluster [--kraft QUORUM]]
                  run clients of other languages, Kafka Streams and Kafka Connect against a node
                  (needs Java, Maven, Python, pip, Node and Go); --long for five minutes of a group
-                 whose members come and go; --cluster against three brokers with three replicas
+                 whose members come and go; --cluster against three brokers with three replicas,
+                 with --kraft under Kafka's controllers, such as 3.9 or 4.3,dynamic,three
   cluster up [--brokers 3] [--kafka 0] | status | kill N | stop N | start N | pause N | resume N | down
                  a ZooKeeper and brokers on this machine, from localhost:9092 on (needs Java and Maven)
   chaos [--seed S] [--minutes M]
@@ -45,7 +46,7 @@ usage: cargo xtask <chore>
                  formats them, and renews the vendored files
   peers [kafka-4]
                  bring Apache Kafka's jars into target/peers (needs Java and Maven); with kafka-4 also
-                 those of Kafka 4, for the benchmarks
+                 those of Kafka 4, for the benchmarks and long tests
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares

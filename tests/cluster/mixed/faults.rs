@@ -11,7 +11,10 @@ const RESTART: Fault = ("stopped and started", restart);
 const KILL: Fault = ("killed and started", kill);
 const PAUSE: Fault = ("paused past its session", pause);
 const CUT_OFF_FROM_BROKER: Fault = ("cut off from a broker", cut_off_from_broker);
-const CUT_OFF_FROM_ZOOKEEPER: Fault = ("cut off from ZooKeeper", cut_off_from_zookeeper);
+const CUT_OFF_FROM_METADATA_SERVICE: Fault = (
+    "cut off from the metadata service",
+    cut_off_from_metadata_service,
+);
 
 /// All faults.
 pub const FAULTS: [Fault; 5] = [
@@ -19,10 +22,10 @@ pub const FAULTS: [Fault; 5] = [
     KILL,
     PAUSE,
     CUT_OFF_FROM_BROKER,
-    CUT_OFF_FROM_ZOOKEEPER,
+    CUT_OFF_FROM_METADATA_SERVICE,
 ];
 /// The faults of a controller. Without a connection to it, a leader could not go on without a follower.
-pub const CONTROLLER_FAULTS: [Fault; 4] = [PAUSE, RESTART, KILL, CUT_OFF_FROM_ZOOKEEPER];
+pub const CONTROLLER_FAULTS: [Fault; 4] = [PAUSE, RESTART, KILL, CUT_OFF_FROM_METADATA_SERVICE];
 
 fn restart(cluster: &mut Cluster, id: i32) {
     let node = &mut cluster[id];
@@ -38,7 +41,7 @@ fn kill(cluster: &mut Cluster, id: i32) {
     cluster.wait_until_settled();
 }
 
-/// Pauses the process until ZooKeeper has ended its session.
+/// Pauses the process until its session has ended.
 fn pause(cluster: &mut Cluster, id: i32) {
     cluster.pause(id, || cluster.wait_until_gone(id));
     cluster.wait_until_settled();
@@ -69,8 +72,8 @@ fn cut_off_from_broker(cluster: &mut Cluster, id: i32) {
     cluster.wait_until_settled();
 }
 
-fn cut_off_from_zookeeper(cluster: &mut Cluster, id: i32) {
-    let link = &cluster.links(id).to_zookeeper;
+fn cut_off_from_metadata_service(cluster: &mut Cluster, id: i32) {
+    let link = &cluster.links(id).to_metadata_service;
     link.cut(cluster[id].process_id());
     cluster.wait_until_gone(id);
     link.repair();

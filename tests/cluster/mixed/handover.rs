@@ -107,7 +107,7 @@ impl Handover<'_> {
             PARTITIONS / 2
         );
         let mut client = controller.connect();
-        let link = &cluster.links(*old).to_zookeeper;
+        let link = &cluster.links(*old).to_metadata_service;
         link.cut_at(controller.process_id(), state.as_bytes(), || {
             client
                 .send(CREATE_TOPICS, 2, &create)

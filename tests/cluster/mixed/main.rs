@@ -10,18 +10,19 @@ mod faults;
 mod first_batches;
 mod frozen_disk;
 mod handover;
+mod kraft_tools;
 mod load_tools;
 mod losses;
 mod markers;
 mod older_copies;
 mod operations;
-mod records;
 mod rolling;
 mod secured_rolling;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network};
 use chiplog_tests::load::{Acks, Load, LoadOptions};
 use chiplog_tests::node::Setup;
+use chiplog_tests::records;
 
 use faults::Fault;
 

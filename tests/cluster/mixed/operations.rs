@@ -5,7 +5,7 @@
 //! failure, and a transcript with the actual results is written. A new command gets the result `| unknown` for that.
 
 pub mod command;
-mod masking;
+pub mod masking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

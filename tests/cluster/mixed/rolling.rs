@@ -1,6 +1,6 @@
 //! Shows: all brokers of a Kafka cluster become chiplog one after another, each with the directories and the
 //! `server.properties` of the broker that it replaces, and become Kafka again. Clients lose no acknowledged
-//! record, and read none twice or out of order.
+//! record, and read none twice or out of order. The same holds under KRaft controllers.
 //!
 //! Prints how long clients waited, and their errors. With
 //! `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with whole rolling restarts of both kinds, by stops and by
@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use chiplog_tests::cluster::BrokerKind::{self, Chiplog, Kafka};
-use chiplog_tests::cluster::{Cluster, ClusterOptions};
+use chiplog_tests::cluster::{Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::load::{IntervalStatistics, Load};
 
 /// How a broker ends.
@@ -31,6 +31,10 @@ struct Rolling {
 
 #[test]
 fn kafka_brokers_become_chiplog_and_return() {
+    assert_brokers_become_chiplog_and_return(ClusterOptions::default().metadata);
+}
+
+fn assert_brokers_become_chiplog_and_return(metadata: MetadataService) {
     let rounds = std::env::var("CHIPLOG_ROLLING_ROUNDS").ok();
     let rounds = rounds.map(|rounds| rounds.parse().expect("a number of rounds"));
     let mut properties = include_str!("server.properties").to_owned();
@@ -41,6 +45,7 @@ fn kafka_brokers_become_chiplog_and_return() {
     let cluster = Cluster::start(ClusterOptions {
         brokers: Kafka.with_ids(1..=3),
         properties: Some(&properties),
+        metadata,
         ..ClusterOptions::default()
     });
     let mut rolling = Rolling {
@@ -80,7 +85,7 @@ impl Rolling {
 
     /// Ends a broker, and starts `next` in its place. Returns when all replicas are in sync again.
     fn replace(&mut self, id: i32, end: End, next: BrokerKind) -> IntervalStatistics {
-        let role = match self.cluster.controller() == id {
+        let role = match self.cluster.quorum.is_none() && self.cluster.controller() == id {
             true => "controller",
             false => "broker",
         };
@@ -95,7 +100,10 @@ impl Rolling {
             cluster.replace(id, next);
             cluster.wait_until_settled();
         });
-        let controller = self.cluster.kind(self.cluster.controller());
+        let controller = match self.cluster.quorum {
+            Some(_) => Kafka,
+            None => self.cluster.kind(self.cluster.controller()),
+        };
         println!("{role} {end:?}: {before:?}, then {next:?}, under {controller:?}: {figures}");
         figures
     }
@@ -103,6 +111,9 @@ impl Rolling {
     /// Checks all records, and prints a summary if there was more than one round.
     fn finish(mut self) {
         self.load.finish(&self.cluster);
+        if self.cluster.quorum.is_some() {
+            self.cluster.assert_metadata_logs_are_equal();
+        }
         for (name, mut figures) in self.measured {
             if figures.len() > 1 {
                 figures.sort_by_key(IntervalStatistics::acknowledgement_gap);
@@ -112,5 +123,23 @@ impl Rolling {
                 println!("{median:.2} s ({low:.2} to {high:.2}), {errors} errors  {name}");
             }
         }
+    }
+}
+
+mod long {
+    use chiplog_tests::cluster::{KraftQuorumOptions, MetadataService};
+
+    use super::assert_brokers_become_chiplog_and_return;
+
+    #[test]
+    fn brokers_become_chiplog_and_return_under_kraft_controllers_of_kafka_3() {
+        let quorum = KraftQuorumOptions::default();
+        assert_brokers_become_chiplog_and_return(MetadataService::Kraft(quorum));
+    }
+
+    #[test]
+    fn brokers_become_chiplog_and_return_under_kraft_controllers_of_kafka_4() {
+        let quorum = KraftQuorumOptions::three_dynamic_of_kafka_4();
+        assert_brokers_become_chiplog_and_return(MetadataService::Kraft(quorum));
     }
 }

@@ -2,7 +2,8 @@
 //! with unchanged files, and become Kafka again, and clients lose no record. At each step, every broker applies an ACL,
 //! a password and a quota that were written through the broker that is new, and their changes through the next one.
 //!
-//! The controller writes all passwords. When broker 1 has been replaced, that is a broker of the other kind. The test
+//! With ZooKeeper the controller writes all passwords. When broker 1 has been replaced, that is a broker of the other
+//! kind. Under a KRaft controller, to which brokers log in over SASL_SSL, they are forwarded like the rest. The test
 //! ends by asserting that each kind has obeyed each of the three as written by the other.
 
 use std::collections::BTreeMap;
@@ -11,10 +12,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use chiplog_tests::certificates::path;
-use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
+use chiplog_tests::cluster::{
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService,
+};
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool, ToolOutput};
 use chiplog_tests::load::{Acks, Load, LoadOptions};
+use chiplog_tests::node::KafkaRelease;
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{PRODUCE, batch, produce};
 use chiplog_tests::secured_node::SecuredClient;
@@ -23,6 +27,7 @@ use chiplog_tests::zookeeper::ZooKeeper;
 use tempfile::TempDir;
 
 const BROKERS: [i32; 3] = [1, 2, 3];
+const USERS: [&str; 3] = ["kafka", "admin", "copier"];
 const KEY_STORE: &str = "broker.jks";
 const TRUST_STORE: &str = "trust.p12";
 const MECHANISM: &str = "SCRAM-SHA-512";
@@ -47,36 +52,45 @@ struct SecuredCluster {
 }
 
 impl SecuredCluster {
-    /// Starts three Kafka brokers, and sets them up with Kafka's tools.
-    fn start() -> SecuredCluster {
+    fn with_zookeeper() -> SecuredCluster {
         let zookeeper = ZooKeeper::start();
         let connect = zookeeper.connect();
-        for user in ["kafka", "admin", "copier"] {
+        for user in USERS {
             let command = format!("--zookeeper {connect} {}", set_password(user, PASSWORD));
             java::run(Tool::Configs, &words(&command)).succeeded();
         }
+        SecuredCluster::start(MetadataService::ZooKeeper(zookeeper), "")
+    }
+
+    /// The controller authorizes the requests that brokers forward, with the principal of their clients.
+    fn with_kraft(release: KafkaRelease) -> SecuredCluster {
+        let both = include_str!("secured_kraft.properties");
+        let add_user = |user: &str| {
+            let credential = format!("{MECHANISM}=[name={user},password={PASSWORD}]");
+            ["--add-scram".to_owned(), credential]
+        };
+        let quorum = KraftQuorumOptions {
+            release,
+            format_arguments: USERS.map(add_user).concat(),
+            properties: fill_in_secrets(both),
+            ..KraftQuorumOptions::default()
+        };
+        SecuredCluster::start(MetadataService::Kraft(quorum), both)
+    }
+
+    /// Starts three Kafka brokers with more lines in their files, and sets them up with Kafka's tools.
+    fn start(metadata: MetadataService, more_properties: &str) -> SecuredCluster {
         let client_ports = BTreeMap::from(BROKERS.map(|id| (id, free_port())));
         let properties = |id: i32| {
-            let both = [
-                include_str!("server.properties"),
-                include_str!("secured.properties"),
-            ];
-            let values = [
-                ("{id}", id.to_string()),
-                ("{zookeeper}", connect.clone()),
-                ("{brokers_port}", free_port().to_string()),
-                ("{clients_port}", client_ports[&id].to_string()),
-                ("{key_store}", path(KEY_STORE)),
-                ("{trust_store}", path(TRUST_STORE)),
-                ("{password}", PASSWORD.to_owned()),
-            ];
-            let fill = |text: String, (name, value): &(&str, String)| text.replace(name, value);
-            values.iter().fold(both.concat(), fill)
+            fill_in_secrets(&[include_str!("secured.properties"), more_properties].concat())
+                .replace("{brokers_port}", &free_port().to_string())
+                .replace("{clients_port}", &client_ports[&id].to_string())
         };
         let cluster = Cluster::start(ClusterOptions {
             brokers: BrokerKind::Kafka.with_ids(BROKERS),
-            adapt: &|id, setup| setup.properties(&properties(id)),
-            metadata: MetadataService::ZooKeeper(zookeeper),
+            properties: Some(include_str!("server.properties")),
+            adapt: &|id, setup| setup.more_properties(&properties(id)),
+            metadata,
             ..ClusterOptions::default()
         });
         let secured = SecuredCluster {
@@ -142,7 +156,10 @@ impl SecuredCluster {
         let controller = self.cluster.controller();
         self.administer(first, &format!("configs {}", set_password(user, PASSWORD)));
         // After an election it is unknown which broker has written the password.
-        let password_writer = Some(controller).filter(|id| *id == self.cluster.controller());
+        let password_writer = match self.cluster.quorum {
+            Some(_) => Some(first),
+            None => Some(controller).filter(|id| *id == self.cluster.controller()),
+        };
         self.administer(
             first,
             "configs --alter --user admin --add-config producer_byte_rate=100",
@@ -183,6 +200,14 @@ impl SecuredCluster {
             let listed = topics(id, NEW_PASSWORD);
             listed.exit == 0 && listed.output.trim().is_empty()
         });
+        let unauthorized = self.run(
+            first,
+            user,
+            NEW_PASSWORD,
+            "topics --create --topic forbidden",
+        );
+        let printed = unauthorized.output + &unauthorized.errors;
+        assert!(printed.to_lowercase().contains("authoriz"), "{printed}");
         for id in BROKERS {
             let refused = topics(id, PASSWORD);
             assert!(
@@ -268,6 +293,13 @@ fn start_load(secured: &SecuredCluster) -> Load {
     Load::start_with_copier_settings(&secured.cluster, options, &settings)
 }
 
+fn fill_in_secrets(properties: &str) -> String {
+    properties
+        .replace("{key_store}", &path(KEY_STORE))
+        .replace("{trust_store}", &path(TRUST_STORE))
+        .replace("{password}", PASSWORD)
+}
+
 fn set_password(user: &str, password: &str) -> String {
     format!(
         "--alter --entity-type users --entity-name {user} --add-config {MECHANISM}=[password={password}]"
@@ -285,46 +317,66 @@ fn words(command: &str) -> Vec<&str> {
     command.split_whitespace().collect()
 }
 
-mod long {
-    use chiplog_tests::cluster::BrokerKind::{self, Kafka};
+fn assert_brokers_become_chiplog_and_return(mut secured: SecuredCluster) {
+    let files = secured.broker_files();
+    let mut load = start_load(&secured);
+    let ids =
+        [BrokerKind::selected(), BrokerKind::Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
+    let mut obeyed = Vec::new();
+    for (step, (id, next)) in ids.concat().into_iter().enumerate() {
+        let cluster = &mut secured.cluster;
+        let figures = load.measure(|| {
+            match id {
+                2 => cluster[id].kill(),
+                _ => _ = cluster[id].stop(),
+            }
+            if id == 1 && cluster.quorum.is_none() {
+                // Otherwise broker 1 could return in time to win the election.
+                cluster.wait_until_others_say(id, "another broker is the controller", |it| {
+                    it.controller > id
+                });
+            }
+            cluster.replace(id, next);
+            cluster.wait_until_settled();
+        });
+        let controller = match cluster.quorum {
+            Some(_) => BrokerKind::Kafka,
+            None => cluster.kind(cluster.controller()),
+        };
+        println!("broker {id} became {next:?}, under {controller:?}: {figures}");
+        obeyed.extend(secured.assert_changes_apply(&format!("user-{step}"), [id, id % 3 + 1]));
+    }
+    for what in ["ACL", "password", "client quota", "user quota"] {
+        let selected = BrokerKind::selected();
+        for change in [
+            (what, selected, BrokerKind::Kafka),
+            (what, BrokerKind::Kafka, selected),
+        ] {
+            assert!(obeyed.contains(&change), "{change:?} is not in {obeyed:?}");
+        }
+    }
+    load.finish(&secured.cluster);
+    let are_unchanged = secured.broker_files() == files;
+    assert!(are_unchanged, "the files are unchanged");
+}
 
-    use super::{SecuredCluster, start_load};
+mod long {
+    use chiplog_tests::node::KafkaRelease;
+
+    use super::{SecuredCluster, assert_brokers_become_chiplog_and_return};
 
     #[test]
     fn secured_kafka_brokers_become_chiplog_and_return() {
-        let mut secured = SecuredCluster::start();
-        let files = secured.broker_files();
-        let mut load = start_load(&secured);
-        let ids = [BrokerKind::selected(), Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
-        let mut obeyed = Vec::new();
-        for (step, (id, next)) in ids.concat().into_iter().enumerate() {
-            let cluster = &mut secured.cluster;
-            let figures = load.measure(|| {
-                match id {
-                    2 => cluster[id].kill(),
-                    _ => _ = cluster[id].stop(),
-                }
-                if id == 1 {
-                    // Otherwise broker 1 could return in time to win the election.
-                    cluster.wait_until_others_say(id, "another broker is the controller", |it| {
-                        it.controller > id
-                    });
-                }
-                cluster.replace(id, next);
-                cluster.wait_until_settled();
-            });
-            let controller = cluster.kind(cluster.controller());
-            println!("broker {id} became {next:?}, under {controller:?}: {figures}");
-            obeyed.extend(secured.assert_changes_apply(&format!("user-{step}"), [id, id % 3 + 1]));
-        }
-        for what in ["ACL", "password", "client quota", "user quota"] {
-            let selected = BrokerKind::selected();
-            for change in [(what, selected, Kafka), (what, Kafka, selected)] {
-                assert!(obeyed.contains(&change), "{change:?} is not in {obeyed:?}");
-            }
-        }
-        load.finish(&secured.cluster);
-        let are_unchanged = secured.broker_files() == files;
-        assert!(are_unchanged, "the files are unchanged");
+        assert_brokers_become_chiplog_and_return(SecuredCluster::with_zookeeper());
+    }
+
+    #[test]
+    fn secured_brokers_become_chiplog_and_return_under_a_kraft_controller_of_kafka_3() {
+        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(KafkaRelease::V3_9));
+    }
+
+    #[test]
+    fn secured_brokers_become_chiplog_and_return_under_a_kraft_controller_of_kafka_4() {
+        assert_brokers_become_chiplog_and_return(SecuredCluster::with_kraft(KafkaRelease::V4_3));
     }
 }

@@ -111,11 +111,11 @@ fn added_replicas_do_not_count_and_only_the_restart_probes_need_zookeeper() {
     wait_for_probe(port, "/in-sync", 200, "in sync: 0 of 0");
     assert_health(&by_metadata(&cluster, "in-sync", 2), 0, "in sync: 0 of 0");
 
-    cluster.links(2).to_zookeeper.cut(process);
+    cluster.links(2).to_metadata_service.cut(process);
     wait_for_probe(port, "/safe-to-stop", 503, "no connection to ZooKeeper");
     port.get("/in-sync").text_with_status(503);
     port.get("/livez").text_with_status(200);
     port.get("/readyz").text_with_status(200);
-    cluster.links(2).to_zookeeper.repair();
+    cluster.links(2).to_metadata_service.repair();
     wait_for_probe(port, "/safe-to-stop", 200, "safe to stop");
 }

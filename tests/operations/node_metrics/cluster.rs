@@ -261,7 +261,7 @@ fn the_session_with_zookeeper_is_counted() {
     let latency = "kafka_server_zookeeperclientmetrics_zookeeperrequestlatencyms";
     wait_for_more_than(&cluster[1], &format!("{latency} quantile=0.50"), 0.0);
 
-    let link = &cluster.links(2).to_zookeeper;
+    let link = &cluster.links(2).to_metadata_service;
     link.cut(cluster[2].process_id());
     wait_for_more_than(&cluster[2], away, 0.0);
     wait_for_more_than(&cluster[2], "zookeeper:disconnects_total", 0.0);

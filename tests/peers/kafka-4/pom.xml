@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars that `cargo xtask peers kafka-4` brings: the broker and the Java client of the benchmarks. -->
+<!-- The jars that `cargo xtask peers kafka-4` brings: for the benchmarks, and the KRaft controllers of long tests. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chiplog</groupId>

@@ -1,7 +1,7 @@
 //! A network namespace for each broker, and partitions between the hosts.
 //!
-//! The test's own namespace is the router, and has the clients and ZooKeeper. Broker N is 10.0.N.2 on a link
-//! whose other end is 10.0.N.1; ZooKeeper is 10.0.0.2. A partition is a routing rule that discards packets, so
+//! The test's own namespace is the router, and has the clients and the metadata service. Broker N is 10.0.N.2 on a link
+//! whose other end is 10.0.N.1; that service is 10.0.0.2. A partition is a routing rule that discards packets, so
 //! connections hang as on a real network. Clients always reach all brokers, also a leader that was replaced.
 
 use std::net::Ipv4Addr;
@@ -11,7 +11,6 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::node::Setup;
-use crate::zookeeper::ZooKeeper;
 
 /// The priority of the rules that discard packets. Lower numbers come first.
 const CUT_PRIORITY: u32 = 10;
@@ -21,8 +20,8 @@ const LISTENING_PORTS: &str = "1-32767";
 /// A server with an address of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Host {
-    /// The ZooKeeper server.
-    ZooKeeper,
+    /// The ZooKeeper server, or all KRaft controllers.
+    MetadataService,
     /// The broker with this id.
     Broker(i32),
 }
@@ -51,7 +50,7 @@ impl Host {
     /// The address at which others reach the host.
     pub fn address(self) -> Ipv4Addr {
         match self {
-            Host::ZooKeeper => Ipv4Addr::new(10, 0, 0, 2),
+            Host::MetadataService => Ipv4Addr::new(10, 0, 0, 2),
             Host::Broker(id) => Ipv4Addr::new(10, 0, u8::try_from(id).expect("a small id"), 2),
         }
     }
@@ -73,7 +72,7 @@ impl Namespaces {
             directory,
         };
         // A reverse path filter would extend a cut to the other direction. Local addresses are looked up after
-        // the cuts, so that these apply to ZooKeeper too.
+        // the cuts, so that these apply to the metadata service too.
         shell(&format!(
             "cd /proc/sys/net/ipv4
              echo 1 > ip_forward
@@ -82,7 +81,7 @@ impl Namespaces {
              ip address add {}/32 dev lo
              ip rule add priority {} lookup local
              ip rule delete priority 0",
-            Host::ZooKeeper.address(),
+            Host::MetadataService.address(),
             CUT_PRIORITY + 1
         ));
         for &id in brokers {
@@ -105,10 +104,9 @@ impl Namespaces {
     }
 
     /// Puts a broker into its namespace.
-    pub(super) fn connect(&self, id: i32, setup: Setup, zookeeper: &ZooKeeper) -> Setup {
-        let (host, server) = (Host::Broker(id).address(), Host::ZooKeeper.address());
+    pub(super) fn connect(&self, id: i32, setup: Setup) -> Setup {
+        let host = Host::Broker(id).address();
         let listener = format!("PLAINTEXT://{host}:{{port}}");
-        let connect = format!("{server}:{}{}", zookeeper.port(), zookeeper.chroot());
         setup
             .at(host)
             .through(&[
@@ -117,7 +115,6 @@ impl Namespaces {
             ])
             .set("listeners", &listener)
             .set("advertised.listeners", &listener)
-            .set("zookeeper.connect", &connect)
     }
 
     /// The file of a broker's namespace, for `nsenter`.

@@ -1,5 +1,6 @@
 //! The description of a cluster that a test starts.
 
+use super::KraftQuorumOptions;
 use crate::node::{Setup, Target};
 use crate::zookeeper::ZooKeeper;
 
@@ -28,7 +29,7 @@ const REPLICATED: &[(&str, &str)] = &[
 
 /// What a cluster consists of. The default has no brokers.
 pub struct ClusterOptions<'a> {
-    /// Ids and programs. The first broker is the first controller.
+    /// Ids and programs. With ZooKeeper the first broker is the first controller.
     pub brokers: Vec<(i32, BrokerKind)>,
     /// Properties of all brokers.
     pub settings: &'a [(&'a str, &'a str)],
@@ -39,7 +40,7 @@ pub struct ClusterOptions<'a> {
     pub adapt: &'a dyn Fn(i32, Setup) -> Setup,
     /// How the servers reach each other.
     pub network: Network,
-    /// Where the metadata is kept.
+    /// Where the metadata is kept. By default that is the shared ZooKeeper, or [`KraftQuorumOptions::selected`].
     pub metadata: MetadataService,
 }
 
@@ -69,6 +70,8 @@ pub enum MetadataService {
     SharedZooKeeper,
     /// A server for this cluster alone, which the test may disturb.
     ZooKeeper(ZooKeeper),
+    /// Kafka's KRaft controllers, for this cluster alone.
+    Kraft(KraftQuorumOptions),
 }
 
 impl Default for ClusterOptions<'_> {
@@ -79,7 +82,8 @@ impl Default for ClusterOptions<'_> {
             properties: None,
             adapt: &|_, setup| setup,
             network: Network::Loopback,
-            metadata: MetadataService::SharedZooKeeper,
+            metadata: KraftQuorumOptions::selected()
+                .map_or(MetadataService::SharedZooKeeper, MetadataService::Kraft),
         }
     }
 }
@@ -116,7 +120,10 @@ impl BrokerKind {
     pub(super) fn of(target: Target) -> BrokerKind {
         match target {
             Target::Chiplog => BrokerKind::Chiplog,
-            Target::Kafka | Target::KafkaWithZooKeeper { .. } => BrokerKind::Kafka,
+            Target::Kafka
+            | Target::KafkaWithZooKeeper { .. }
+            | Target::KafkaWithKraftControllers
+            | Target::KafkaController(_) => BrokerKind::Kafka,
         }
     }
 }

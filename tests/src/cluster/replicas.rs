@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Cluster, POLL};
+use super::{Cluster, METADATA_LOG, POLL};
 use crate::batch::FetchedBatch;
 use crate::state::{SOON, reach_in_steps};
 
@@ -53,6 +53,37 @@ impl Cluster {
             }
         }
     }
+
+    /// Checks that each broker's copy of the metadata log reaches the present end of the active controller's, and has
+    /// the same batches wherever both have records.
+    pub fn assert_metadata_logs_are_equal(&self) {
+        let original = self.quorum().metadata_log(self.quorum().active());
+        let end = stored_batches(&original).last().map(|it| base_offset(it));
+        for (id, broker) in &self.brokers {
+            let what = format!("broker {id} has the end of the metadata log");
+            let (mut copied, mut written) = reach_in_steps(POLL, &what, SOON, || {
+                let copied = stored_batches(&broker.log_directory().join(METADATA_LOG));
+                let (written, last) = (stored_batches(&original), copied.last()?);
+                let is_current = Some(base_offset(last)) >= end && written.contains(last);
+                is_current.then_some((copied, written))
+            });
+            let first = base_offset(&copied[0]).max(base_offset(&written[0]));
+            let both = first..=base_offset(&copied[copied.len() - 1]);
+            copied.retain(|batch| both.contains(&base_offset(batch)));
+            written.retain(|batch| both.contains(&base_offset(batch)));
+            let differ = copied
+                .iter()
+                .zip(&written)
+                .find(|(one, other)| one != other);
+            assert_eq!(differ, None, "the metadata log of broker {id}");
+            assert_eq!(copied.len(), written.len(), "the batches of broker {id}");
+        }
+    }
+}
+
+fn base_offset(batch: &[u8]) -> i64 {
+    let first = FetchedBatch::all(batch).next();
+    first.expect("it is a whole batch").base_offset()
 }
 
 /// The batches of a log in their order, however its segments divide them. Files that vanish meanwhile are left out.

@@ -49,9 +49,17 @@ struct ProxiedDirection {
 impl TcpProxy {
     /// Starts a proxy for the listener on `target`.
     pub fn to(target: u16) -> TcpProxy {
+        TcpProxy::start(target, Arc::default())
+    }
+
+    /// Starts a proxy for another listener. Each of the two interrupts and repairs the connections of both.
+    pub fn with_same_interruptions(&self, target: u16) -> TcpProxy {
+        TcpProxy::start(target, Arc::clone(&self.cuts))
+    }
+
+    fn start(target: u16, cuts: Arc<ProxyInterruptions>) -> TcpProxy {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
         let port = listener.local_addr().expect("it is bound").port();
-        let cuts = Arc::new(ProxyInterruptions::default());
         let shared = Arc::clone(&cuts);
         thread::spawn(move || {
             for client in listener.incoming().filter_map(Result::ok) {

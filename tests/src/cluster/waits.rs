@@ -12,8 +12,12 @@ use crate::state::{SOON, reach_in_steps};
 pub const POLL: Duration = Duration::from_millis(50);
 
 impl Cluster {
-    /// The id of the controller, once all brokers know it.
+    /// The id of the controller, once all brokers know it. Under KRaft controllers every broker takes the
+    /// controller's requests, and the result is the first one.
     pub fn controller(&self) -> i32 {
+        if self.quorum.is_some() {
+            return *self.brokers.keys().next().expect("there is a broker");
+        }
         self.agreed("the controller", |it| {
             Some(it.controller).filter(|id| *id >= 0)
         })
@@ -53,7 +57,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until ZooKeeper has ended the broker's session, and the others know it.
+    /// Waits until the broker's session has ended, and the others know it.
     pub fn wait_until_gone(&self, id: i32) {
         let what = format!("broker {id} is not alive");
         self.wait_until_others_say(id, &what, |it| !it.brokers.contains(&id));
@@ -114,7 +118,7 @@ impl Cluster {
 }
 
 /// Like [`Node::is_running`], but leaves the exit status to the node, and so needs no exclusive access.
-fn is_running(broker: &Node) -> bool {
+pub(super) fn is_running(broker: &Node) -> bool {
     let id = i32::try_from(broker.process_id()).expect("process ids are small");
     let id = Pid::from_raw(id).expect("process ids are positive");
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{Disk, Setup};
-use crate::paths::{chiplog_command, free_port, kafka_class_path};
+use crate::paths::{chiplog_command, free_port, kafka_4_class_path, kafka_class_path};
 
 /// The broker that tests run against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +20,32 @@ pub enum Target {
         /// The port of ZooKeeper on this machine.
         port: u16,
     },
+    /// Apache Kafka 3.9.1 as a broker whose settings name KRaft controllers.
+    KafkaWithKraftControllers,
+    /// Apache Kafka as a KRaft controller that is no broker. Its setup has [`Setup::properties`].
+    KafkaController(KafkaRelease),
+}
+
+/// A release of Apache Kafka whose jars the tests have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KafkaRelease {
+    /// 3.9.1.
+    V3_9,
+    /// 4.3.1, which only a full check downloads.
+    V4_3,
+}
+
+impl KafkaRelease {
+    /// The beginning of a command line that runs a class of this release.
+    pub(super) fn java(self, memory: &str) -> String {
+        match self {
+            KafkaRelease::V3_9 => java(memory),
+            KafkaRelease::V4_3 => {
+                let options = crate::jvm::kafka_4_options().join("' '");
+                format!("java {memory} '{options}' -cp '{}'", kafka_4_class_path())
+            }
+        }
+    }
 }
 
 /// The port and directory of a node.
@@ -69,7 +95,11 @@ impl Target {
             return;
         }
         match self {
-            Target::Chiplog => {}
+            Target::Chiplog | Target::KafkaController(_) => {}
+            Target::KafkaWithKraftControllers => {
+                let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{}\n", place.port);
+                write_kafka_properties(place, setup, &listeners);
+            }
             Target::Kafka => write_kafka_properties(place, setup, &controller_properties(place)),
             Target::KafkaWithZooKeeper { port } => {
                 let zookeeper = format!(
@@ -89,13 +119,10 @@ impl Target {
         words.extend(match self {
             Target::Chiplog => chiplog_words(place, setup),
             Target::Kafka => kafka_words(place),
-            Target::KafkaWithZooKeeper { .. } => {
-                let properties = kafka_properties(place.directory).display().to_string();
-                // As in Kafka's scripts.
-                let java = java("-Xmx1g");
-                let start = format!("exec {java} $KAFKA_OPTS kafka.Kafka {properties}");
-                vec!["sh".into(), "-c".into(), start]
+            Target::KafkaWithZooKeeper { .. } | Target::KafkaWithKraftControllers => {
+                server_words(KafkaRelease::V3_9, place)
             }
+            Target::KafkaController(release) => server_words(release, place),
         });
         let options = match setup.disk {
             Disk::OfTheMachine => None,
@@ -146,6 +173,14 @@ pub(super) fn chiplog_words(place: &NodeLocation<'_>, setup: &Setup) -> Vec<Stri
     words
 }
 
+/// Like `kafka-server-start.sh`.
+fn server_words(release: KafkaRelease, place: &NodeLocation<'_>) -> Vec<String> {
+    let properties = kafka_properties(place.directory).display().to_string();
+    let java = release.java("-Xmx1g");
+    let start = format!("exec {java} $KAFKA_OPTS kafka.Kafka {properties}");
+    vec!["sh".into(), "-c".into(), start]
+}
+
 fn kafka_words(place: &NodeLocation<'_>) -> Vec<String> {
     // Every start formats the directory if necessary, because a small disk exists only in the
     // node's mount namespace.
@@ -166,7 +201,7 @@ pub fn java(memory: &str) -> String {
     format!("java {memory} '{options}' -cp '{}'", kafka_class_path())
 }
 
-fn kafka_properties(directory: &Path) -> PathBuf {
+pub(super) fn kafka_properties(directory: &Path) -> PathBuf {
     directory.join("server.properties")
 }
 

@@ -22,7 +22,7 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 impl Node {
-    /// Like [`Node::start_with`]; if `CHIPLOG_TEST_CLUSTER` is set, with a ZooKeeper and two more brokers.
+    /// Like [`Node::start_with`]; if `CHIPLOG_TEST_CLUSTER` is set, with two more brokers and their metadata service.
     pub fn start_alone_or_in_cluster(setup: Setup) -> Node {
         if std::env::var_os("CHIPLOG_TEST_CLUSTER").is_none() {
             return Node::start_with(setup);
@@ -33,6 +33,7 @@ impl Node {
             adapt: &|_, member| Setup {
                 settings: [setup.settings.clone(), member.settings].concat(),
                 target: member.target,
+                format_arguments: member.format_arguments,
                 ..setup.clone()
             },
             ..ClusterOptions::default()

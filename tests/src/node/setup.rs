@@ -21,6 +21,9 @@ pub struct Setup {
     pub(super) file: Option<PathBuf>,
     pub(super) host: Option<Ipv4Addr>,
     pub(super) properties: Option<String>,
+    pub(super) port: Option<u16>,
+    /// Empty unless the directories are formatted before the first start.
+    pub(super) format_arguments: Vec<String>,
 }
 
 impl Setup {
@@ -69,6 +72,54 @@ impl Setup {
     /// other settings. `{port}` and `{directory}` are replaced by the node's port and directory.
     pub fn properties(mut self, text: &str) -> Setup {
         self.properties = Some(text.into());
+        self
+    }
+
+    /// Adds lines to the text of [`Setup::properties`].
+    pub fn more_properties(mut self, lines: &str) -> Setup {
+        let text = self.properties.as_mut().expect("the setup has a text");
+        text.extend(["\n", lines]);
+        self
+    }
+
+    /// Sets a property in the text of [`Setup::properties`] if there is one, and otherwise like [`Setup::set`].
+    pub fn with(self, key: &str, value: &str) -> Setup {
+        match self.properties {
+            Some(_) => self.more_properties(&format!("{key}={value}\n")),
+            None => self.set(key, value),
+        }
+    }
+
+    /// Removes a property that has one line.
+    pub fn without(mut self, key: &str) -> Setup {
+        self.settings.retain(|(known, _)| known != key);
+        let prefix = format!("{key}=");
+        self.properties = self.properties.map(|text| {
+            let kept = text.lines().filter(|line| !line.starts_with(&prefix));
+            kept.flat_map(|line| [line, "\n"]).collect()
+        });
+        self
+    }
+
+    /// The last value of a property.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        let lines = self.properties.iter().flat_map(|text| text.lines());
+        let written = lines.filter_map(|line| line.split_once('='));
+        let given = self.settings.iter();
+        let mut all = written.chain(given.map(|(key, value)| (key.as_str(), value.as_str())));
+        all.rfind(|(known, _)| *known == key)
+            .map(|(_, value)| value)
+    }
+
+    /// Formats the directories before the first start, with these arguments of `kafka-storage format`.
+    pub fn formatted(mut self, arguments: &[&str]) -> Setup {
+        self.format_arguments = arguments.iter().map(|word| (*word).into()).collect();
+        self
+    }
+
+    /// Gives the node this port instead of a free one.
+    pub fn on_port(mut self, port: u16) -> Setup {
+        self.port = Some(port);
         self
     }
 

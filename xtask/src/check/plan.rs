@@ -103,6 +103,7 @@ pub fn schedule(
         }
         runs.push(run);
         runs.extend(epoll_run(program, coverage));
+        runs.extend(kraft_run(program, coverage));
     }
     let (mut exclusive, mut queued): (_, Vec<_>) =
         runs.into_iter().partition(|job| job.name == TIDY);
@@ -163,6 +164,38 @@ fn epoll_run(
     }
     let name = format!("{name} with epoll");
     Some(test_job(name, program, &arguments, &variables))
+}
+
+/// The run of a full check in which a program has a cluster under Kafka's KRaft controllers.
+fn kraft_run(
+    program: &CargoTestExecutable,
+    coverage: StandardOrFullTestSuite,
+) -> Option<XtaskCheckJob> {
+    let name = program.name();
+    let (arguments, variables): (&[&str], _) = match (name.as_str(), coverage) {
+        (CHAOS, StandardOrFullTestSuite::Full) => (
+            &[],
+            [
+                ("CHIPLOG_TEST_KRAFT", "3.9,three"),
+                ("CHIPLOG_CHAOS_FAULTS", "all"),
+            ],
+        ),
+        // The secured tests have a standalone node.
+        (CLIENTS, StandardOrFullTestSuite::Full) => (
+            &["--test-threads=1", "--skip=secured::"],
+            [
+                ("CHIPLOG_TEST_KRAFT", "4.3,dynamic"),
+                ("CHIPLOG_TEST_CLUSTER", "1"),
+            ],
+        ),
+        _ => return None,
+    };
+    Some(test_job(
+        format!("{name} with KRaft"),
+        program,
+        arguments,
+        &variables,
+    ))
 }
 
 /// Runs `program` in the directory of its package, as `cargo test` does.

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use chiplog_tests::batch::FetchedBatch;
-use chiplog_tests::cluster::POLL;
-use chiplog_tests::fetched::{Isolation, fetch};
-use chiplog_tests::node::Node;
-use chiplog_tests::raw::{batch, end_offset, produce_to};
-use chiplog_tests::state::{SOON, reach_in_steps};
+use crate::batch::FetchedBatch;
+use crate::cluster::POLL;
+use crate::fetched::{Isolation, fetch};
+use crate::node::Node;
+use crate::raw::{batch, end_offset, produce_to};
+use crate::state::{SOON, reach_in_steps};
 
 /// Writes each number as a batch with acks=all. Like a producer, it sends a batch again until it is acknowledged.
 pub fn write(leader: &Node, topic: &str, numbers: Range<usize>) {

@@ -1,0 +1,75 @@
+//! Shows: three brokers under a controller lose no record of idempotent and transactional producers while one is
+//! stopped and another is killed, and a failed log directory gives up its leaderships.
+
+use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions};
+use chiplog_tests::load::{Acks, Load, LoadOptions};
+
+#[test]
+fn stops_and_kills_lose_no_record() {
+    let kinds = [BrokerKind::selected(); 3];
+    let mut cluster = super::start_replicated(KraftQuorumOptions::default(), kinds);
+    let options = LoadOptions {
+        acks: Acks::All,
+        short_timeouts: false,
+        consumer_group: false,
+        copiers: false,
+        streams: false,
+    };
+    let mut load = Load::start(&cluster, options);
+    let stopped = load.measure(|| {
+        cluster[1].stop();
+        cluster.wait_until_gone(1);
+        cluster[1].start_again();
+        cluster.wait_until_settled();
+    });
+    let killed = load.measure(|| {
+        cluster[2].kill();
+        cluster[2].start_again();
+        cluster.wait_until_settled();
+    });
+    println!("stopped: {stopped}\nkilled: {killed}");
+    load.finish(&cluster);
+    cluster.assert_metadata_logs_are_equal();
+}
+
+mod long {
+    use std::fs;
+
+    use chiplog_tests::cluster::{Cluster, ClusterOptions};
+    use chiplog_tests::records::{count_missing, write};
+
+    use super::*;
+
+    #[test]
+    fn a_failed_directory_gives_up_its_leaderships_until_a_restart() {
+        let brokers = vec![(1, BrokerKind::Chiplog), (2, BrokerKind::Chiplog)];
+        let mut cluster = Cluster::start(ClusterOptions {
+            settings: &[
+                ("log.dirs", "{directory}/data,{directory}/more-data"),
+                // The failure of that directory would end the broker.
+                ("metadata.log.dir", "{directory}/metadata"),
+            ],
+            ..crate::kraft::under(KraftQuorumOptions::default(), brokers)
+        });
+        for topic in ["failing", "healthy"] {
+            cluster.create_topic_on(topic, &[1, 2], 1);
+            write(&cluster[1], topic, 0..5);
+        }
+        let [directory, other] = ["failing-0", "healthy-0"].map(|it| cluster.log(1, it));
+        assert_ne!(directory.parent(), other.parent());
+        let directory = directory.parent().expect("a log is in a log directory");
+        let removed = directory.with_file_name("removed");
+
+        fs::rename(directory, &removed).expect("the directory exists");
+        cluster.wait_for_isr(&[1, 2], "failing", 2, &[2]);
+        write(&cluster[2], "failing", 5..10);
+        assert_eq!(count_missing(&cluster[1], "healthy", 5), 0);
+
+        cluster[1].stop();
+        fs::rename(&removed, directory).expect("nothing has taken its place");
+        cluster[1].start_again();
+        cluster.wait_for_isr(&[1, 2], "failing", 2, &[1, 2]);
+        cluster[2].stop();
+        assert_eq!(count_missing(&cluster[1], "failing", 10), 0);
+    }
+}

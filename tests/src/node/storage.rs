@@ -1,0 +1,41 @@
+//! Formats the directories of a node of a KRaft cluster, with the tool of the program that it runs.
+
+use std::process::Command;
+
+use super::command_line::{NodeLocation, kafka_properties};
+use super::{KafkaRelease, Node, Setup, Target};
+use crate::command_line::chiplog;
+use crate::java::{self, Tool};
+
+impl Node {
+    /// Formats the directories of a node that has ended, with the arguments of [`Setup::formatted`].
+    pub fn format_again(&self) {
+        format(self.target, &self.location(), &self.setup);
+    }
+}
+
+/// Does nothing unless the setup is [`Setup::formatted`].
+pub(super) fn format(target: Target, place: &NodeLocation<'_>, setup: &Setup) {
+    if setup.format_arguments.is_empty() {
+        return;
+    }
+    // chiplog's node takes its settings from the command line, but its tool reads a file.
+    Target::KafkaWithKraftControllers.prepare(place, setup);
+    let file = kafka_properties(place.directory).display().to_string();
+    let mut words = vec!["storage", "format", "--config", &file];
+    words.extend(setup.format_arguments.iter().map(String::as_str));
+    match target {
+        Target::Chiplog => _ = chiplog(&words).succeeded(),
+        Target::KafkaController(release @ KafkaRelease::V4_3) => {
+            let tool = format!(
+                "exec {} kafka.tools.StorageTool \"$@\"",
+                release.java("-Xmx256m")
+            );
+            // The first word becomes the name of the shell.
+            let ended = Command::new("sh").args(["-c", &tool]).args(&words).output();
+            let ended = ended.expect("a shell");
+            assert!(ended.status.success(), "{words:?}: {ended:?}");
+        }
+        _ => _ = java::run(Tool::Storage, &words[1..]).succeeded(),
+    }
+}
