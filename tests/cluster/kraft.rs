@@ -3,6 +3,7 @@
 
 mod controller_failover;
 mod features;
+mod forwarding;
 mod metadata_log;
 mod operator_errors;
 mod replication;

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::features::SUPPORTED;
+use controller::image::METADATA_VERSION;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::api_versions::{
@@ -12,6 +13,7 @@ use protocol::messages::api_versions::{
 };
 
 use crate::handle::enabled_apis;
+use crate::kraft::registration;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -46,7 +48,7 @@ pub fn response(
     ApiVersionsResponse {
         api_keys: enabled_apis::advertised(&shard.node),
         supported_features: match zk_broker {
-            None => supported(version),
+            None => supported(&shard, version),
             // Brokers with ZooKeeper support no features.
             Some(_) => Vec::new(),
         },
@@ -70,14 +72,17 @@ pub fn unsupported(mut request: ApiRequest) -> RequestOutcome {
 }
 
 /// Older clients do not support features that can be disabled.
-fn supported(version: i16) -> Vec<SupportedFeatureKey<'static>> {
+fn supported(shard: &Shard, version: i16) -> Vec<SupportedFeatureKey<'static>> {
     let known = SUPPORTED
         .iter()
         .filter(|(_, min, _)| version >= 4 || *min > 0);
     known
         .map(|(name, min, max)| SupportedFeatureKey {
             name: Cow::Borrowed(name),
-            min_version: *min,
+            min_version: match *name == METADATA_VERSION && shard.node.kraft_broker().is_some() {
+                true => registration::METADATA_VERSION_LEVEL_MIN,
+                false => *min,
+            },
             max_version: *max,
         })
         .collect()
