@@ -12,6 +12,7 @@ mod encode_batch;
 pub mod groups;
 pub mod internal_topic;
 mod load;
+pub(crate) mod producer_ids;
 mod rebalance_logging;
 mod remote_verification;
 mod send_markers;

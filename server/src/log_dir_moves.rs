@@ -10,6 +10,7 @@
 
 mod copy_log;
 mod permit;
+mod record_directory;
 mod start_move;
 
 use std::cell::{Cell, OnceCell, RefCell};

@@ -4,6 +4,8 @@
 pub(crate) mod connection_limits;
 pub(crate) mod event_counters;
 pub(crate) mod integer_hash_map;
+pub(crate) mod kraft_statistics;
+pub(crate) mod kraft_status;
 pub(crate) mod listener_names;
 pub(crate) mod listener_security;
 pub(crate) mod memory_budget;
@@ -22,7 +24,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use controller::image::MetadataImage;
+use controller::image::{MetadataImage, PartitionImage};
 use controller::topics::create::NewTopicDefaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::throttle::ReplicationThrottle;
@@ -34,6 +36,7 @@ use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimiter;
 use crate::node::event_counters::NodeReplicaEventCounters;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_names::ListenerNames;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
@@ -43,7 +46,7 @@ use crate::node::moved_producers::MovedProducerCountsByShard;
 use crate::node::partition_owners::PartitionOwnerTable;
 use crate::node::published_metadata::PublishedMetadataAndConfig;
 use crate::node::rejected_first_batches::RejectedFirstProducerBatchTracker;
-use crate::node::shard_placement::ShardPlacementPlanner;
+use crate::node::shard_placement::{ReplicasToPlaceOnShards, ShardPlacementPlanner};
 use crate::partition::offline::OfflinePartitions;
 use crate::quota::address_rates::PerIpConnectionRateLimiter;
 use crate::quota::bucket_registry::QuotaBucketRegistry;
@@ -55,7 +58,7 @@ pub struct SharedNodeState {
     /// Which shard owns each replica. Requests do not take this lock: shards have their own tables.
     placement: Mutex<ShardPlacementPlanner>,
     pub broker_id: BrokerId,
-    /// Standalone or ZooKeeper mode, which decides who assigns the roles of partitions.
+    /// Standalone, ZooKeeper or KRaft mode, which decides who assigns the roles of partitions.
     pub metadata_mode: MetadataMode,
     /// The current metadata, for threads that are no shards.
     pub published: PublishedMetadataAndConfig,
@@ -148,6 +151,23 @@ impl SharedNodeState {
         planner.owners()
     }
 
+    /// An empty set of replicas to place, in the node's cluster.
+    pub fn no_replicas_to_place(&self, image: &MetadataImage) -> ReplicasToPlaceOnShards {
+        match self.metadata_mode.has_other_brokers() {
+            true => ReplicasToPlaceOnShards::in_cluster_of(image),
+            false => ReplicasToPlaceOnShards::default(),
+        }
+    }
+
+    /// The assignment by which a replica is placed. On a standalone node the metadata of a former cluster may name
+    /// other replicas.
+    pub fn replicas_for_placement<'a>(&'a self, state: &'a PartitionImage) -> &'a [BrokerId] {
+        match self.metadata_mode.has_other_brokers() {
+            true => &state.replicas,
+            false => std::slice::from_ref(&self.broker_id),
+        }
+    }
+
     /// The newest owners, for a shard that starts and for threads that are no shards. Waits for a change in progress.
     pub fn partition_owners(&self) -> PartitionOwnerTable {
         self.placement.lock().expect("lock poisoned").owners()
@@ -174,34 +194,70 @@ impl SharedNodeState {
             .collect()
     }
 
-    /// The node's state as a broker in ZooKeeper mode; `None` if it is standalone.
+    /// The node's state as a broker in ZooKeeper mode; `None` in the other modes.
     pub fn zk_broker(&self) -> Option<&ZkBrokerStatus> {
         match &self.metadata_mode {
-            MetadataMode::Standalone => None,
+            MetadataMode::Standalone | MetadataMode::Kraft(_) => None,
             MetadataMode::ZooKeeper(member) => Some(member),
         }
     }
 
-    /// The epoch of this node's registration.
+    /// The node's state as a broker in a KRaft cluster; `None` in the other modes.
+    pub fn kraft_broker(&self) -> Option<&Arc<KraftBrokerStatus>> {
+        match &self.metadata_mode {
+            MetadataMode::Standalone | MetadataMode::ZooKeeper(_) => None,
+            MetadataMode::Kraft(status) => Some(status),
+        }
+    }
+
+    /// The node's state as a KRaft controller's broker: always in a KRaft cluster, and in ZooKeeper mode while such a
+    /// controller has taken over in a migration. Requests for the controller go to the quorum then.
+    pub fn kraft_control(&self) -> Option<&Arc<KraftBrokerStatus>> {
+        match &self.metadata_mode {
+            MetadataMode::Standalone => None,
+            MetadataMode::ZooKeeper(member) => member.kraft_control(),
+            MetadataMode::Kraft(status) => Some(status),
+        }
+    }
+
+    /// Whether the broker hands its leaderships over, and stops afterwards.
+    pub fn is_leaving(&self) -> bool {
+        match &self.metadata_mode {
+            MetadataMode::Standalone => false,
+            MetadataMode::ZooKeeper(member) => member.is_leaving(),
+            MetadataMode::Kraft(status) => status.is_leaving(),
+        }
+    }
+
+    /// The epoch of this node's registration, as its controller knows it.
     pub fn broker_epoch(&self, image: &MetadataImage) -> BrokerEpoch {
         match &self.metadata_mode {
             MetadataMode::Standalone => image
                 .broker(self.broker_id)
                 .map_or(BrokerEpoch(-1), |broker| broker.epoch),
-            MetadataMode::ZooKeeper(member) => member.epoch(),
+            MetadataMode::ZooKeeper(member) => match member.kraft_control() {
+                Some(status) => status.epoch(),
+                None => member.epoch(),
+            },
+            MetadataMode::Kraft(status) => status.epoch(),
         }
     }
 
     /// Whether this node is the controller. A standalone node always is.
     pub fn is_controller(&self) -> bool {
-        self.zk_broker().is_none_or(ZkBrokerStatus::is_elected)
+        match &self.metadata_mode {
+            MetadataMode::Standalone => true,
+            MetadataMode::ZooKeeper(member) => member.is_elected(),
+            MetadataMode::Kraft(_) => false,
+        }
     }
 
-    /// The broker that is the controller, if it is known.
+    /// The broker that is the controller, if it is known. The controllers of a KRaft cluster are no brokers.
     pub fn controller(&self) -> Option<BrokerId> {
         match &self.metadata_mode {
             MetadataMode::Standalone => Some(self.broker_id),
             MetadataMode::ZooKeeper(member) => member.controller(),
+            MetadataMode::Kraft(_) => None,
         }
     }
 

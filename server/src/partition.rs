@@ -47,7 +47,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use controller::image::PartitionImage;
+use controller::image::{MetadataImage, PartitionImage};
 use controller::replica_directories::AssignedDirectory;
 use controller::standalone_partition_change::TopicIdPartition;
 use engine::TopicPartition;
@@ -88,6 +88,11 @@ impl TopicIdAndPartitionIndex {
             topic_id,
             partition,
         }
+    }
+
+    /// The partition in an image, if that has it.
+    pub fn state_in(self, image: &MetadataImage) -> Option<&PartitionImage> {
+        image.topic_by_id(self.topic_id)?.partition(self.partition)
     }
 
     /// The entry for the metadata which says that this node's replica is in `directory`.

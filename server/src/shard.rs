@@ -11,8 +11,10 @@ pub(crate) mod partition_lifecycle;
 mod partition_ownership;
 pub(crate) mod role_change_hooks;
 pub(crate) mod services;
+mod take_role;
 pub(crate) mod task_lock;
 pub(crate) mod task_queue;
+pub(crate) mod unwritable_partitions;
 
 use std::any::type_name;
 use std::cell::{Cell, Ref, RefCell};
@@ -22,11 +24,12 @@ use std::time::Duration;
 
 use controller::MetadataImage;
 use controller::acls::AclIndex;
+use controller::image::METADATA_VERSION;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::LocalNotify;
 
-use crate::config::ServerConfig;
+use crate::config::{ReplicaFetcherRequestVersions, ServerConfig};
 use crate::metrics::topics::forget_deleted_topics;
 use crate::node::SharedNodeState;
 use crate::node::integer_hash_map::TrustedKeyMap;
@@ -70,13 +73,16 @@ pub struct Shard {
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
     pub log_creation: ShardLocalAsyncMutex,
+    /// The partitions have the roles of an image that is not current yet, so none may get one from the current
+    /// image. Changed under [`Shard::log_creation`].
+    pub is_image_pending: Cell<bool>,
     /// The offset of the image's last record, or of an earlier one. It never decreases.
     pub metadata_offset: Cell<Offset>,
     /// Notified when the shard's thread may end.
     pub ended: LocalNotify,
     image: RefCell<Arc<MetadataImage>>,
     live: RefCell<Arc<ServerConfig>>,
-    /// The brokers that are not fenced, with the epochs of their registrations.
+    /// The brokers that are neither fenced nor shutting down, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<Partition>>>,
     owners: RefCell<PartitionOwnerTable>,
@@ -99,6 +105,7 @@ impl Shard {
         let metadata_offset = match &node.metadata_mode {
             MetadataMode::Standalone => node.broker_epoch(&image).0,
             MetadataMode::ZooKeeper(_) => 0,
+            MetadataMode::Kraft(status) => status.installed_offset().0,
         };
         let quotas = ShardQuotas::new(node.quota_buckets.clone(), config.quota_windows, &image);
         Rc::new(Shard {
@@ -110,6 +117,7 @@ impl Shard {
             admission: LargeRequestMemoryQueue::default(),
             quotas: Rc::new(quotas),
             log_creation: ShardLocalAsyncMutex::default(),
+            is_image_pending: Cell::new(false),
             metadata_offset: Cell::new(Offset(metadata_offset)),
             ended: LocalNotify::new(),
             live: RefCell::new(Arc::new(config.with_dynamic(&image))),
@@ -141,8 +149,8 @@ impl Shard {
         self.services.get()
     }
 
-    /// A service that only [`METADATA_SHARD`] has. Panics on other shards, and on a standalone node if the
-    /// service needs ZooKeeper.
+    /// A service that only [`METADATA_SHARD`] has. Panics on other shards, and if the service belongs to
+    /// another [`MetadataMode`].
     pub fn metadata_service<T>(&self) -> &T
     where
         Option<T>: PerShardService,
@@ -252,6 +260,15 @@ impl Shard {
         Ref::map(self.live.borrow(), |live| &**live)
     }
 
+    /// The versions of requests that all brokers of the cluster know.
+    pub fn request_versions(&self) -> ReplicaFetcherRequestVersions {
+        let level = || self.image.borrow().feature(METADATA_VERSION);
+        match self.node.kraft_broker().and_then(|_| level()) {
+            Some(level) => ReplicaFetcherRequestVersions::of_level(level),
+            None => self.config.replication.request_versions,
+        }
+    }
+
     /// The number of shards of the node.
     pub fn count(&self) -> usize {
         self.node.shards
@@ -295,6 +312,6 @@ fn own_image(id: ShardId, image: Arc<MetadataImage>) -> Arc<MetadataImage> {
 }
 
 fn live_brokers(image: &MetadataImage) -> Rc<[(BrokerId, BrokerEpoch)]> {
-    let live = image.brokers().filter(|broker| !broker.fenced);
+    let live = image.brokers().filter(|broker| broker.is_active());
     live.map(|broker| (broker.id, broker.epoch)).collect()
 }

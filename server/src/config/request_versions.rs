@@ -1,12 +1,15 @@
 //! The versions of the requests that this node sends to other brokers.
 //!
 //! `inter.broker.protocol.version` is what all brokers of the cluster know: less than their release while
-//! they are upgraded. Some APIs have the same version since 2.8, the oldest supported protocol. For
-//! AlterPartition and AddPartitionsToTxn the version is negotiated with ApiVersions.
+//! they are upgraded. In a KRaft cluster the level of `metadata.version` says the same. Some APIs have the same
+//! version since 2.8, the oldest supported protocol. For AlterPartition and AddPartitionsToTxn the version is
+//! negotiated with ApiVersions.
 
 use controller::metadata_version::MetadataVersion;
 
 pub const CONTROLLED_SHUTDOWN: i16 = 3;
+pub const ALLOCATE_PRODUCER_IDS: i16 = 0;
+pub const ASSIGN_REPLICAS_TO_DIRS: i16 = 0;
 pub const WRITE_TXN_MARKERS: i16 = 1;
 /// The newest version of AlterPartition. Older controllers get an older one.
 pub const ALTER_PARTITION_MAX: i16 = 3;
@@ -21,15 +24,15 @@ pub struct ReplicaFetcherRequestVersions {
     pub list_offsets: i16,
 }
 
-/// Each with the protocol that begins to use it.
-const SINCE: [(&str, ReplicaFetcherRequestVersions); 7] = [
-    ("2.8-IV0", versions(12, 6)),
-    ("3.0-IV1", versions(12, 7)),
-    ("3.1-IV0", versions(13, 7)),
-    ("3.5-IV0", versions(14, 8)),
-    ("3.5-IV1", versions(15, 8)),
-    ("3.7-IV4", versions(16, 8)),
-    ("3.9-IV0", versions(17, 9)),
+/// Each with the protocol that begins to use it, and its level of `metadata.version`; 0 if it has none.
+const SINCE: [(&str, i16, ReplicaFetcherRequestVersions); 7] = [
+    ("2.8-IV0", 0, versions(12, 6)),
+    ("3.0-IV1", 1, versions(12, 7)),
+    ("3.1-IV0", 2, versions(13, 7)),
+    ("3.5-IV0", 9, versions(14, 8)),
+    ("3.5-IV1", 10, versions(15, 8)),
+    ("3.7-IV4", 19, versions(16, 8)),
+    ("3.9-IV0", 21, versions(17, 9)),
 ];
 
 const fn versions(fetch: i16, list_offsets: i16) -> ReplicaFetcherRequestVersions {
@@ -44,13 +47,19 @@ impl ReplicaFetcherRequestVersions {
     pub fn of(protocol: &str) -> Option<Self> {
         let protocol = MetadataVersion::parse(protocol)?;
         let known = |since: &str| MetadataVersion::parse(since).is_some_and(|it| it <= protocol);
-        let newest = SINCE.iter().rev().find(|(since, _)| known(since));
-        newest.map(|(_, versions)| *versions)
+        let newest = SINCE.iter().rev().find(|(since, ..)| known(since));
+        newest.map(|(.., versions)| *versions)
+    }
+
+    /// The versions in a KRaft cluster with this level of `metadata.version`.
+    pub fn of_level(level: i16) -> Self {
+        let newest = SINCE.iter().rev().find(|(_, since, _)| *since <= level);
+        newest.unwrap_or(&SINCE[0]).2
     }
 
     /// Those that brokers of Kafka 3.9 use by default.
     pub const fn newest() -> Self {
-        SINCE[SINCE.len() - 1].1
+        SINCE[SINCE.len() - 1].2
     }
 }
 
@@ -108,5 +117,12 @@ mod tests {
                 "{too_old}"
             );
         }
+    }
+
+    #[test]
+    fn followers_fetch_in_the_version_of_the_level() {
+        let fetch = |level| ReplicaFetcherRequestVersions::of_level(level).fetch;
+        let levels = [7, 8, 9, 10, 18, 19, 20, 21];
+        assert_eq!(levels.map(fetch), [13, 13, 14, 15, 15, 16, 16, 17]);
     }
 }

@@ -20,9 +20,9 @@ use super::{
     HostedCoordinatorStateMachine, ShardCoordinators, call_coordinator, remote_verification,
     send_markers,
 };
+use crate::coordination::producer_ids::ProducerIdManager;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
-use crate::metadata::producer_ids::ProducerIdManager;
 use crate::partition::Partition;
 use crate::shard::Shard;
 

@@ -36,7 +36,7 @@ pub(super) struct FailedLogOpenRetryState {
 pub(super) struct FailedLogOpensToRetry {
     /// Logs that could not be opened.
     unopened: Mutex<HashMap<TopicPartition, FailedLogOpenRetryState>>,
-    /// Logs that could not be created, so no directory has them.
+    /// Logs that could not be created, so no directory has them, and those of [`LogDirectories::allow_new_log`].
     uncreated: Mutex<HashSet<(TopicPartition, Uuid)>>,
 }
 
@@ -108,6 +108,11 @@ impl FailedLogOpensToRetry {
 }
 
 impl LogDirectories {
+    /// Lets a partition get a new log although a directory is unavailable.
+    pub fn allow_new_log(&self, partition: TopicPartition, topic_id: Uuid) {
+        self.missing.uncreated().insert((partition, topic_id));
+    }
+
     /// Creates the log of a partition that exists in the metadata and was not found. Fails if the
     /// log may be in a directory that is unavailable.
     pub fn create_missing_log(

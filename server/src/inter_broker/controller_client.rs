@@ -1,9 +1,14 @@
-//! Sends this broker's requests to the controller of the cluster.
+//! Sends this broker's requests to the controller of the cluster: another broker in ZooKeeper mode, or the active
+//! one of a KRaft quorum.
 
+pub(crate) mod allocate_producer_ids;
 pub(crate) mod alter_partition;
+pub(crate) mod assign_replicas_to_dirs;
 pub(crate) mod controlled_shutdown;
 pub(crate) mod isr_updates;
+pub(crate) mod offline_replicas;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use controller::image::AdvertisedEndpoint;
@@ -14,13 +19,18 @@ use protocol::wire::{EncodeError, WireEncoder};
 use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use crate::inter_broker::broker_connection::{
-    BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
+    BrokerConnectionError, BrokerConnectionWithApiVersions, CONNECT_TIMEOUT,
+    UndecodedInterBrokerResponse,
 };
 use crate::inter_broker::endpoint::endpoint_of;
+use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::shard::Shard;
 
 /// How often a waiting request checks whether there is another controller.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest pause after a failed request.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Why a request to the controller failed.
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +38,7 @@ pub enum ControllerRequestError {
     /// No controller is known, or no address of it.
     #[error("the cluster has no controller at the moment")]
     Unknown,
-    /// Another broker became the controller during the request.
+    /// Another node became the controller during the request.
     #[error("the controller was replaced")]
     Replaced,
     #[error(transparent)]
@@ -39,21 +49,44 @@ pub enum ControllerRequestError {
     Rejected(ErrorCode),
 }
 
-pub struct ControllerClient {
-    id: BrokerId,
-    peer: BrokerConnectionWithApiVersions,
+/// A connection to the controller that was in charge when it was opened.
+pub enum ControllerClient {
+    ZooKeeper {
+        id: BrokerId,
+        peer: BrokerConnectionWithApiVersions,
+    },
+    Kraft {
+        status: Arc<KraftBrokerStatus>,
+        connection: KraftControllerConnection,
+    },
 }
 
 impl ControllerClient {
     /// Connects to the controller that this node knows, and requests its API versions.
     pub async fn connect(shard: &Shard) -> Result<ControllerClient, ControllerRequestError> {
+        if let Some(status) = shard.node.kraft_control().cloned() {
+            let connection = KraftControllerConnection::open(&status, CONNECT_TIMEOUT).await?;
+            return Ok(ControllerClient::Kraft { status, connection });
+        }
         let (id, endpoint) = find_controller(shard)?;
         let peer = BrokerConnectionWithApiVersions::open(&shard.node, &endpoint).await?;
-        Ok(ControllerClient { id, peer })
+        Ok(ControllerClient::ZooKeeper { id, peer })
+    }
+
+    /// Returns the client in `kept`, or replaces it if requests can no longer be sent to it.
+    pub async fn reuse_or_connect<'a>(
+        shard: &Shard,
+        kept: &'a mut Option<ControllerClient>,
+    ) -> Result<&'a ControllerClient, ControllerRequestError> {
+        let current = match kept.take().filter(|it| it.is_current(shard)) {
+            Some(current) => current,
+            None => ControllerClient::connect(shard).await?,
+        };
+        Ok(kept.insert(current))
     }
 
     /// Sends a request in the newest version up to `version_max` that the controller supports, and waits for
-    /// the response for as long as that broker is the controller.
+    /// the response for as long as that node is the controller.
     pub async fn send_request(
         &self,
         shard: &Shard,
@@ -61,31 +94,40 @@ impl ControllerClient {
         version_max: i16,
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<UndecodedInterBrokerResponse, ControllerRequestError> {
-        let version = self.version(api, version_max);
-        let version = version.ok_or(ControllerRequestError::Unsupported(api))?;
-        let pending = self.peer.connection.send_request(api, version, encode)?;
         let timeout = shard.config.replication.controller_socket_timeout;
-        match first_of(pending.response(timeout), self.replaced(shard)).await {
+        let (id, peer) = match self {
+            ControllerClient::ZooKeeper { id, peer } => (*id, peer),
+            ControllerClient::Kraft { status, connection } => {
+                let sent = connection.send_request(status, api, version_max, timeout, encode);
+                return sent.await;
+            }
+        };
+        let version = peer.newest_version(api, version_max);
+        let version = version.ok_or(ControllerRequestError::Unsupported(api))?;
+        let pending = peer.connection.send_request(api, version, encode)?;
+        match first_of(pending.response(timeout), zk_controller_replaced(shard, id)).await {
             FirstFinishedFutureOutput::A(received) => Ok(received?),
             FirstFinishedFutureOutput::B(()) => Err(ControllerRequestError::Replaced),
         }
     }
 
-    /// Whether requests can still be sent to it.
-    pub fn is_current(&self, shard: &Shard) -> bool {
-        !self.peer.connection.is_closed() && shard.node.controller() == Some(self.id)
-    }
-
-    fn version(&self, api: ApiKey, version_max: i16) -> Option<i16> {
-        let theirs = self.peer.versions_of(api)?;
-        let version = version_max.min(*theirs.end());
-        (version >= api.spec().version_min.max(*theirs.start())).then_some(version)
-    }
-
-    async fn replaced(&self, shard: &Shard) {
-        while shard.node.controller().is_none_or(|id| id == self.id) {
-            ring::timer::sleep(CHECK_INTERVAL).await;
+    fn is_current(&self, shard: &Shard) -> bool {
+        let is_kraft = shard.node.kraft_control().is_some();
+        match self {
+            ControllerClient::ZooKeeper { id, peer } => {
+                !is_kraft && !peer.connection.is_closed() && shard.node.controller() == Some(*id)
+            }
+            ControllerClient::Kraft { status, connection } => {
+                is_kraft && connection.is_current(status)
+            }
         }
+    }
+}
+
+async fn zk_controller_replaced(shard: &Shard, id: BrokerId) {
+    let node = &shard.node;
+    while node.kraft_control().is_none() && node.controller().is_none_or(|now| now == id) {
+        ring::timer::sleep(CHECK_INTERVAL).await;
     }
 }
 

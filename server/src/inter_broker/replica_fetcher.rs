@@ -47,7 +47,7 @@ pub struct ReplicaFetcherLeadershipListener;
 
 impl ReplicaRoleChangeListener for ReplicaFetcherLeadershipListener {
     fn following_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
-        if shard.node.zk_broker().is_none() {
+        if !shard.node.metadata_mode.has_other_brokers() {
             // The metadata of a former cluster may name other brokers.
             return;
         }

@@ -11,23 +11,22 @@ use std::rc::Rc;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use controller::{ApiError, replica_directories};
 use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
     FutureLogChunk, FutureLogCopyError, FutureLogSwapError, LogReadError, LogReadRange,
     PlannedReadForFutureLogCopy, ReadyOrPendingLogRead, TopicPartition,
 };
-use protocol::ids::{Offset, Uuid};
+use protocol::ids::Offset;
 use ring::DiskCallKind;
 use ring::rate_limiter::RateLimiter;
 
+use super::record_directory::{assign, settle_assignment};
 use super::{LogDirMove, permit};
 use crate::clock;
 use crate::log_dir_moves::LogDirMoves;
-use crate::metadata::change::MetadataChangeShardRequest;
 use crate::partition::PartitionFilesLockGuard;
-use crate::shard::{METADATA_SHARD, Shard};
+use crate::shard::Shard;
 use error::LogDirMoveError;
 
 /// If a step copies no more than this, the rest can be copied while writers wait.
@@ -434,41 +433,4 @@ async fn make_durable(
     let disk = copy.disk();
     let flush = move || (copy.flush_blocking(), copy);
     disk.offload(DiskCallKind::Slow, flush).await
-}
-
-/// Records in the metadata that the replica is in `directory`.
-async fn assign(shard: &Rc<Shard>, log_move: &LogDirMove, directory: Uuid) -> Result<(), ApiError> {
-    let broker = shard.node.broker_id;
-    let assignment = [log_move.partition.key.assigned_to(directory)];
-    let change = MetadataChangeShardRequest::new(move |image| {
-        Ok(replica_directories::assign(image, broker, &assignment))
-    });
-    shard.send_request(METADATA_SHARD, change).await
-}
-
-/// Corrects the directory in the metadata after a cancelled move.
-async fn settle_assignment(shard: &Rc<Shard>, log_move: &LogDirMove) {
-    let key = log_move.partition.key;
-    let image = shard.image();
-    let topic = image.topic_by_id(key.topic_id);
-    let partition = topic.and_then(|topic| topic.partition(key.partition));
-    let recorded =
-        partition.and_then(|found| replica_directories::directory_of(found, shard.node.broker_id));
-    let is_in = match log_move.partition.log() {
-        Ok(log) => shard.node.directories.id_of(&log),
-        Err(_) => return,
-    };
-    let is_moving_on = LogDirMoves::of(shard).find(&key).is_some();
-    if (recorded == Some(log_move.to) || is_in == log_move.to)
-        && recorded != Some(is_in)
-        && !is_moving_on
-        && let Err(rejection) = assign(shard, log_move, is_in).await
-    {
-        let reason = rejection.code.name();
-        tracing::warn!(
-            partition = %log_move.partition.name(),
-            error = reason,
-            "could not record the log directory of a partition in the metadata; retrying at the next start"
-        );
-    }
 }

@@ -4,8 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::maintenance::failed_directories;
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::unwritable_partitions;
+use crate::shard::{METADATA_SHARD, Shard, unwritable_partitions};
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

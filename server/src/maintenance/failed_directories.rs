@@ -1,7 +1,9 @@
-//! Handles log directories that fail while the node runs: their partitions are marked offline, and
-//! a node that cannot continue without them exits.
+//! Handles log directories that fail while the node runs: their partitions are marked offline, a KRaft
+//! controller is told, and a node that cannot continue without them exits.
 
 use std::rc::Rc;
+
+use controller::replica_directories;
 
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -23,10 +25,22 @@ pub fn check(shard: &Rc<Shard>, known: &mut usize) {
             partition.wake_watches();
         }
     }
-    if shard.id == METADATA_SHARD
-        && let Some(reason) = directories.fatal_failure()
-    {
+    if shard.id != METADATA_SHARD {
+        return;
+    }
+    if let Some(reason) = directories.fatal_failure() {
         tracing::error!("[KafkaServer id={}] ends: {reason}", shard.node.broker_id.0);
         std::process::exit(1);
+    }
+    let Some(status) = shard.node.kraft_broker() else {
+        return;
+    };
+    if !replica_directories::are_recorded(&shard.image()) {
+        let reason = "a log directory has failed. Below metadata.version 3.7-IV2 the controller cannot be \
+                      told which replicas it held, and elects other leaders only when the broker stops";
+        return status.fail(reason.to_owned());
+    }
+    for directory in directories.failed_ids() {
+        status.add_failed_directory(directory);
     }
 }

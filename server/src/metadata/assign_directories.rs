@@ -1,35 +1,147 @@
 //! Records in the metadata which log directory holds each replica of this node (KIP-858). The
 //! directory is chosen after the partition is created, and logs may be moved by hand while the node
 //! is down.
+//!
+//! A standalone node writes the records itself. A KRaft broker queues its assignments for
+//! `inter_broker/controller_client/assign_replicas_to_dirs`, and checks a replica's directory again in every image that
+//! changes the partition: so an assignment that was lost or overtaken is corrected.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
-use controller::image;
+use controller::image::{MetadataImage, PartitionImage};
 use controller::replica_directories::{self, AssignedDirectory, directory_of};
 use engine::log::Log;
+use protocol::ids::{Offset, Uuid};
+use ring::event::LocalNotify;
 
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::SharedNodeState;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::node::integer_hash_map::TrustedKeyMap;
+use crate::node::metadata_mode::MetadataMode;
+use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::{METADATA_SHARD, Shard};
+
+/// The directories of replicas that a KRaft broker has yet to send to the controller: the newest for each
+/// replica. Owned by the metadata shard.
+#[derive(Default)]
+pub struct UnsentReplicaDirectoryAssignments {
+    by_replica: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Uuid>>,
+    added: LocalNotify,
+}
+
+impl UnsentReplicaDirectoryAssignments {
+    /// Waits for assignments, and removes up to `count_max` of them.
+    pub async fn take(&self, count_max: usize) -> Vec<AssignedDirectory> {
+        while self.by_replica.borrow().is_empty() {
+            self.added.wait().await;
+        }
+        let mut unsent = self.by_replica.borrow_mut();
+        let taken = unsent.extract_if(|_, _| true).take(count_max);
+        taken.map(|(key, id)| key.assigned_to(id)).collect()
+    }
+
+    /// Queues assignments again that the controller has not accepted, unless there are newer ones.
+    pub fn put_back(&self, assigned: &[AssignedDirectory]) {
+        let mut unsent = self.by_replica.borrow_mut();
+        for one in assigned {
+            unsent.entry(key_of(one)).or_insert(one.directory);
+        }
+    }
+
+    fn add(&self, assigned: &[AssignedDirectory]) {
+        let entries = assigned.iter().map(|one| (key_of(one), one.directory));
+        self.by_replica.borrow_mut().extend(entries);
+        self.added.notify();
+    }
+}
+
+fn key_of(assigned: &AssignedDirectory) -> TopicIdAndPartitionIndex {
+    TopicIdAndPartitionIndex::new(assigned.partition.topic, assigned.partition.index)
+}
 
 /// Returns the directory of a replica if the metadata names another one or none.
 pub fn unreported_directory(
     node: &SharedNodeState,
     key: TopicIdAndPartitionIndex,
-    recorded: &image::PartitionImage,
+    recorded: &PartitionImage,
     log: &Log,
 ) -> Option<AssignedDirectory> {
     let directory = node.directories.id_of(log);
     let is_recorded = directory_of(recorded, node.broker_id) == Some(directory);
-    (!is_recorded && !directory.is_zero()).then(|| key.assigned_to(directory))
+    let is_due =
+        !is_recorded && !directory.is_zero() && !replaces_last_in_sync(node, recorded, log);
+    is_due.then(|| key.assigned_to(directory))
+}
+
+/// Returns what a KRaft broker has to report about an open replica that has this state in `image`.
+pub fn directory_due_for_controller(
+    node: &SharedNodeState,
+    image: &MetadataImage,
+    partition: &Partition,
+    state: &PartitionImage,
+) -> Option<AssignedDirectory> {
+    let (me, key) = (node.broker_id, partition.key);
+    // A move records its directory itself.
+    if node.kraft_broker().is_none() || partition.is_moving() || node.offline.contains(&key) {
+        return None;
+    }
+    let log = partition.log().ok()?;
+    let directory = node.directories.id_of(&log);
+    if directory_of(state, me) != Some(directory) {
+        return unreported_directory(node, key, state, &log);
+    }
+    // With each assignment Kafka's controller holds an election, on the directories from before it. A replica whose
+    // directory was offline is therefore elected only by a second one.
+    let is_active = image.broker(me).is_some_and(|it| it.is_active());
+    let could_lead = is_active && state.leader.is_none() && state.isr.contains(&me);
+    could_lead.then(|| key.assigned_to(directory))
+}
+
+/// Whether an empty log stands for the last in-sync replica of a KRaft cluster, whose directory is gone. With its
+/// directory recorded it would be elected, and the other replicas would delete their records.
+fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &Log) -> bool {
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
+    let Some(recorded) = directory_of(state, node.broker_id) else {
+        return false;
+    };
+    let replaces = node.kraft_broker().is_some()
+        && log.log_end_offset() == Offset::ZERO
+        && state.leader.is_none()
+        && state.isr == [node.broker_id]
+        && state.replicas.len() > 1
+        && !node.directories.usable_ids().contains(&recorded);
+    if replaces && let Some(more) = LINES.due(log.topic_partition()) {
+        tracing::error!(
+            partition = %log.topic_partition(),
+            directory_id = %recorded,
+            "the partition has no leader: its last in-sync replica was in a log directory that this broker no longer \
+             has. Start the broker with that directory, or elect another replica with `kafka-leader-election.sh \
+             --election-type unclean`{more}"
+        );
+    }
+    replaces
 }
 
 /// Records the directories in the metadata, without waiting for it.
 pub fn report_directories(shard: &Rc<Shard>, assigned: Vec<AssignedDirectory>) {
-    if assigned.is_empty() || shard.node.zk_broker().is_some() {
-        return; // Metadata in ZooKeeper has no log directories.
+    if assigned.is_empty() {
+        return;
     }
+    match shard.node.metadata_mode {
+        MetadataMode::Standalone => write_records(shard, assigned),
+        // Metadata in ZooKeeper has no log directories.
+        MetadataMode::ZooKeeper(_) => {}
+        MetadataMode::Kraft(_) if !replica_directories::are_recorded(&shard.image()) => {}
+        MetadataMode::Kraft(_) => shard.post_to(METADATA_SHARD, move |there| {
+            let unsent = there.metadata_service::<UnsentReplicaDirectoryAssignments>();
+            unsent.add(&assigned);
+        }),
+    }
+}
+
+fn write_records(shard: &Rc<Shard>, assigned: Vec<AssignedDirectory>) {
     let node = shard.node.broker_id;
     let change = MetadataChangeShardRequest::new(move |image| {
         Ok(replica_directories::assign(image, node, &assigned))

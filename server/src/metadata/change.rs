@@ -107,7 +107,9 @@ impl<T: Send + 'static> ShardRequest for MetadataChangeShardRequest<T> {
     type Response = Result<T, ApiError>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        if self.is_of_controller && !shard.node.is_controller() {
+        let node = &shard.node;
+        if !node.metadata_mode.decides_changes() || (self.is_of_controller && !node.is_controller())
+        {
             return done.put(Err(ApiError::silent(ErrorCode::NotController)));
         }
         let queue = shard.metadata_service::<Rc<MetadataChangeQueue>>().clone();
@@ -127,7 +129,7 @@ pub struct MetadataChangeQueue {
 }
 
 impl MetadataChangeQueue {
-    /// The node's queue; `None` on other shards than [`crate::shard::METADATA_SHARD`].
+    /// The node's queue; `None` on other shards than [`crate::shard::METADATA_SHARD`], and on a KRaft broker.
     pub fn of(shard: &Shard) -> Option<&Rc<MetadataChangeQueue>> {
         shard.service::<Option<Rc<MetadataChangeQueue>>>().as_ref()
     }

@@ -1,5 +1,5 @@
-//! Every shard takes over a new image in two steps: `PrepareMetadataImageShardRequest` creates new partitions and applies
-//! changed topic settings, `InstallMetadataImageShardRequest` makes the image current and removes deleted partitions. A new
+//! Every shard takes over a new image in two steps: `PrepareMetadataImageShardRequest` applies changed topic settings and
+//! roles and creates new partitions, `InstallMetadataImageShardRequest` makes the image current and removes deleted partitions. A new
 //! partition is a directory with an empty log (`engine/directory`), in the requested log directory or
 //! in the one with the fewest partitions. If it cannot be created, the partition is offline.
 //!
@@ -14,17 +14,36 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::MetadataImage;
-use controller::image::TopicImage;
+use controller::image::{PartitionImage, TopicImage};
 use controller::replica_directories::AssignedDirectory;
 use engine::TopicPartition;
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 
 use crate::config::ServerConfig;
-use crate::metadata::assign_directories::unreported_directory;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::metadata::assign_directories::{directory_due_for_controller, unreported_directory};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason;
+
+/// Deletes the partitions of topics whose names other topics have in the next image.
+pub struct DeleteReplacedTopicsShardRequest(pub Arc<[Arc<TopicImage>]>);
+
+impl ShardRequest for DeleteReplacedTopicsShardRequest {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let _lock = shard.log_creation.lock().await;
+            for topic in self.0.iter() {
+                remove_partitions(&shard, topic).await;
+            }
+            done.put(());
+        });
+    }
+}
 
 /// Prepares the shard for an image. The response has the directories of replicas that the image does not
 /// name.
@@ -38,7 +57,7 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
     type Response = Vec<AssignedDirectory>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AssignedDirectory>>) {
-        if shard.node.zk_broker().is_some() {
+        if !shard.node.metadata_mode.roles_come_from_image() {
             configure_partitions(shard, &self.image, &self.partitions);
             done.put(Vec::new());
             return;
@@ -46,7 +65,13 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
-            let mut assigned = Vec::new();
+            if shard.is_stopping() && shard.node.kraft_broker().is_some() {
+                return done.put(Vec::new()); // The logs may be closed already.
+            }
+            shard.is_image_pending.set(true);
+            configure_partitions(&shard, &self.image, &self.partitions);
+            // Before new logs, for which a fail-over must not wait.
+            let mut assigned = change_roles(&shard, &self.image, &self.partitions).await;
             for (topic, partitions) in self.partitions.iter() {
                 create_partitions(&shard, &self.image, *topic, partitions, &mut assigned).await;
             }
@@ -59,6 +84,8 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
 pub struct InstallMetadataImageShardRequest {
     pub image: Arc<MetadataImage>,
     pub deleted: Arc<[Arc<TopicImage>]>,
+    /// The partitions that exist, and of which the node is no longer a replica.
+    pub moved_away: Arc<[TopicIdAndPartitionIndex]>,
     /// The effective configuration of the node.
     pub live: Arc<ServerConfig>,
     /// The offset of the last record in the image.
@@ -73,19 +100,33 @@ impl ShardRequest for InstallMetadataImageShardRequest {
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
             shard.set_image(self.image, self.live);
+            shard.is_image_pending.set(false);
             if !self.deleted.is_empty() {
                 let names = self.deleted.iter().map(|topic| topic.name.to_string());
                 shard.topics_deleted(&names.collect::<Vec<_>>());
             }
             shard.metadata_offset.set(self.offset);
-            if shard.node.zk_broker().is_none() {
+            if shard.node.metadata_mode.roles_come_from_image() {
                 for topic in self.deleted.iter() {
                     remove_partitions(&shard, topic).await;
+                }
+                for key in self.moved_away.iter().filter(|key| shard.owns(key)) {
+                    remove_moved_replica(&shard, key).await;
                 }
             }
             done.put(());
         });
     }
+}
+
+/// The partitions in a list of indexes by topic id.
+pub(super) fn keys_in(
+    partitions: &BTreeMap<Uuid, Vec<PartitionIndex>>,
+) -> impl Iterator<Item = TopicIdAndPartitionIndex> {
+    partitions.iter().flat_map(|(topic_id, indexes)| {
+        let indexes = indexes.iter();
+        indexes.map(move |index| TopicIdAndPartitionIndex::new(*topic_id, *index))
+    })
 }
 
 /// Applies the settings of topics to their partitions on this shard.
@@ -112,6 +153,23 @@ fn configure_partitions(
     }
 }
 
+/// Gives the open partitions their roles. Returns the directories that the controller has to be told.
+async fn change_roles(
+    shard: &Rc<Shard>,
+    image: &MetadataImage,
+    partitions: &BTreeMap<Uuid, Vec<PartitionIndex>>,
+) -> Vec<AssignedDirectory> {
+    let open =
+        keys_in(partitions).filter_map(|key| Some((shard.partition(&key)?, key.state_in(image)?)));
+    let is_replica = |state: &PartitionImage| state.replicas.contains(&shard.node.broker_id);
+    let roles: Vec<_> = open.filter(|(_, state)| is_replica(state)).collect();
+    shard.take_roles(&roles).await;
+    let due = roles.iter().filter_map(|(partition, state)| {
+        directory_due_for_controller(&shard.node, image, partition, state)
+    });
+    due.collect()
+}
+
 async fn create_partitions(
     shard: &Rc<Shard>,
     image: &MetadataImage,
@@ -122,7 +180,7 @@ async fn create_partitions(
     let Some(topic) = image.topic_by_id(topic_id) else {
         return;
     };
-    let settings = shard.node.topic_settings(image, &topic.name);
+    let mut settings = None;
     for index in partitions {
         let Some(state) = topic.partition(*index) else {
             continue;
@@ -131,16 +189,14 @@ async fn create_partitions(
         if !shard.owns(&key) || !state.replicas.contains(&shard.node.broker_id) {
             continue;
         }
-        if let Some(partition) = shard.partition(&key) {
-            partition.configure(&settings);
-            shard.update_role(&partition, state).await;
+        // The log of an offline replica, if it has one, cannot be used.
+        if shard.partition(&key).is_some() || shard.node.offline.contains(&key) {
             continue;
         }
-        if shard.node.offline.contains(&key) {
-            continue; // Its log, if it has one, cannot be used.
-        }
+        let settings =
+            settings.get_or_insert_with(|| shard.node.topic_settings(image, &topic.name));
         let absence = MissingLogReason::NewReplica(topic_id);
-        let opening = shard.prepare_log(&topic.name, key, &settings, absence);
+        let opening = shard.prepare_log(&topic.name, key, settings, absence);
         match opening.await {
             Ok(opening) => {
                 assigned.extend(unreported_directory(&shard.node, key, state, &opening.log));
@@ -165,4 +221,16 @@ async fn remove_partitions(shard: &Rc<Shard>, topic: &TopicImage) {
         // A failure is logged, and the next start renames the log.
         let _ = shard.delete_partition(&key).await;
     }
+}
+
+async fn remove_moved_replica(shard: &Rc<Shard>, key: &TopicIdAndPartitionIndex) {
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 1);
+    shard.node.offline.remove(key);
+    if let Some(partition) = shard.partition(key)
+        && let Some(more) = LINES.due(key)
+    {
+        tracing::info!(partition = %partition.name(), "deleting a replica that was moved to another broker{more}");
+    }
+    // A failure is logged, and the next start renames the log.
+    let _ = shard.delete_partition(key).await;
 }

@@ -1,14 +1,16 @@
-//! Whether the node is standalone or a broker in ZooKeeper mode, and its state as such a broker.
+//! Whether the node is standalone, a broker in ZooKeeper mode or a broker in a KRaft cluster, what follows from
+//! that, and its state as a broker in ZooKeeper mode.
 
 use std::borrow::Cow;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use controller::image::{LeaderRecoveryState, PartitionEpoch, PartitionImage};
 use controller::zookeeper::BrokerLogDataLossStatuses;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
 use super::event_counters::ZkControllerStatistics;
+use super::kraft_status::KraftBrokerStatus;
 
 /// Where the metadata is kept, and so who assigns the roles of this node's partitions.
 #[derive(Debug)]
@@ -18,14 +20,41 @@ pub enum MetadataMode {
     /// The node is in a cluster with ZooKeeper: its partitions have the roles of
     /// the controller's LeaderAndIsr requests, whatever the image says.
     ZooKeeper(ZkBrokerStatus),
+    /// The node is a broker under a quorum of KRaft controllers: its partitions have the roles that the image says,
+    /// and the image follows the quorum's metadata log.
+    Kraft(Arc<KraftBrokerStatus>),
 }
 
 impl MetadataMode {
+    /// Whether replicas are opened, given roles and removed as the image says, and not at a controller's request.
+    pub fn roles_come_from_image(&self) -> bool {
+        match self {
+            MetadataMode::Standalone | MetadataMode::Kraft(_) => true,
+            MetadataMode::ZooKeeper(_) => false,
+        }
+    }
+
+    /// Whether other brokers may lead partitions, or have replicas of them.
+    pub fn has_other_brokers(&self) -> bool {
+        match self {
+            MetadataMode::ZooKeeper(_) | MetadataMode::Kraft(_) => true,
+            MetadataMode::Standalone => false,
+        }
+    }
+
+    /// Whether this node decides and stores changes of the metadata. Otherwise it asks the active controller.
+    pub fn decides_changes(&self) -> bool {
+        match self {
+            MetadataMode::Standalone | MetadataMode::ZooKeeper(_) => true,
+            MetadataMode::Kraft(_) => false,
+        }
+    }
+
     /// The state in which a partition is opened that is `recorded` in the image.
     pub fn initial_state<'a>(&self, recorded: &'a PartitionImage) -> Cow<'a, PartitionImage> {
-        match self {
-            MetadataMode::Standalone => Cow::Borrowed(recorded),
-            MetadataMode::ZooKeeper(_) => Cow::Owned(unassigned_partition()),
+        match self.roles_come_from_image() {
+            true => Cow::Borrowed(recorded),
+            false => Cow::Owned(unassigned_partition()),
         }
     }
 }
@@ -38,6 +67,9 @@ pub struct ZkBrokerStatus {
     controller: AtomicI32,
     is_elected: AtomicBool,
     is_leaving: AtomicBool,
+    /// The registration with the KRaft quorum, during a migration (KIP-866).
+    migration: Option<Arc<KraftBrokerStatus>>,
+    has_kraft_controller: AtomicBool,
     /// The conditions of the logs, until a controller knows them.
     unreported: Mutex<BrokerLogDataLossStatuses>,
     pub controller_statistics: Box<ZkControllerStatistics>,
@@ -53,12 +85,30 @@ impl ZkBrokerStatus {
             controller: AtomicI32::new(NO_CONTROLLER),
             is_elected: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),
+            migration: None,
+            has_kraft_controller: AtomicBool::new(false),
             unreported: Mutex::default(),
             controller_statistics: Box::default(),
         }
     }
 
-    /// The epoch of the newest registration, which the controller names in its requests.
+    /// The same for a broker that registers with a KRaft quorum too, if `migration` is given.
+    pub fn with_migration(self, migration: Option<Arc<KraftBrokerStatus>>) -> ZkBrokerStatus {
+        ZkBrokerStatus { migration, ..self }
+    }
+
+    /// The broker's state in the KRaft quorum, if `zookeeper.metadata.migration.enable` is set.
+    pub fn migration(&self) -> Option<&Arc<KraftBrokerStatus>> {
+        self.migration.as_ref()
+    }
+
+    /// The same while a KRaft controller controls the cluster.
+    pub fn kraft_control(&self) -> Option<&Arc<KraftBrokerStatus>> {
+        self.migration()
+            .filter(|_| self.has_kraft_controller.load(Ordering::Acquire))
+    }
+
+    /// The epoch of the newest registration in ZooKeeper, which the controller names in its requests.
     pub fn epoch(&self) -> BrokerEpoch {
         BrokerEpoch(self.epoch.load(Ordering::Acquire))
     }
@@ -119,8 +169,16 @@ impl ZkBrokerStatus {
         self.is_elected.store(false, Ordering::Release);
     }
 
+    /// This broker controls the cluster.
     pub fn follow_controller(&self, id: BrokerId) {
         self.controller.store(id.0, Ordering::Relaxed);
+        self.has_kraft_controller.store(false, Ordering::Release);
+    }
+
+    /// The leader of the KRaft quorum controls the cluster, and so no broker does.
+    pub fn follow_kraft_controller(&self) {
+        self.has_kraft_controller.store(true, Ordering::Release);
+        self.controller.store(NO_CONTROLLER, Ordering::Relaxed);
     }
 }
 

@@ -16,6 +16,11 @@ pub struct PartitionFilesLockGuard {
 }
 
 impl Partition {
+    /// Whether the log is being moved to another directory.
+    pub fn is_moving(&self) -> bool {
+        self.state.borrow().moving
+    }
+
     /// Sets whether the log is being moved. A log is not compacted while it is moved, since its copy
     /// would differ.
     pub fn set_moving(&self, moving: bool) {

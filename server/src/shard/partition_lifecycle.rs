@@ -91,6 +91,10 @@ impl Shard {
             &partition,
             ReplicaRoleKind::None.changes_to(partition.role_kind()),
         );
+        // In ZooKeeper mode a log with records is opened without a role.
+        if self.node.kraft_broker().is_some() && !self.may_follow(&partition, metadata) {
+            self.stop_following(&partition);
+        }
         partition
     }
 
@@ -172,7 +176,7 @@ impl Shard {
 
     /// The metadata of a former cluster may name other replicas, which a standalone node never has.
     fn let_lead_alone(&self, partition: &Partition) {
-        if self.node.zk_broker().is_none() {
+        if !self.node.metadata_mode.has_other_brokers() {
             partition.on_replica_progress(|leader| {
                 leader.lead_alone();
             });

@@ -3,8 +3,8 @@
 //! Invariant: all shards know the owner of a partition before its log is opened, and until it is closed and not
 //! offline. So where a shard knows no owner, no shard has a log.
 //!
-//! The metadata shard places and releases replicas, one change at a time: while it publishes an image on a standalone
-//! node, and while it serves a controller's request in a cluster.
+//! The metadata shard places and releases replicas, one change at a time: while it publishes an image, or in ZooKeeper
+//! mode while it serves a controller's request.
 
 use std::rc::Rc;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use controller::image::MetadataImage;
+use controller::image::{DIRECTORY_UNASSIGNED, MetadataImage, PartitionImage};
 use controller::replica_directories::directory_of;
 use controller::zk_broker::{substitute_id, wire_topic_id};
 use controller::zookeeper::PartitionLogsUnknownToZk;
@@ -82,18 +82,20 @@ impl LoadedLogs {
         image: &MetadataImage,
     ) -> Vec<Vec<ShardAssignedLog>> {
         let (mut logs, directories) = (Vec::new(), &node.directories);
-        let mut replicas = ReplicasToPlaceOnShards::default();
+        let mut replicas = node.no_replicas_to_place(image);
         for topic in image.topics() {
             for (index, state) in &topic.partitions {
                 if !state.replicas.contains(&node.broker_id) {
                     continue;
                 }
                 let key = TopicIdAndPartitionIndex::new(topic.id, *index);
-                // The metadata of a former cluster may name other replicas.
-                replicas.add(key, &[node.broker_id]);
+                replicas.add(key, node.replicas_for_placement(state));
                 let partition = TopicPartition::new(&topic.name, *index);
                 let create = || {
                     let config = Arc::new(node.topic_settings(image, &topic.name).log);
+                    if can_be_copied_again(node, state) {
+                        directories.allow_new_log(partition.clone(), topic.id);
+                    }
                     directories.create_missing_log(&partition, topic.id, config)
                 };
                 match self.logs.remove(&partition).map_or_else(create, Ok) {
@@ -204,6 +206,19 @@ impl LoadedLogs {
     }
 }
 
+/// Whether a KRaft broker creates a missing log although one of its directories is unavailable: the replica is not
+/// recorded there, and other brokers have its records. Such a replica was usually assigned while the broker was down.
+fn can_be_copied_again(node: &SharedNodeState, state: &PartitionImage) -> bool {
+    let me = node.broker_id;
+    let mut recorded = state.replicas.iter().zip(&state.directories);
+    let is_elsewhere = |directory: &Uuid| {
+        *directory == DIRECTORY_UNASSIGNED || node.directories.usable_ids().contains(directory)
+    };
+    node.kraft_broker().is_some()
+        && !state.isr.contains(&me)
+        && recorded.any(|(replica, directory)| *replica == me && is_elsewhere(directory))
+}
+
 /// Places the replicas, among which are those of `logs`, and returns the logs of each shard.
 fn place_on_shards(
     node: &SharedNodeState,
@@ -229,6 +244,20 @@ pub fn is_replica(
     let topic = image.topic(&partition.topic);
     let state = topic.and_then(|topic| topic.partition(partition.partition));
     is_of_topic(image, partition, topic_id) && state.is_some_and(|it| it.replicas.contains(&me))
+}
+
+/// Whether a KRaft broker keeps a log. One without a topic id may be of an earlier topic of that name, unless the
+/// replica is in sync: a broker that is down is in sync for no new topic. Otherwise its leader has all records.
+pub fn is_kept_by_kraft_broker(
+    image: &MetadataImage,
+    me: BrokerId,
+    partition: &TopicPartition,
+    topic_id: Option<Uuid>,
+) -> bool {
+    let topic = image.topic(&partition.topic);
+    let state = topic.and_then(|topic| topic.partition(partition.partition));
+    let is_in_sync = state.is_some_and(|it| it.isr.contains(&me));
+    is_replica(image, me, partition, topic_id) && (topic_id.is_some() || is_in_sync)
 }
 
 /// Whether a log belongs to a topic that exists. A log without a topic id is identified by name.
@@ -266,6 +295,7 @@ mod tests {
                 partition_id,
                 topic_id,
                 replicas: replicas.to_vec(),
+                isr: vec![2],
                 ..Default::default()
             })
         };
@@ -294,5 +324,10 @@ mod tests {
         assert!(!is_own("u", 0, None));
         let moved = TopicPartition::new("t", PartitionIndex(1));
         assert!(is_of_topic(&image, &moved, None));
+        let first = TopicPartition::new("t", PartitionIndex(0));
+        let is_kept = |me, id| is_kept_by_kraft_broker(&image, BrokerId(me), &first, id);
+        assert!(is_kept(1, Some(topic_id)) && is_kept(2, None));
+        assert!(!is_kept(1, None), "it may be of an earlier topic");
+        assert!(!is_kept(2, Some(Uuid([4; 16]))));
     }
 }

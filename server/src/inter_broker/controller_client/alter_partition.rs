@@ -23,7 +23,7 @@ use protocol::messages::alter_partition::{
 use replication::{CommittedIsr, IsrProposal};
 use ring::event::LocalNotify;
 
-use super::{ControllerClient, ControllerRequestError, isr_updates};
+use super::{ControllerClient, ControllerRequestError, PAUSE_MAX, isr_updates};
 use crate::config::request_versions::ALTER_PARTITION_MAX;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
@@ -37,8 +37,6 @@ const BY_ID_SINCE: i16 = 2;
 const BROKER_EPOCHS_SINCE: i16 = 3;
 /// How long changes wait for a notification: ZooKeeper may be unavailable.
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest pause after a failed request.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The changes that the controller has not decided on.
 pub struct AlterPartitionManager {
@@ -120,11 +118,7 @@ async fn send(
     changes: &AlterPartitionManager,
     controller: &mut Option<ControllerClient>,
 ) -> Result<(), ControllerRequestError> {
-    let current = controller.take().filter(|it| it.is_current(shard));
-    let controller = controller.insert(match current {
-        Some(current) => current,
-        None => ControllerClient::connect(shard).await?,
-    });
+    let controller = ControllerClient::reuse_or_connect(shard, controller).await?;
     notify(shard, changes).await;
     let sent = changes.pending.borrow().clone();
     // The cluster may know some topics by name only.

@@ -54,7 +54,7 @@ impl ReplicaFetcher {
 
     /// Topics without ids can only be named.
     fn version(&self, shard: &Shard) -> i16 {
-        let version = shard.config.replication.request_versions.fetch;
+        let version = shard.request_versions().fetch;
         match self.has_topics_without_id.get() {
             true => version.min(BY_ID_SINCE - 1),
             false => version,

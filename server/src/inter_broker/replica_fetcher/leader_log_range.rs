@@ -107,7 +107,7 @@ fn send_request(
         topics: topics.into_iter().map(topic).collect(),
         ..Default::default()
     };
-    let version = shard.config.replication.request_versions.list_offsets;
+    let version = shard.request_versions().list_offsets;
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     connection.send_request(ApiKey::ListOffsets, version, encode)
 }
