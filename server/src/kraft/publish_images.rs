@@ -2,11 +2,10 @@
 //!
 //! Images that arrive meanwhile are skipped: roles follow from the difference between any two.
 
+mod hashed_partitions;
+
 use std::rc::Rc;
 use std::sync::Arc;
-
-use controller::MetadataImage;
-use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 
 use crate::metadata::committed_image_feed::CommittedMetadataImageFeed;
 use crate::metadata::publish::publish_image;
@@ -27,7 +26,7 @@ pub async fn publish_forever(shard: Rc<Shard>, feed: Arc<CommittedMetadataImageF
         let mut image = shard.image();
         if !Arc::ptr_eq(&committed, &newest.image) {
             committed = newest.image;
-            image = keep_hashed_partitions(&image, committed.clone());
+            image = hashed_partitions::keep(&image, committed.clone());
         }
         publish_image(&shard, image, newest.offset).await;
         status.set_installed_offset(newest.offset);
@@ -36,65 +35,3 @@ pub async fn publish_forever(shard: Rc<Shard>, feed: Arc<CommittedMetadataImageF
 
 #[cfg(test)]
 mod tests;
-
-/// Keeps groups and transactional ids in their partitions when an internal topic gets more. Kafka's brokers do so
-/// until they are restarted, and all brokers must name the same coordinator.
-fn keep_hashed_partitions(
-    before: &MetadataImage,
-    mut image: Arc<MetadataImage>,
-) -> Arc<MetadataImage> {
-    for name in [CONSUMER_OFFSETS, TRANSACTION_STATE] {
-        let Some(former) = before.topic(name) else {
-            continue;
-        };
-        let kept = before
-            .hashed_partitions(name)
-            .unwrap_or(former.partitions.len());
-        let count = image.topic_by_id(former.id).map(|it| it.partitions.len());
-        if kept > 0 && count.is_some_and(|count| count > kept) {
-            Arc::make_mut(&mut image).set_hashed_partitions(name, kept);
-        }
-    }
-    image
-}
-
-#[cfg(test)]
-mod tests {
-    use controller::MetadataRecord;
-    use controller::record::{PartitionRecord, TopicRecord};
-    use protocol::ids::Uuid;
-
-    use super::*;
-
-    fn image(id: u8, partitions: i32) -> Arc<MetadataImage> {
-        let (mut image, topic_id) = (MetadataImage::new("cluster"), Uuid([id; 16]));
-        let name = CONSUMER_OFFSETS.into();
-        image
-            .apply(&MetadataRecord::Topic(TopicRecord { name, topic_id }))
-            .unwrap();
-        for partition_id in 0..partitions {
-            let partition = PartitionRecord {
-                partition_id,
-                topic_id,
-                replicas: vec![1],
-                ..Default::default()
-            };
-            image.apply(&MetadataRecord::Partition(partition)).unwrap();
-        }
-        Arc::new(image)
-    }
-
-    #[test]
-    fn groups_stay_in_their_partitions_until_the_topic_is_created_again() {
-        let mut before = image(1, 2);
-        for (next, expected) in [
-            (image(1, 2), None),
-            (image(1, 3), Some(2)),
-            (image(1, 5), Some(2)),
-            (image(2, 7), None),
-        ] {
-            before = keep_hashed_partitions(&before, next);
-            assert_eq!(before.hashed_partitions(CONSUMER_OFFSETS), expected);
-        }
-    }
-}
