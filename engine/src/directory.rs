@@ -6,12 +6,14 @@
 
 pub(crate) mod checkpoint;
 pub(crate) mod contents;
+pub mod format;
 pub(crate) mod health;
 pub(crate) mod lock;
 pub(crate) mod meta_properties;
 mod modification_times;
 pub(crate) mod partition_files;
 pub(crate) mod partition_name;
+mod remove_metadata_log;
 pub(crate) mod replica_checkpoint;
 pub(crate) mod scan_partitions;
 pub(crate) mod shutdown_marker;
@@ -55,6 +57,7 @@ pub struct LogDirectory {
     disk: ring::MountedFileSystem,
     identity: Mutex<Option<MetaProperties>>,
     clean: bool,
+    clean_shutdown_epoch: Option<BrokerEpoch>,
     /// Read when the first log is opened, which also removes the marker.
     opened: OnceLock<LogDirectoryCheckpoints>,
     health: Arc<LogDirectoryHealth>,
@@ -149,10 +152,12 @@ impl LogDirectory {
             LogDirectoryLockError::Io(source) => io(source),
         })?;
         let identity = MetaProperties::read(&path).map_err(io)?;
-        let (clean, _) = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io)?;
+        let marker = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN));
+        let (clean, clean_shutdown_epoch) = marker.map_err(io)?;
         Ok(Self {
             identity: Mutex::new(identity),
             clean,
+            clean_shutdown_epoch,
             opened: OnceLock::new(),
             health: Arc::default(),
             disk: ring::MountedFileSystem::holding(&path),
@@ -197,6 +202,11 @@ impl LogDirectory {
     /// Whether its logs were closed properly by the last process that used it.
     pub fn was_clean(&self) -> bool {
         self.clean
+    }
+
+    /// The broker epoch of that process, if it closed its logs properly and recorded one.
+    pub fn clean_shutdown_epoch(&self) -> Option<BrokerEpoch> {
+        self.clean_shutdown_epoch
     }
 
     /// Loads every log but the metadata log, several in parallel. Removes logs marked as deleted;

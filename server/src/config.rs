@@ -9,7 +9,7 @@
 //! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
 //! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
 //! run time, `zookeeper` has the settings of ZooKeeper mode and `zookeeper_tls` those of its connections,
-//! `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
+//! `kraft` has those of KRaft mode, `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
 //!
 //! Nothing here opens a socket or a data directory. Invariant: a `ServerConfig` is completely validated; no
 //! later step rejects a value.
@@ -25,6 +25,7 @@ pub(crate) mod dynamic;
 mod file;
 pub mod http;
 pub(crate) mod keys;
+pub(crate) mod kraft;
 pub(crate) mod listener_security;
 pub(crate) mod listeners;
 pub(crate) mod load;
@@ -33,6 +34,7 @@ pub(crate) mod metadata_log;
 mod metric_reporters;
 pub mod metrics_collection;
 mod misspelled_keys;
+mod node_storage;
 mod quota_windows;
 pub(crate) mod replication;
 pub(crate) mod request_versions;
@@ -62,10 +64,13 @@ pub use combine_sources::{ConfigOverrideWithOrigin, is_known_key};
 pub(crate) use connections::ConnectionLimitSettings;
 pub(crate) use coordinators::{ConsumerGroupAndOffsetSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;
+pub(crate) use kraft::KraftBrokerSettings;
+pub use kraft::is_kraft_broker;
 pub(crate) use listeners::ListenerEndpoint;
 pub use load::ConfigError;
 pub use logging_format::LogLineFormat;
 pub(crate) use metadata_log::MetadataLogSettings;
+pub use node_storage::{KraftControllerAdvertisedListener, NodeStorageSettings};
 pub(crate) use quota_windows::QuotaWindowDurations;
 pub(crate) use replication::ReplicationSettings;
 pub(crate) use request_versions::ReplicaFetcherRequestVersions;
@@ -94,9 +99,11 @@ pub struct ServerConfig {
 
     /// `node.id` or `broker.id`; 0 if neither is set. In ZooKeeper mode a missing id is generated at startup.
     pub(crate) node_id: BrokerId,
-    /// The ZooKeeper cluster that the node belongs to; `None` if it is standalone.
+    /// The ZooKeeper cluster that the node belongs to; `None` in the other modes.
     pub(crate) zookeeper: Option<ZooKeeperSettings>,
-    /// Encrypts dynamic passwords for ZooKeeper; `None` on a standalone node.
+    /// The KRaft quorum whose broker the node is; `None` in the other modes.
+    pub(crate) kraft: Option<KraftBrokerSettings>,
+    /// Encrypts dynamic passwords for ZooKeeper; `None` in the other modes.
     pub(crate) password_codec: Option<Arc<stored_passwords::DynamicConfigPasswordCodec>>,
     /// `None` without `delegation.token.secret.key`.
     pub(crate) delegation_tokens: Option<delegation_tokens::DelegationTokenSettings>,

@@ -26,8 +26,10 @@ mod locate_metadata_log;
 mod log_identity;
 mod missing_directories;
 mod missing_logs;
+mod open_kraft;
 mod open_standalone;
 mod open_zk;
+mod quorum_copy;
 mod reject_standalone_start;
 mod replica_conditions;
 mod standalone_period;
@@ -37,8 +39,11 @@ mod vanished_directories;
 use load_progress::LogLoadCounters;
 use locate_metadata_log::LogDirLayoutError;
 use missing_logs::FailedLogOpensToRetry;
+use open_kraft::KraftLogDirError;
+pub use open_kraft::KraftLogDirOpener;
 pub use open_standalone::StandaloneLogDirOpener;
 pub use open_zk::ZkModeLogDirOpener;
+pub use quorum_copy::MigrationMetadataLog;
 use replica_conditions::IncompleteOrStaleReplicaTracker;
 pub use replica_conditions::LocalReplicaStateAtStartup;
 pub use standalone_period::{LeftoverStandaloneMetadataLog, ZkBrokerStandaloneRunOffsets};
@@ -64,6 +69,8 @@ pub enum LogDirectoriesError {
     },
     #[error(transparent)]
     Rejected(#[from] LogDirLayoutError),
+    #[error(transparent)]
+    Kraft(#[from] KraftLogDirError),
 }
 
 /// Adds the path of a directory to an error.
@@ -201,6 +208,18 @@ impl LogDirectories {
         }
         progress.finish_all();
         Ok(logs)
+    }
+
+    /// The ids of the directories that can hold partitions.
+    pub fn usable_ids(&self) -> Vec<Uuid> {
+        let usable = (0..self.for_partitions).filter(|n| self.is_usable(*n));
+        usable.map(|n| self.ids[n]).collect()
+    }
+
+    /// The ids of the directories that failed since they were opened.
+    pub fn failed_ids(&self) -> Vec<Uuid> {
+        let failed = (0..self.all.len()).filter(|n| !self.is_usable(*n));
+        failed.map(|n| self.ids[n]).collect()
     }
 
     /// The number of directories that failed since they were opened.

@@ -19,6 +19,7 @@ mod directories;
 mod entropy;
 mod handle;
 mod inter_broker;
+mod kraft;
 mod listeners;
 mod log_dir_moves;
 pub mod logging;
@@ -39,7 +40,11 @@ mod tests;
 mod transport;
 mod zk;
 
+pub use entropy::random_uuid;
 pub use metadata::bootstrap_credentials::BootstrapScramCredentials;
+pub use metadata::kraft::format_files::{
+    encode_bootstrap_checkpoint, encode_initial_voters_snapshot,
+};
 pub use start::recover_zookeeper_command::{RecoverZooKeeperCommandError, recover_zookeeper};
 pub use start::{BrokerStartOrRunError, prepare_process, serve};
 pub use zk::offline_recovery::ZkMetadataRebuildProgress;

@@ -1,7 +1,8 @@
-//! Starts a node: opens the directories, reads the metadata and loads the logs (`standalone`, or
-//! `zk_broker` in ZooKeeper mode), then runs a thread for each shard.
+//! Starts a node: opens the directories, reads the metadata and loads the logs (`standalone`,
+//! `zk_broker` or `kraft_broker`, by its mode), then runs a thread for each shard.
 
 mod kernel_interface;
+mod kraft_broker;
 mod load_listener_security;
 mod load_logs;
 pub(crate) mod log_loss_check;
@@ -21,6 +22,7 @@ use std::thread;
 use std::time::Instant;
 
 use controller::image::MetadataImage;
+use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::mailbox::MailboxReceiver;
 use ring::signal::TerminationSignal;
 
@@ -42,11 +44,13 @@ use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
 use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
+use crate::start::kraft_broker::KraftThreadHandles;
 use crate::start::load_logs::ShardAssignedLog;
 use crate::start::pin_shards::ShardCpuAssignment;
 use crate::stop;
@@ -108,6 +112,9 @@ pub enum BrokerStartOrRunError {
     /// The node cannot join its cluster.
     #[error(transparent)]
     Join(#[from] JoinClusterError),
+    /// The broker cannot join its KRaft cluster, or cannot stay in it.
+    #[error("{0}")]
+    Kraft(String),
     /// Signals or threads are not available.
     #[error("{what}: {source}")]
     System {
@@ -123,9 +130,11 @@ struct BrokerStateBeforeShardsStart {
     node: Arc<SharedNodeState>,
     /// The logs of each shard.
     logs: Vec<Vec<ShardAssignedLog>>,
-    store: Box<dyn MetadataStore>,
+    /// `None` in KRaft mode, where the controllers change the metadata.
+    store: Option<Box<dyn MetadataStore>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode.
     joined: Option<OwnZkSessionAndRegistration>,
+    kraft: Option<KraftThreadHandles>,
     listeners: Vec<BoundListener>,
 }
 
@@ -141,6 +150,8 @@ struct ShardThreadStartArgs {
     store: Option<Box<dyn MetadataStore>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
     joined: Option<OwnZkSessionAndRegistration>,
+    /// In KRaft mode, for [`METADATA_SHARD`].
+    kraft: Option<KraftThreadHandles>,
     /// For [`METADATA_SHARD`], which accepts all connections.
     listeners: Option<Vec<BoundListener>>,
 }
@@ -186,9 +197,15 @@ fn start_and_run(
     if config.inline_segment_writes {
         ring::file::prefer_inline_writes();
     }
-    let prepared = match config.zookeeper.clone() {
-        None => standalone::prepare(config, credentials, monitor)?,
-        Some(settings) => {
+    let prepared = match (config.zookeeper.clone(), config.kraft.clone()) {
+        (None, None) => standalone::prepare(config, credentials, monitor)?,
+        (None, Some(settings)) => {
+            match kraft_broker::prepare(config, &settings, interface, credentials, monitor)? {
+                Some(prepared) => prepared,
+                None => return Ok(()),
+            }
+        }
+        (Some(settings), _) => {
             match zk_broker::prepare(&config, &settings, interface, credentials, monitor) {
                 Err(BrokerStartOrRunError::Join(JoinClusterError::Ended(signal))) => {
                     tracing::info!(?signal, "ended before the node has joined its cluster");
@@ -206,7 +223,10 @@ fn setups(
     prepared: BrokerStateBeforeShardsStart,
     monitor: &NodeHealthAndMetricsSource,
 ) -> Vec<ShardThreadStartArgs> {
-    let (node, image) = (prepared.node, prepared.store.image());
+    let (node, mut store) = (prepared.node, prepared.store);
+    let image = store
+        .as_ref()
+        .map_or_else(|| node.published.image(), |it| it.image());
     let authorizer = node.config.authorizer.as_ref();
     if authorizer.is_some_and(|it| it.allows_everything(image.acls())) {
         tracing::warn!(
@@ -221,8 +241,8 @@ fn setups(
     node.published
         .replace(image.clone(), node.published.config());
     monitor.attach(node.clone(), senders.clone());
-    let (mut store, mut listeners) = (Some(prepared.store), Some(prepared.listeners));
-    let mut joined = prepared.joined;
+    let mut listeners = Some(prepared.listeners);
+    let (mut joined, mut kraft) = (prepared.joined, prepared.kraft);
     let setups = mailboxes.into_iter().zip(prepared.logs).enumerate();
     setups
         .map(|(n, (mailbox, logs))| ShardThreadStartArgs {
@@ -234,6 +254,7 @@ fn setups(
             mailbox,
             store: store.take_if(|_| ShardId(n) == METADATA_SHARD),
             joined: joined.take_if(|_| ShardId(n) == METADATA_SHARD),
+            kraft: kraft.take_if(|_| ShardId(n) == METADATA_SHARD),
             listeners: listeners.take_if(|_| ShardId(n) == METADATA_SHARD),
         })
         .collect()
@@ -328,6 +349,7 @@ fn run_shard(
     })?;
     runtime.block_on(async move {
         let (joined, listeners) = (setup.joined.take(), setup.listeners.take());
+        let (kraft, mut result) = (setup.kraft.take(), Ok(()));
         let (shard, mailbox) = build(setup, joined.as_ref());
         ring::spawn(drain(shard.clone(), mailbox));
         ring::spawn(expire_delayed_operations::expire_forever(shard.clone()));
@@ -349,13 +371,13 @@ fn run_shard(
                 ));
             }
             ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
-            run_node(&shard, listeners, began, &monitor).await;
+            result = run_node(&shard, listeners, kraft, began, &monitor).await;
             for to in shard.ids() {
                 shard.post_to(to, |there| there.ended.notify());
             }
         }
         shard.ended.wait().await;
-        Ok(())
+        result
     })
 }
 
@@ -406,32 +428,60 @@ async fn await_controller(shard: Rc<Shard>, monitor: Arc<NodeHealthAndMetricsSou
     monitor.on_controller_metadata();
 }
 
-/// Runs on the metadata shard: starts the listeners, waits for a signal and stops the node.
+/// Runs on the metadata shard: starts the listeners, waits for a signal or a fatal error, and stops the node.
 async fn run_node(
     shard: &Rc<Shard>,
     listeners: Vec<BoundListener>,
+    kraft: Option<KraftThreadHandles>,
     began: Instant,
     monitor: &NodeHealthAndMetricsSource,
-) {
+) -> Result<(), BrokerStartOrRunError> {
     let id = shard.node.broker_id.0;
     checkpoints::start(shard);
     cleaner::start(shard);
     directory_presence::start(shard);
-    reconfigure::start(shard, listeners);
-    ring::spawn(reload_stores::reload_forever(shard.clone()));
-    monitor.set_state(BrokerLifecycleState::Running);
-    tracing::info!(
-        "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",
-        shard.count(),
-        shard.image().topics().len(),
-        began.elapsed().as_secs_f64() * 1000.0
-    );
-    match ring::signal::terminated().await {
+    let serving = async {
+        if let Some(kraft) = &kraft {
+            kraft_broker::follow_and_unfence(shard, kraft).await;
+        }
+        reconfigure::start(shard, listeners);
+        ring::spawn(reload_stores::reload_forever(shard.clone()));
+        monitor.set_state(BrokerLifecycleState::Running);
+        tracing::info!(
+            "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",
+            shard.count(),
+            shard.image().topics().len(),
+            began.elapsed().as_secs_f64() * 1000.0
+        );
+        std::future::pending().await
+    };
+    let (FirstFinishedFutureOutput::A(result) | FirstFinishedFutureOutput::B(result)) =
+        first_of(serving, await_reason_to_stop(shard)).await;
+    stop::stop_node(shard, kraft.map(|it| it.closer), monitor).await;
+    tracing::info!("[KafkaServer id={id}] shut down completed");
+    result
+}
+
+/// Waits for a signal, or for an error with which a broker in KRaft mode cannot go on.
+async fn await_reason_to_stop(shard: &Shard) -> Result<(), BrokerStartOrRunError> {
+    let failed = async {
+        match shard.node.kraft_broker() {
+            Some(status) => status.wait_until(KraftBrokerStatus::fatal_error).await,
+            None => std::future::pending().await,
+        }
+    };
+    let signal = match first_of(failed, ring::signal::terminated()).await {
+        FirstFinishedFutureOutput::A(reason) => {
+            tracing::error!("shutting down: {reason}");
+            return Err(BrokerStartOrRunError::Kraft(reason));
+        }
+        FirstFinishedFutureOutput::B(signal) => signal,
+    };
+    match signal {
         Ok(TerminationSignal::Terminate) => tracing::info!("SIGTERM: shutting down"),
         Ok(TerminationSignal::Interrupt) => tracing::info!("Ctrl-C: shutting down"),
         Ok(TerminationSignal::HangUp) => tracing::info!("the terminal was closed: shutting down"),
         Err(error) => tracing::error!(%error, "could not wait for signals; shutting down"),
     }
-    stop::stop_node(shard, monitor).await;
-    tracing::info!("[KafkaServer id={id}] shut down completed");
+    Ok(())
 }

@@ -9,7 +9,7 @@ use controller::MetadataRecordsAndResponse;
 use controller::standalone_bootstrap::{self, RegisteredBrokerState};
 use engine::ClosedLogCheckpoint;
 use engine::log::Log;
-use protocol::ids::Offset;
+use protocol::ids::{BrokerEpoch, Offset};
 use ring::DiskCallKind;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 
@@ -17,9 +17,12 @@ use crate::connection::registry::ConnectionRegistry;
 use crate::coordination;
 use crate::directories::PartitionCheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
+use crate::kraft::lifecycle;
+use crate::kraft::observer::KraftMetadataLogCloser;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -28,6 +31,8 @@ use crate::zk;
 
 /// The time allowed to complete requests in progress.
 const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
+/// How long a broker in KRaft mode waits for the metadata of its controlled shutdown.
+const NEW_LEADERS_WITHIN: Duration = Duration::from_secs(2);
 /// How often the remaining connections are counted.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -138,7 +143,16 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
 }
 
 /// Stops the node. This runs on the metadata shard; afterwards the threads of all shards may end.
-pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeHealthAndMetricsSource) {
+/// `observed_log` ends the observer of a KRaft quorum, if the node has one.
+pub async fn stop_node(
+    shard: &Rc<Shard>,
+    observed_log: Option<KraftMetadataLogCloser>,
+    monitor: &NodeHealthAndMetricsSource,
+) {
+    if let Some(status) = shard.node.kraft_broker() {
+        monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
+        leave_kraft_cluster(shard, status).await;
+    }
     if let Some(member) = shard.node.zk_broker() {
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         member.begin_leaving();
@@ -158,17 +172,15 @@ pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeHealthAndMetricsSource) 
         stopped_logs.checkpoints.extend(of_shard.checkpoints);
         stopped_logs.failed += of_shard.failed;
     }
-    let metadata = shard.metadata_service::<Rc<MetadataChangeQueue>>();
     let epoch = shard.node.broker_epoch(&shard.image());
-    let node = shard.node.broker_id;
-    let stopped = MetadataChangeShardRequest::new(move |_| {
-        let record = standalone_bootstrap::advance(node, epoch, RegisteredBrokerState::Stopped);
-        Ok(MetadataRecordsAndResponse {
-            records: vec![record],
-            outcome: (),
-        })
-    });
-    if let Some(log) = metadata.end(stopped).await {
+    let mut metadata_log = None;
+    if shard.node.kraft_broker().is_none() {
+        metadata_log = end_metadata_store(shard, epoch).await;
+    }
+    if let Some(closer) = observed_log {
+        metadata_log = closer.take_log().await;
+    }
+    if let Some(log) = metadata_log {
         let end = log.log_end_offset();
         stopped_logs.close(shard, log, end).await;
     }
@@ -197,4 +209,38 @@ pub async fn stop_node(shard: &Rc<Shard>, monitor: &NodeHealthAndMetricsSource) 
         );
     }
     zk::leave(shard).await;
+}
+
+/// Hands the leaderships over, and ends the session with the controller.
+async fn leave_kraft_cluster(shard: &Shard, status: &KraftBrokerStatus) {
+    let is_enabled = shard.config.replication.controlled_shutdown_enable;
+    let Some(settings) = shard.config.kraft.as_ref().filter(|_| is_enabled) else {
+        return status.allow_shutdown();
+    };
+    lifecycle::hand_over(status, settings).await;
+    if status.fatal_error().is_some() || status.active_controller().is_none() {
+        return;
+    }
+    // The controller does not wait for this broker's image. Without it, appends in progress would wait for
+    // followers that have turned to the new leaders.
+    let fenced = status.wait_until(|status| {
+        let image = shard.image();
+        let own = image.broker(status.broker_id);
+        own.is_none_or(|own| own.fenced).then_some(())
+    });
+    let _ = ring::timer::timeout(NEW_LEADERS_WITHIN, fenced).await;
+}
+
+/// Ends the changes of metadata, and returns the log of a standalone node's store.
+async fn end_metadata_store(shard: &Rc<Shard>, epoch: BrokerEpoch) -> Option<Log> {
+    let metadata = shard.metadata_service::<Rc<MetadataChangeQueue>>();
+    let node = shard.node.broker_id;
+    let stopped = MetadataChangeShardRequest::new(move |_| {
+        let record = standalone_bootstrap::advance(node, epoch, RegisteredBrokerState::Stopped);
+        Ok(MetadataRecordsAndResponse {
+            records: vec![record],
+            outcome: (),
+        })
+    });
+    metadata.end(stopped).await
 }

@@ -121,6 +121,7 @@ const SERVER_PARTS: &[&str] = &[
     "shard_requests",
     "metadata",
     "inter_broker",
+    "kraft",
     "zk",
     "log_dir_moves",
     "coordination",

@@ -64,6 +64,17 @@ impl SaslClientSettings {
         Self::of(&config.of(mechanism))
     }
 
+    /// Like [`Self::for_broker`], for the listener of KRaft controllers. The broker does not know which
+    /// mechanisms they enable.
+    pub fn for_controller(
+        listener: &str,
+        broker: PropertyLookup<'_>,
+        jaas_file: &JaasFile,
+    ) -> Result<Self, SaslSettingsError> {
+        let config = SaslPropertyLookup::new(Some(listener), broker, jaas_file);
+        Self::of(&config.of(mechanism(&config, "sasl.mechanism.controller.protocol")?))
+    }
+
     /// The mechanism that SaslHandshake requests.
     pub fn mechanism(&self) -> SaslMechanism {
         match &self.0 {

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::file::{self, ServerProperties};
-use super::load::joins;
-use super::{ConfigError, ServerConfig, authorizer, http, keys, zk_mode_hints};
+use super::load::{has_other_brokers, joins};
+use super::{ConfigError, ServerConfig, authorizer, http, keys, kraft, zk_mode_hints};
 
 /// The settings of a node without a file, besides [`zk_mode_hints::DEFAULTS`].
 const LOCAL: &[(&str, &str)] = &[
@@ -87,7 +87,7 @@ impl ServerConfig {
             given.insert(setting.key, setting.value);
         }
         name_node_both_ways(&mut given);
-        if !joins(&given) {
+        if !has_other_brokers(&given) {
             for (name, value) in zk_mode_hints::DEFAULTS {
                 given.entry(name.to_owned()).or_insert(value.to_owned());
             }
@@ -103,11 +103,14 @@ impl ServerConfig {
 }
 
 /// `node.id` and `broker.id` are synonyms: if only one is set, the other gets its value. Without
-/// either the id is 0, except in ZooKeeper mode, where the id is generated.
+/// either the id is 0, except in ZooKeeper mode, where the id is generated, and in KRaft mode, where it is required.
 fn name_node_both_ways(given: &mut BTreeMap<String, String>) {
     let is_named = joins(given) || given.contains_key("node.id") || given.contains_key("broker.id");
     if !is_named {
         given.insert("node.id".into(), "0".into());
+        if kraft::is_kraft_broker(given) {
+            given.remove("node.id");
+        }
     }
     for (one, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
         if let Some(id) = given.get(one).cloned() {

@@ -11,7 +11,8 @@ use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
 use security::tls::TlsSettings;
 
 use super::listeners::SecurityProtocol;
-use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, http, keys};
+use super::load::has_other_brokers;
+use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, http, keys, kraft};
 
 pub(super) const LISTENER_PREFIX: &str = "listener.name.";
 pub(super) const CLIENT_AUTH: &str = "ssl.client.auth";
@@ -43,6 +44,32 @@ impl ListenerSecuritySettings {
             own.trust_store.clone_from(&other.trust_store);
         }
         with_other_stores == *other
+    }
+
+    /// The settings of this broker's connections to the listener of KRaft controllers.
+    pub(super) fn for_controllers(
+        values: &ValidatedConfigValues,
+        listener: &ListenerEndpoint,
+    ) -> Result<ListenerSecuritySettings, ConfigError> {
+        let (name, protocol) = (&*listener.name, listener.protocol);
+        let given = |key: &str| values.given().get(key).cloned();
+        let prefix = prefix_of(name);
+        let of_listener = |key: &str| given(&format!("{prefix}{key}")).or_else(|| given(key));
+        let tls = protocol.has_tls().then(|| TlsSettings::parse(&of_listener));
+        let login = protocol
+            .has_sasl()
+            .then(|| SaslClientSettings::for_controller(name, &given, JaasFile::of_process()));
+        let rejected = |reason: String| ConfigError::ListenerSecurity {
+            listener: name.to_owned(),
+            reason,
+        };
+        Ok(ListenerSecuritySettings {
+            protocol,
+            tls: tls.transpose().map_err(|it| rejected(it.to_string()))?,
+            sasl: None,
+            is_between_brokers: true,
+            sasl_client: login.transpose().map_err(|it| rejected(it.to_string()))?,
+        })
     }
 
     fn of(
@@ -97,12 +124,12 @@ pub(super) fn read(
     listeners: &[ListenerEndpoint],
     inter_broker: &str,
 ) -> Result<ListenerSecurityMap, ConfigError> {
-    let is_zk_broker = values.text("zookeeper.connect").is_some();
+    let is_in_cluster = has_other_brokers(values.given());
     let control_plane = values.text("control.plane.listener.name");
     let control_plane = control_plane.unwrap_or_default().to_uppercase();
     let of_listener = |listener: &ListenerEndpoint| {
         let name = listener.name.clone();
-        let is_between_brokers = is_zk_broker && (name == inter_broker || name == control_plane);
+        let is_between_brokers = is_in_cluster && (name == inter_broker || name == control_plane);
         match ListenerSecuritySettings::of(values, listener, is_between_brokers) {
             Ok(settings) => Ok((name, settings)),
             Err(reason) => Err(ConfigError::ListenerSecurity {
@@ -136,8 +163,11 @@ pub(super) fn warnings(
     values: &ValidatedConfigValues,
     listeners: &[ListenerEndpoint],
 ) -> Vec<String> {
+    let of_controllers = kraft::has_controllers(values).then(|| kraft::controller_listener(values));
+    let of_controllers = of_controllers.and_then(Result::ok);
     let is_unused = |name: &&str| {
-        let Some(key) = keys::find(name).filter(|key| keys::has_effect(key)) else {
+        let key = keys::find(name).filter(|key| keys::has_effect(key));
+        let Some(key) = key.filter(|key| !kraft::is_unused_key(values, key.name)) else {
             return false;
         };
         let needs = match (key.name.split('.').next(), key.name) {
@@ -153,7 +183,7 @@ pub(super) fn warnings(
         let applies_to_http = key.name.starts_with("ssl.")
             && (is_general || name.starts_with(&prefix_of(http::HTTP_LISTENER_NAME)))
             && http::has_tls(values);
-        let mut all = listeners.iter();
+        let mut all = listeners.iter().chain(&of_controllers);
         !applies_to_http && !all.any(|it| needs(it.protocol) && applies_to(it))
     };
     let given = values.given().keys().map(String::as_str);

@@ -1,7 +1,7 @@
 //! Creates a validated [`ServerConfig`] from the given settings.
 //!
 //! If ignoring an unsupported feature would be unsafe, the node does not start (`unsupported_features`): a
-//! quorum of several nodes, tiered storage.
+//! voter in a quorum of several nodes, tiered storage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -19,10 +19,10 @@ use super::listener_security;
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::stored_passwords::DynamicConfigPasswordCodec;
 use super::{
-    AuthorizerSettings, BatchValidationLevel, MetadataLogSettings, QuotaWindowDurations,
-    ReplicationSettings, ServerConfig, ShardPinningMode, ValidatedConfigValues,
-    ZkControllerSettings, ZooKeeperSettings, cluster_id, keys, replication, unapplied_security,
-    unsupported_features, warnings,
+    AuthorizerSettings, BatchValidationLevel, KraftBrokerSettings, MetadataLogSettings,
+    QuotaWindowDurations, ReplicationSettings, ServerConfig, ShardPinningMode,
+    ValidatedConfigValues, ZkControllerSettings, ZooKeeperSettings, cluster_id, keys, kraft,
+    replication, unapplied_security, unsupported_features, warnings,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -75,6 +75,11 @@ impl ServerConfig {
         }
     }
 
+    /// Whether the node is a broker in KRaft mode.
+    pub fn is_kraft_broker(&self) -> bool {
+        self.kraft.is_some()
+    }
+
     /// Whether `authorizer.class.name` is set.
     pub fn has_authorizer(&self) -> bool {
         self.authorizer.is_some()
@@ -100,14 +105,16 @@ impl ServerConfig {
         let values = ValidatedConfigValues::new(given, keys::find)?;
         unsupported_features::check(&values)?;
         check_together(&values)?;
+        let kraft = KraftBrokerSettings::of(&values)?;
         let (listeners, advertised) = read_listeners(&values)?;
         let inter_broker = inter_broker_listener(&values, &advertised)?;
-        if joins(values.given()) {
-            check_zk_broker(&values, &advertised)?;
+        if has_other_brokers(values.given()) {
+            check_broker_of_cluster(&values, &advertised)?;
         }
         let connections = ConnectionLimitSettings::of(&values, &listeners, &inter_broker)?;
         let replication = ReplicationSettings::of(&values, inter_broker);
-        build(values, listeners, advertised, connections, replication)
+        let config = build(values, listeners, advertised, connections, replication)?;
+        Ok(Self { kraft, ..config })
     }
 }
 
@@ -115,6 +122,11 @@ impl ServerConfig {
 pub(super) fn joins(given: &BTreeMap<String, String>) -> bool {
     let servers = given.get("zookeeper.connect");
     servers.is_some_and(|servers| !servers.trim().is_empty())
+}
+
+/// Whether the node is a broker of a cluster, with ZooKeeper or with KRaft controllers.
+pub(super) fn has_other_brokers(given: &BTreeMap<String, String>) -> bool {
+    joins(given) || kraft::is_kraft_broker(given)
 }
 
 /// An error with this text.
@@ -178,7 +190,7 @@ fn check_together(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
 }
 
 /// Checks the rules that only matter between the brokers of a cluster.
-fn check_zk_broker(
+fn check_broker_of_cluster(
     values: &ValidatedConfigValues,
     advertised: &[ListenerEndpoint],
 ) -> Result<(), ConfigError> {
@@ -288,7 +300,7 @@ fn inter_broker_listener(
     }
 }
 
-fn log_dirs(values: &ValidatedConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
+pub(super) fn log_dirs(values: &ValidatedConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
     let given = values.given().get("log.dirs").cloned();
     let text = given.or_else(|| values.text("log.dir")).unwrap_or_default();
     let dirs: Vec<PathBuf> = comma_separated(&text).map(PathBuf::from).collect();
@@ -365,6 +377,7 @@ fn build(
         http: HttpPortSettings::of(v, &listeners)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
+        kraft: None,
         password_codec: DynamicConfigPasswordCodec::of(v),
         delegation_tokens: DelegationTokenSettings::of(v),
         cluster_id: cluster_id::configured(v)?,
@@ -525,11 +538,6 @@ mod tests {
         assert!(text.starts_with("control.plane.listener.name must be a listener name"));
         let text = rejected(&[member, ("replica.socket.timeout.ms", "100")]);
         assert!(text.starts_with("replica.socket.timeout.ms should always be at least"));
-        let text = rejected(&[
-            ("process.roles", "broker"),
-            ("controller.quorum.bootstrap.servers", "a:9093"),
-        ]);
-        assert!(text.contains("broker of a KRaft cluster"), "{text}");
     }
 
     #[test]

@@ -44,11 +44,13 @@ pub fn is_password(name: &str) -> bool {
 pub(super) fn warning(values: &ValidatedConfigValues) -> Option<String> {
     if values.text("zookeeper.connect").is_none() {
         let mut given = values.given().keys();
+        let mode = match super::kraft::is_kraft_broker(values.given()) {
+            true => "in KRaft mode",
+            false => "on a standalone node",
+        };
         return given
             .any(|name| name.starts_with("password.encoder."))
-            .then(|| {
-                "The settings password.encoder.* have no effect on a standalone node.".to_owned()
-            });
+            .then(|| format!("The settings password.encoder.* have no effect {mode}."));
     }
     let error = parameters(values).err()?;
     Some(format!(

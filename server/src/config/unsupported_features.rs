@@ -1,12 +1,13 @@
 //! Rejects settings for unsupported features if starting without the feature would be unsafe.
 
 use super::load::reject;
-use super::{ConfigError, ValidatedConfigValues, zookeeper};
+use super::{ConfigError, ValidatedConfigValues, kraft, zookeeper};
 
 /// Returns an error for a setting that must not be ignored.
 pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     match values.text("zookeeper.connect") {
         Some(_) => zookeeper::check(values)?,
+        None if kraft::is_kraft_broker(values.given()) => {}
         None => check_stands_alone(values)?,
     }
     check_values_are_written_out(values)?;
@@ -36,7 +37,7 @@ fn check_values_are_written_out(values: &ValidatedConfigValues) -> Result<(), Co
     }
 }
 
-/// Rejects the role of a node in a larger cluster. The node would start a cluster of its own in
+/// Rejects the role of a controller in a larger cluster. The node would start a cluster of its own in
 /// directories that belong to the other one.
 fn check_stands_alone(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     let roles = values.words("process.roles");
@@ -48,21 +49,13 @@ fn check_stands_alone(values: &ValidatedConfigValues) -> Result<(), ConfigError>
         ));
     }
     let voters = values.words("controller.quorum.voters");
-    let controllers = values.words("controller.quorum.bootstrap.servers");
-    if roles == ["broker"] && !controllers.is_empty() {
-        return reject(format!(
-            "controller.quorum.bootstrap.servers={}: with process.roles=broker this is a broker of a \
-             KRaft cluster, which this version cannot join yet; remove the key to start a standalone node",
-            controllers.join(",")
-        ));
-    }
     let this = values.whole("node.id").to_string();
     let is_this = |voter: &String| voter.split('@').next() == Some(this.as_str());
     if !voters.iter().all(is_this) {
         return reject(format!(
-            "controller.quorum.voters={}: this version keeps its metadata itself and cannot join \
-             a quorum of other nodes yet; name node {this} alone, or remove the key, to start a \
-             standalone node",
+            "controller.quorum.voters={}: this version cannot be a voter beside other nodes yet; set \
+             process.roles=broker to be a broker of their cluster, or name node {this} alone, or remove \
+             the key, to start a standalone node",
             voters.join(",")
         ));
     }

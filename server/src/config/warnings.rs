@@ -4,8 +4,9 @@
 use std::path::PathBuf;
 
 use super::coordinators::offsets_codec;
+use super::load::has_other_brokers;
 use super::{
-    ListenerEndpoint, ValidatedConfigValues, authorizer, http, keys, metric_reporters,
+    ListenerEndpoint, ValidatedConfigValues, authorizer, http, keys, kraft, metric_reporters,
     misspelled_keys, replication, stored_passwords, zk_mode_hints,
 };
 
@@ -22,11 +23,15 @@ pub(super) fn all(
     warnings.extend(authorizer::warnings(values));
     warnings.extend(stored_passwords::warning(values));
     warnings.extend(http::warning(values));
-    if values.is_given("process.roles") {
+    let is_standalone = !has_other_brokers(values.given());
+    if is_standalone && values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
     }
     let given = values.given().keys();
-    let idle = given.filter(|name| keys::find(name).is_some_and(|key| !keys::has_effect(key)));
+    let idle = given.filter(|name| {
+        let key = keys::find(name);
+        key.is_some_and(|key| !keys::has_effect(key) || kraft::is_unused_key(values, key.name))
+    });
     let idle: Vec<&str> = idle.map(|name| &**name).collect();
     if !idle.is_empty() {
         let names = idle.join(", ");
@@ -45,11 +50,11 @@ pub(super) fn all(
              meaning in a configuration, and commas separate directories."
         )
     }));
-    if values.is_given("zookeeper.connect") && values.text("zookeeper.connect").is_none() {
+    if is_standalone && values.is_given("zookeeper.connect") {
         warnings.push("zookeeper.connect is empty: the node is standalone.".into());
     }
     let several = zk_mode_hints::for_several_brokers(values);
-    if values.text("zookeeper.connect").is_none() && !several.is_empty() {
+    if is_standalone && !several.is_empty() {
         warnings.push(format!(
             "A standalone node has one replica of each partition, and cannot create topics with more. \
              Without the internal topics, groups and transactions do not work. Check: {}.",

@@ -267,7 +267,7 @@ impl LogDirsScanResult {
 
     /// Returns the cluster id of the directories, which must all belong to one cluster and to this
     /// node.
-    fn common_cluster_id(&self) -> Result<Option<String>, LogDirLayoutError> {
+    pub(super) fn common_cluster_id(&self) -> Result<Option<String>, LogDirLayoutError> {
         let mut known: Option<(&ScannedLogDir, &str)> = None;
         for directory in &self.directories {
             let Some(identity) = directory.checked_identity()? else {

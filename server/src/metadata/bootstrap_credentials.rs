@@ -27,6 +27,10 @@ impl BootstrapScramCredentials {
         Ok(BootstrapScramCredentials(credentials))
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The records to store in a cluster with this metadata.
     pub(crate) fn records(&self, image: &MetadataImage) -> Vec<MetadataRecord> {
         if image.scram_credentials().next().is_some() {

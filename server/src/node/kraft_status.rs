@@ -9,6 +9,7 @@ use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
 
 use controller::image::AdvertisedEndpoint;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
@@ -36,6 +37,10 @@ pub struct KraftBrokerStatus {
     epoch: AtomicI64,
     installed_offset: AtomicI64,
     failed_directories: Mutex<Vec<Uuid>>,
+    /// When the controller last accepted a heartbeat or the registration.
+    last_heartbeat_at: Mutex<Option<Instant>>,
+    heartbeat_requests: AtomicU64,
+    is_registration_outdated: AtomicBool,
     is_ready_to_unfence: AtomicBool,
     is_fenced: AtomicBool,
     is_leaving: AtomicBool,
@@ -64,6 +69,9 @@ impl KraftBrokerStatus {
             epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             installed_offset: AtomicI64::new(-1),
             failed_directories: Mutex::default(),
+            last_heartbeat_at: Mutex::default(),
+            heartbeat_requests: AtomicU64::new(0),
+            is_registration_outdated: AtomicBool::new(false),
             is_ready_to_unfence: AtomicBool::new(false),
             is_fenced: AtomicBool::new(true),
             is_leaving: AtomicBool::new(false),
@@ -139,8 +147,35 @@ impl KraftBrokerStatus {
 
     /// The controller has accepted the registration.
     pub fn registered(&self, epoch: BrokerEpoch) {
+        *locked(&self.last_heartbeat_at) = Some(Instant::now());
         self.epoch.store(epoch.0, Ordering::Release);
         self.wake();
+    }
+
+    /// The controller's registration lacks something: it is sent again after the next heartbeat.
+    pub fn set_registration_outdated(&self) {
+        self.is_registration_outdated.store(true, Ordering::Release);
+    }
+
+    /// Whether the registration is to be sent again. Resets that.
+    pub fn take_registration_outdated(&self) -> bool {
+        self.is_registration_outdated.swap(false, Ordering::AcqRel)
+    }
+
+    /// Has the next heartbeat sent without waiting for its interval.
+    pub fn request_heartbeat(&self) {
+        self.heartbeat_requests.fetch_add(1, Ordering::AcqRel);
+        self.wake();
+    }
+
+    /// The number of calls of [`Self::request_heartbeat`].
+    pub fn heartbeat_requests(&self) -> u64 {
+        self.heartbeat_requests.load(Ordering::Acquire)
+    }
+
+    /// The time since the controller accepted a heartbeat or the registration; `None` before that.
+    pub fn since_last_heartbeat(&self) -> Option<Duration> {
+        locked(&self.last_heartbeat_at).map(|at| at.elapsed())
     }
 
     /// The offset of the last metadata record that all shards work with; -1 before the first image.
@@ -185,8 +220,9 @@ impl KraftBrokerStatus {
         self.is_fenced.load(Ordering::Acquire)
     }
 
-    /// Takes `IsFenced` of a response to a heartbeat.
-    pub fn set_fenced(&self, is_fenced: bool) {
+    /// The controller has accepted a heartbeat, and responded with this `IsFenced`.
+    pub fn on_heartbeat_accepted(&self, is_fenced: bool) {
+        *locked(&self.last_heartbeat_at) = Some(Instant::now());
         self.set(&self.is_fenced, is_fenced);
     }
 
@@ -200,12 +236,12 @@ impl KraftBrokerStatus {
         self.set(&self.is_leaving, true);
     }
 
-    /// Whether the controller has completed the controlled shutdown.
+    /// Whether the session has ended, by a controlled shutdown or otherwise.
     pub fn may_shut_down(&self) -> bool {
         self.may_shut_down.load(Ordering::Acquire)
     }
 
-    /// The controller has completed the controlled shutdown.
+    /// Ends the session: no further heartbeat is sent.
     pub fn allow_shutdown(&self) {
         self.set(&self.may_shut_down, true);
     }
@@ -218,6 +254,12 @@ impl KraftBrokerStatus {
     /// Has the broker close its logs and end with this error. The first error counts.
     pub fn fail(&self, reason: String) {
         locked(&self.fatal_error).get_or_insert(reason);
+        self.wake();
+    }
+
+    /// Like [`Self::fail`], for an error that is the cause of an earlier one.
+    pub fn fail_with_precedence(&self, reason: String) {
+        *locked(&self.fatal_error) = Some(reason);
         self.wake();
     }
 

@@ -10,6 +10,7 @@ use std::sync::{Arc, RwLock};
 use security::sasl::{SaslMechanismAndCredentials, SharedSaslListenerMechanisms};
 use security::tls::{TlsClientContext, TlsServerContext};
 
+use crate::config::kraft::KraftBrokerSettings;
 use crate::config::listener_security::ListenerSecuritySettings;
 use crate::config::listeners::SecurityProtocol;
 use crate::config::{ConfigError, ServerConfig};
@@ -48,6 +49,36 @@ impl ListenerSecurity {
             .map(SaslMechanismAndCredentials::load);
         loaded.sasl_client = client.transpose().map_err(|error| rejected(name, error))?;
         Ok(loaded)
+    }
+
+    /// Loads what connections to KRaft controllers need. No listener of this node has these settings. Blocks.
+    pub fn load_for_controllers(kraft: &KraftBrokerSettings) -> Result<Self, ConfigError> {
+        let (name, settings) = (&kraft.controller_listener, &kraft.controller_security);
+        let mut loaded = Self::without_stores(name, settings).with_client_stores(settings)?;
+        for warning in loaded.tls_client.iter().flat_map(|it| it.warnings()) {
+            tracing::warn!(listener = name, "{warning}");
+        }
+        let login = settings.sasl_client.as_ref();
+        let login = login.map(SaslMechanismAndCredentials::load).transpose();
+        loaded.sasl_client = login.map_err(|error| rejected(name, error))?;
+        Ok(loaded)
+    }
+
+    /// The same login for KRaft controllers, with the stores of `settings`. Blocks.
+    pub fn with_client_stores(
+        &self,
+        settings: &ListenerSecuritySettings,
+    ) -> Result<Self, ConfigError> {
+        let tls = settings
+            .tls
+            .as_ref()
+            .map(TlsClientContext::load)
+            .transpose();
+        Ok(ListenerSecurity {
+            settings: settings.clone(),
+            tls_client: tls.map_err(|error| rejected(&self.name, error))?,
+            ..self.clone()
+        })
     }
 
     /// Loads the stores of `settings`, and checks that they may replace the present ones. Blocks.

@@ -17,6 +17,15 @@ pub fn load(
     image: &MetadataImage,
     bound: &[BoundListener],
 ) -> Result<Vec<ListenerSecurity>, BrokerStartOrRunError> {
+    load_named(config, image, bound.iter().map(|it| &it.listener.name))
+}
+
+/// Like [`load`], for listeners that are bound later.
+pub fn load_named<'a>(
+    config: &ServerConfig,
+    image: &MetadataImage,
+    names: impl Iterator<Item = &'a String>,
+) -> Result<Vec<ListenerSecurity>, BrokerStartOrRunError> {
     // Otherwise a shard would read the file when the first SASL listener is added.
     JaasFile::of_process();
     if let Err(error) = config.check_dynamic_security(image) {
@@ -26,7 +35,6 @@ pub fn load(
         tracing::warn!(%error, "this node's dynamic settings have no effect until they are corrected");
     }
     let live = config.with_dynamic(image);
-    let names = bound.iter().map(|it| &it.listener.name);
     let names = names.filter(|name| live.listener_security.contains_key(*name));
     let load = |name: &String| {
         let is_dynamic = config.listener_security.get(name) != live.listener_security.get(name);

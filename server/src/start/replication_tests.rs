@@ -125,6 +125,7 @@ impl TestNode {
             mailbox,
             store: Some(store),
             joined: None,
+            kraft: None,
             listeners: None,
         };
         let (shard, mailbox) = build(setup, None);

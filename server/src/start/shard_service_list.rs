@@ -20,8 +20,8 @@ use crate::metadata::assign_directories::UnsentReplicaDirectoryAssignments;
 use crate::metadata::change::MetadataChangeQueue;
 use crate::metadata::store::MetadataStore;
 use crate::node::SharedNodeState;
-use crate::shard::ShardId;
 use crate::shard::services::{PerShardService, PerShardServiceRegistry};
+use crate::shard::{METADATA_SHARD, ShardId};
 use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
 use crate::shard_requests::fetch_watchers::DelayedFetchWakeConditions;
 use crate::shard_requests::follower_fetch_sessions::ShardFollowerFetchSessions;
@@ -40,7 +40,7 @@ macro_rules! services {
     }};
 }
 
-/// Only the metadata shard has a `store`, and in a cluster `joined`.
+/// Only the metadata shard has a `store`, except in KRaft mode, and in ZooKeeper mode `joined`.
 pub fn of_shard(
     id: ShardId,
     node: &SharedNodeState,
@@ -51,7 +51,7 @@ pub fn of_shard(
     let follower_slots = node.config.max_incremental_fetch_session_cache_slots;
     let slots = follower_slots.div_ceil(node.shards);
     let ids = |cache| FetchSessionIdAllocator::new(2 * id.0 + cache, 2 * node.shards);
-    let is_metadata_shard = store.is_some();
+    let is_metadata_shard = id == METADATA_SHARD;
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
     services! {
         ConnectionRegistry = ConnectionRegistry::default();

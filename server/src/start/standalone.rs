@@ -61,8 +61,9 @@ pub fn prepare(
     Ok(BrokerStateBeforeShardsStart {
         node: Arc::new(node),
         logs,
-        store,
+        store: Some(store),
         joined: None,
+        kraft: None,
         listeners,
     })
 }

@@ -121,8 +121,9 @@ pub fn prepare(
     Ok(BrokerStateBeforeShardsStart {
         logs,
         node,
-        store: Box::new(joined.store()),
+        store: Some(Box::new(joined.store())),
         joined: Some(joined),
+        kraft: None,
         listeners,
     })
 }

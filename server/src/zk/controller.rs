@@ -46,8 +46,8 @@ use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::mailbox::{MailboxReceiver, MailboxSender, channel};
 
 use super::zookeeper::ZooKeeperClient;
-use super::zookeeper::dedicated_thread::DedicatedNonShardThread;
 use crate::config::ServerConfig;
+use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::node::SharedNodeState;
 use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::metadata_mode::ZkBrokerStatus;

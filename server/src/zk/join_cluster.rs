@@ -31,12 +31,12 @@ use super::metadata_reader::ZkMetadataReader;
 use super::metadata_store::ZkMetadataStore;
 use super::offline_recovery::{self, ZkMetadataRebuildError};
 use super::registration::{self, BrokerRegistrationError};
-use super::zookeeper::dedicated_thread::DedicatedNonShardThread;
 use super::zookeeper::session::{ZkSession, ZkStartupConnectError};
 use super::zookeeper::{
     ZkResult, ZkSessionId, ZooKeeperClient, ZooKeeperError, read_valid, retry_until_response,
 };
 use crate::config::{ServerConfig, ZooKeeperSettings};
+use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
 use crate::node::SharedNodeState;
@@ -63,6 +63,8 @@ pub enum JoinClusterError {
     Registration(#[from] BrokerRegistrationError),
     #[error("--add-scram: the credentials cannot be written to ZooKeeper: {0}")]
     BootstrapScramCredentials(String),
+    #[error(transparent)]
+    Migration(#[from] super::migration::ZkMigrationStartError),
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.
@@ -264,7 +266,9 @@ impl StartupZkSession {
                 broker,
                 count,
             };
-            let verifier = Arc::new(WrongOrStaleZkDetector::new(seen.clone(), live));
+            let mut verifier = WrongOrStaleZkDetector::new(seen.clone(), live);
+            verifier.compares_partition_epochs = !session.is_migrating();
+            let verifier = Arc::new(verifier);
             session.set_guard(verifier.clone());
             let seen = last_seen.unwrap_or(seen);
             check_last_seen(session, &seen).await?;
@@ -308,8 +312,14 @@ impl StartupZkSession {
         config: &ServerConfig,
         mut registration: ZkBrokerRegistration,
         live: Arc<LiveMetadataImage>,
-    ) -> Result<(OwnZkSessionAndRegistration, BrokerEpoch, Option<BrokerId>), JoinClusterError>
-    {
+    ) -> Result<
+        (
+            OwnZkSessionAndRegistration,
+            BrokerEpoch,
+            Option<ControllerZnodeContent>,
+        ),
+        JoinClusterError,
+    > {
         let id = config.node_id;
         let verifier = self.guard(id, live.clone())?;
         let of_acls = config
@@ -451,10 +461,12 @@ async fn check_last_seen(
 }
 
 /// The controller, if there is one, and the epoch of the last election.
-async fn read_controller(session: &ZkSession) -> ZkResult<(Option<BrokerId>, ControllerEpoch)> {
+async fn read_controller(
+    session: &ZkSession,
+) -> ZkResult<(Option<ControllerZnodeContent>, ControllerEpoch)> {
     let active = read_valid::<ControllerZnodeContent>(session, &ZnodePath::Controller).await?;
     let epoch = read_valid(session, &ZnodePath::ControllerEpoch).await?;
-    Ok((active.map(|it| it.broker), epoch.unwrap_or_default()))
+    Ok((active, epoch.unwrap_or_default()))
 }
 
 /// How long the registration of an earlier process is waited for. ZooKeeper ends a session up to one

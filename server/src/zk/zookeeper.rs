@@ -12,7 +12,6 @@ mod address_selection;
 mod connect_string;
 mod connection;
 mod current_connection;
-pub mod dedicated_thread;
 #[cfg(test)]
 pub mod in_memory;
 mod requests;
@@ -79,6 +78,9 @@ pub enum ZkRejectionReason {
          brokers"
     )]
     Forbidden(String),
+    /// See `zk/migration/write_fence`.
+    #[error("a KRaft controller has taken over the cluster")]
+    Migrated,
     #[error("{0}")]
     Other(String),
 }
@@ -192,6 +194,11 @@ pub trait ZooKeeperClient: Send + Sync {
 
     /// How long there has been no connection; zero if there is one.
     fn away_for(&self) -> Duration;
+
+    /// Whether a KRaft controller may take over the cluster (`zookeeper.metadata.migration.enable`).
+    fn is_migrating(&self) -> bool {
+        false
+    }
 
     /// Reads a znode; `None` if it does not exist.
     fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>>;

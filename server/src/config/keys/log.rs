@@ -95,7 +95,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("log.initial.task.delay.ms", Long, Some("30000"), AtLeast(0), READ_ONLY,
         "Time between the start and the first check for segments to delete."),
     row("log.dir.failure.timeout.ms", Long, Some("30000"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How long a broker may keep a failed directory from the controller before it stops. Never comes to pass where the controller is the same process: it knows at once."),
+        "KRaft mode: the broker stops if it cannot report a failed log directory to the controller for this long."),
     row("message.max.bytes", Int, Some("1048588"), AtLeast(0), CLUSTER_WIDE,
         "Size of the largest batch, as it is stored."),
     row("compression.type", Text, Some("producer"), OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), CLUSTER_WIDE,

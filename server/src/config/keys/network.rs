@@ -21,7 +21,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("control.plane.listener.name", Text, None, Any, READ_ONLY,
         "The listener of the controller's requests to brokers, where they have one of their own. It must be advertised."),
     row("controller.listener.names", Text, None, Any, READ_ONLY,
-        "Names in listeners that belong to a KRaft controller; they are not opened."),
+        "The listeners of KRaft controllers; they are not opened. In KRaft mode the broker connects to the first."),
     row("early.start.listeners", Text, None, Any, READ_ONLY,
         "Accepted without effect. Listeners that open before the authorizer is ready."),
     row("num.network.threads", Int, Some("3"), AtLeast(1), CLUSTER_WIDE,

@@ -15,7 +15,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("sasl.mechanism.inter.broker.protocol", Text, Some("GSSAPI"), Any, PER_BROKER,
         "The SASL mechanism with which this broker logs in to other brokers."),
     row("sasl.mechanism.controller.protocol", Text, Some("GSSAPI"), Any, READ_ONLY,
-        "Accepted without effect. The SASL mechanism with controllers."),
+        "KRaft mode: the SASL mechanism with which the broker logs in at controllers."),
     row("sasl.jaas.config", Password, None, Any, PER_BROKER,
         "The JAAS entry of a mechanism, under the prefixes of listener and mechanism."),
     row("sasl.client.callback.handler.class", Class, None, Any, READ_ONLY,

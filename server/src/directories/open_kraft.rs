@@ -1,0 +1,357 @@
+//! Opens the log directories of a broker in KRaft mode. All must be formatted for it, as in Kafka, so that a disk
+//! which is not mounted is not taken for a new one. A directory that cannot be read is offline.
+//!
+//! A broker that was migrated from ZooKeeper keeps version 0 of `meta.properties`, which its way back needs.
+//!
+//! All functions block on the disk. Nothing is changed if the directories do not belong together.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use controller::topic_name;
+use engine::config::LogConfig;
+use engine::directory::{LogDirectory, LogDirectoryError};
+use engine::log::Log;
+use engine::{LogOpenError, MetadataLogPresenceOnDisk, TopicPartition};
+use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
+
+use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, ScannedLogDir};
+use super::missing_logs::FailedLogOpensToRetry;
+use super::open_standalone::{claim, survey};
+use super::{LogDirectories, LogDirectoriesError};
+use crate::clock;
+use crate::config::ServerConfig;
+use crate::entropy::random_uuid;
+
+/// Why the directories are not those of this broker.
+#[derive(Debug, thiserror::Error)]
+pub enum KraftLogDirError {
+    #[error(
+        "No `meta.properties` with a cluster id found in {path} ({found}). Nothing was changed. Is a disk \
+         not mounted? If the directory is new, format it: chiplog storage format --config FILE \
+         --cluster-id {} --ignore-formatted",
+        .cluster_id.as_deref().unwrap_or("ID")
+    )]
+    NotFormatted {
+        path: String,
+        found: String,
+        /// That of the other directories.
+        cluster_id: Option<String>,
+    },
+    #[error(
+        "{0}. Nothing was changed. Restore the file from a copy, or take that of another log directory \
+         of this broker without the line directory.id"
+    )]
+    DamagedIdentity(String),
+    #[error(
+        "{first} and {second} have the same directory.id {id}. Nothing was changed. Remove that line \
+         from the meta.properties that is a copy"
+    )]
+    SameDirectoryId {
+        first: String,
+        second: String,
+        id: Uuid,
+    },
+    #[error(
+        "the directory of the metadata log is needed, but {0}. Repair it, or set metadata.log.dir to \
+         another formatted directory: the broker fetches the log again"
+    )]
+    MetadataDirectoryUnusable(String),
+    #[error(
+        "{first} and {second} both have a copy of the metadata log. Nothing was changed. Move \
+         __cluster_metadata-0 out of one of them"
+    )]
+    TwoMetadataLogs { first: String, second: String },
+}
+
+/// The locked directories of a starting broker in KRaft mode.
+pub struct KraftLogDirOpener {
+    directories: LogDirectories,
+    cluster_id: String,
+    /// The index of the directory with the metadata log.
+    metadata: usize,
+}
+
+impl KraftLogDirOpener {
+    /// Checks and locks the directories, and gives an id to those that have none.
+    pub fn begin(config: &ServerConfig) -> Result<Self, LogDirectoriesError> {
+        let survey = survey(config);
+        let (cluster_id, of_metadata) = survey.check_formatted()?;
+        let (mut all, mut ids) = (Vec::new(), Vec::new());
+        let (mut metadata, mut for_partitions) = (0, 0);
+        for (n, found) in survey.directories.iter().enumerate() {
+            match open(found, config, &cluster_id) {
+                Ok((directory, id)) => {
+                    if n == of_metadata {
+                        metadata = all.len();
+                    }
+                    for_partitions += usize::from(n < survey.log_dirs);
+                    all.push(directory);
+                    ids.push(id);
+                }
+                Err(
+                    error @ (LogDirectoriesError::Directory(LogDirectoryError::Io { .. })
+                    | LogDirectoriesError::Io { .. }),
+                ) if n != of_metadata => tracing::error!(
+                    directory = found.name(),
+                    %error,
+                    "could not use a log directory; its partitions are offline"
+                ),
+                Err(error) => return Err(error),
+            }
+        }
+        if for_partitions == 0 {
+            return Err(LogDirLayoutError::NoneUsable(survey.describe()).into());
+        }
+        let directories = LogDirectories {
+            ids,
+            loads: Mutex::new(vec![0; all.len()]),
+            metadata: Some(metadata),
+            for_partitions,
+            incomplete: for_partitions < survey.log_dirs,
+            absent: Vec::new(),
+            missing: FailedLogOpensToRetry::default(),
+            vanished: Default::default(),
+            replicas: Default::default(),
+            requested: Mutex::default(),
+            all,
+        };
+        Ok(Self {
+            directories,
+            cluster_id,
+            metadata,
+        })
+    }
+
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    pub fn directories(&self) -> &LogDirectories {
+        &self.directories
+    }
+
+    pub fn metadata_directory_id(&self) -> Uuid {
+        self.directories.ids[self.metadata]
+    }
+
+    /// The broker epoch with which all directories were closed cleanly; [`BrokerEpoch::NONE`] if one was not, or
+    /// is offline.
+    pub fn previous_broker_epoch(&self) -> BrokerEpoch {
+        let directories = &self.directories;
+        let for_partitions = directories.all[..directories.for_partitions].iter();
+        let mut epochs = for_partitions.map(LogDirectory::clean_shutdown_epoch);
+        let first = epochs.next().flatten();
+        let is_common = !directories.incomplete && epochs.all(|other| other == first);
+        first.filter(|_| is_common).unwrap_or(BrokerEpoch::NONE)
+    }
+
+    /// Opens the copy of the metadata log, or creates it.
+    pub fn open_metadata_log(&self, config: Arc<LogConfig>) -> Result<Log, LogOpenError> {
+        let partition = &TopicPartition::new(topic_name::CLUSTER_METADATA, PartitionIndex(0));
+        let directory = &self.directories.all[self.metadata];
+        match directory.open_log(partition, config.clone(), clock::now_ms())? {
+            Some(log) => Ok(log),
+            None => directory.create_log(partition, Uuid::METADATA_TOPIC, config, clock::now_ms()),
+        }
+    }
+
+    /// Ends a start that has not loaded any other log. Opening the metadata log has removed the marker of a
+    /// clean shutdown, without which the next start would recover all logs beside it.
+    pub fn abandon(self, metadata_log: Log) -> io::Result<()> {
+        metadata_log.close()?;
+        let directory = &self.directories.all[self.metadata];
+        let epoch = directory.clean_shutdown_epoch();
+        match directory.was_clean() {
+            true => directory.mark_clean(epoch.unwrap_or(BrokerEpoch::NONE)),
+            false => Ok(()),
+        }
+    }
+
+    pub fn finish(self) -> LogDirectories {
+        self.directories
+    }
+}
+
+/// Locks a directory, and returns it with its id.
+fn open(
+    found: &ScannedLogDir,
+    config: &ServerConfig,
+    cluster_id: &str,
+) -> Result<(LogDirectory, Uuid), LogDirectoriesError> {
+    let Some(identity) = found.identity() else {
+        let (path, source) = (found.path.clone(), io::Error::other(found.describe()));
+        return Err(LogDirectoriesError::Io { path, source });
+    };
+    let directory = LogDirectory::open(&found.path)?;
+    let id = identity.directory_id.unwrap_or_else(random_uuid);
+    claim(
+        &directory,
+        identity.version,
+        config.node_id,
+        cluster_id,
+        Some(id),
+    )?;
+    Ok((directory, id))
+}
+
+impl LogDirsScanResult {
+    /// Returns the cluster id, and the index of the directory for the metadata log.
+    fn check_formatted(&self) -> Result<(String, usize), LogDirectoriesError> {
+        self.reject_overlaps()?;
+        let cluster_id = match self.common_cluster_id() {
+            Err(LogDirLayoutError::DamagedIdentity(reason)) => {
+                return Err(KraftLogDirError::DamagedIdentity(reason).into());
+            }
+            found => found?,
+        };
+        let has_no_cluster = |it: &&ScannedLogDir| {
+            it.contents.is_ok() && it.identity().is_none_or(|found| found.cluster_id.is_none())
+        };
+        if let Some(directory) = self.directories.iter().find(has_no_cluster) {
+            return Err(KraftLogDirError::NotFormatted {
+                path: directory.name(),
+                found: self.describe().0,
+                cluster_id,
+            }
+            .into());
+        }
+        let cluster_id =
+            cluster_id.ok_or_else(|| LogDirLayoutError::NoneUsable(self.describe()))?;
+        self.reject_copied_identities()?;
+        Ok((cluster_id, self.directory_for_metadata_log()?))
+    }
+
+    fn reject_copied_identities(&self) -> Result<(), KraftLogDirError> {
+        let id_of = |directory: &ScannedLogDir| directory.identity()?.directory_id;
+        for (n, second) in self.directories.iter().enumerate() {
+            let mut earlier = self.directories[..n].iter();
+            if let Some(id) = id_of(second)
+                && let Some(first) = earlier.find(|first| id_of(first) == Some(id))
+            {
+                let (first, second) = (first.name(), second.name());
+                return Err(KraftLogDirError::SameDirectoryId { first, second, id });
+            }
+        }
+        Ok(())
+    }
+
+    /// The directory that has the metadata log, even if the settings name another; otherwise theirs.
+    fn directory_for_metadata_log(&self) -> Result<usize, KraftLogDirError> {
+        let wanted = self.metadata_log_dir.unwrap_or(0);
+        let mut with_log = self.directories.iter().enumerate().filter(|(_, it)| {
+            let found = it.found();
+            found.is_some_and(|found| found.metadata_log != MetadataLogPresenceOnDisk::None)
+        });
+        match (with_log.next(), with_log.next()) {
+            (Some((_, first)), Some((_, second))) => Err(KraftLogDirError::TwoMetadataLogs {
+                first: first.name(),
+                second: second.name(),
+            }),
+            (Some((n, directory)), None) => {
+                if n != wanted {
+                    tracing::warn!(
+                        "the metadata log is in {} and is used there; to move it to {}, stop the \
+                         broker and move the directory __cluster_metadata-0",
+                        directory.name(),
+                        self.directories[wanted].name()
+                    );
+                }
+                Ok(n)
+            }
+            (None, _) => match &self.directories[wanted] {
+                directory if directory.contents.is_ok() => Ok(wanted),
+                directory => Err(KraftLogDirError::MetadataDirectoryUnusable(
+                    directory.describe(),
+                )),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use engine::MetaPropertiesVersion;
+
+    use super::super::locate_metadata_log::tests::survey;
+    use super::*;
+
+    #[test]
+    fn only_formatted_directories_of_this_broker_are_used() {
+        let check = |directories: &[&str]| {
+            let mut found = survey(directories);
+            for (n, directory) in (100..).zip(&mut found.directories) {
+                if let Ok(Some(contents)) = &mut directory.contents
+                    && let Some(Ok(identity)) = &mut contents.identity
+                {
+                    identity.directory_id = Some(Uuid([n; 16]));
+                }
+            }
+            found.check_formatted().map_err(|error| error.to_string())
+        };
+        for (directories, metadata) in [
+            (&["id"][..], 0),
+            (&["zk t-0", "id"], 0),
+            (&["id cut", "unreadable"], 0),
+            (&["id", "id metadata"], 1),
+        ] {
+            assert_eq!(check(directories), Ok(("c".to_owned(), metadata)));
+        }
+        for (directories, expected) in [
+            (&["absent"][..], "--cluster-id ID"),
+            (&["id metadata", ""], "found in /b"),
+            (&["t-0", "id"], "--cluster-id c "),
+            (&["node-2"], "/a belongs to node 2"),
+            (&["id", "cluster-d"], "/b to cluster d"),
+            (&["damaged"], "without the line directory.id"),
+            (
+                &["unreadable", "id"],
+                "the directory of the metadata log is needed",
+            ),
+            (&["unreadable"], "no log directory can be used"),
+            (&["id metadata", "id begun"], "both have a copy"),
+        ] {
+            let rejection = check(directories).unwrap_err();
+            assert!(rejection.contains(expected), "{directories:?}: {rejection}");
+        }
+        let copied = survey(&["id", "id"]).check_formatted().unwrap_err();
+        assert!(
+            copied.to_string().contains("the same directory.id"),
+            "{copied}"
+        );
+    }
+
+    fn open_in(path: &Path) -> KraftLogDirOpener {
+        let config = ServerConfig::local([("node.id", "1"), ("log.dirs", path.to_str().unwrap())]);
+        KraftLogDirOpener::begin(&config.unwrap()).unwrap()
+    }
+
+    #[test]
+    fn an_abandoned_start_keeps_the_identity_and_the_clean_shutdown() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        fs::write(
+            path.join("meta.properties"),
+            "version=0\nbroker.id=1\ncluster.id=c\n",
+        )
+        .unwrap();
+        let opener = open_in(path);
+        let id = opener.metadata_directory_id();
+        assert_eq!(opener.previous_broker_epoch(), BrokerEpoch::NONE);
+        opener.finish().mark_clean(BrokerEpoch(7)).unwrap();
+
+        let opener = open_in(path);
+        let log = opener.open_metadata_log(Arc::default()).unwrap();
+        assert!(!path.join(".kafka_cleanshutdown").exists());
+        opener.abandon(log).unwrap();
+
+        let opener = open_in(path);
+        assert_eq!(opener.previous_broker_epoch(), BrokerEpoch(7));
+        assert_eq!(opener.metadata_directory_id(), id);
+        let identity = opener.directories.all[0].identity().unwrap();
+        assert_eq!(identity.version, MetaPropertiesVersion::V0);
+    }
+}

@@ -1,0 +1,298 @@
+//! Prepares a broker in KRaft mode, and runs its tasks on the metadata shard.
+//!
+//! 1. `directories/open_kraft` checks and locks the formatted directories.
+//! 2. The thread `kraft` begins to observe the metadata log, and registers the broker, which stays fenced.
+//! 3. The start waits for an image with that registration. Older ones may name the former process as a leader, or
+//!    lack topics whose logs are here, so no log is loaded or renamed before.
+//! 4. The logs are loaded and the listeners bound; then `start` starts the shards, with their roles.
+//! 5. The controller unfences the broker, and the listeners accept connections.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::TopicPartition;
+use protocol::ids::{BrokerEpoch, Offset, Uuid};
+use ring::event::{FirstFinishedFutureOutput, first_of};
+use ring::signal::TerminationSignal;
+
+use super::load_logs::{self, is_kept_by_kraft_broker};
+use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security};
+use crate::config::{KraftBrokerSettings, ServerConfig};
+use crate::directories::KraftLogDirOpener;
+use crate::entropy::random_uuid;
+use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
+use crate::kraft::observer::{KraftMetadataLogCloser, KraftMetadataObserver};
+use crate::kraft::registration::KraftBrokerRegistration;
+use crate::kraft::{lifecycle, publish_images, reload_controller_stores, watch_registrations};
+use crate::listeners::accept::{self, BoundListener, ListenerBindError};
+use crate::listeners::advertised;
+use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
+use crate::metadata::committed_image_feed::{CommittedMetadataImage, CommittedMetadataImageFeed};
+use crate::metadata::store::MetadataStoreStartupError;
+use crate::monitor::NodeHealthAndMetricsSource;
+use crate::node::SharedNodeState;
+use crate::node::kraft_status::KraftBrokerStatus;
+use crate::node::listener_security::ListenerSecurity;
+use crate::node::metadata_mode::MetadataMode;
+use crate::shard::Shard;
+
+/// How often a start that waits says for what.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What the other threads have of the thread `kraft`.
+#[derive(Clone)]
+pub struct KraftThreadHandles {
+    pub status: Arc<KraftBrokerStatus>,
+    pub feed: Arc<CommittedMetadataImageFeed>,
+    pub closer: KraftMetadataLogCloser,
+}
+
+/// Why the start ends before the logs are loaded.
+enum KraftStartInterruption {
+    Signal(TerminationSignal),
+    Failure(String),
+}
+
+/// Joins the cluster, and opens everything that the shards need. Returns `None` if a signal has ended the start.
+pub fn prepare(
+    config: ServerConfig,
+    settings: &KraftBrokerSettings,
+    interface: ring::KernelIoInterfaceKind,
+    credentials: &BootstrapScramCredentials,
+    monitor: &NodeHealthAndMetricsSource,
+) -> Result<Option<BrokerStateBeforeShardsStart>, BrokerStartOrRunError> {
+    if !credentials.is_empty() {
+        tracing::warn!(
+            "users given at the start are not added in KRaft mode: format the controllers with \
+             --add-scram, or add them with `chiplog configs --alter`"
+        );
+    }
+    let mut listeners = accept::bind(&config)?;
+    let ports: HashMap<_, _> = listeners.iter().map(BoundListener::port).collect();
+    // Clients would wait in the backlog for the whole start, instead of trying another broker. Only a port that
+    // the kernel has chosen must be kept.
+    listeners.retain(|bound| bound.listener.port == 0);
+    let opener = KraftLogDirOpener::begin(&config)?;
+    let registration = KraftBrokerRegistration {
+        incarnation: random_uuid(),
+        endpoints: advertised::endpoints(&config, &ports),
+        rack: config.rack.clone(),
+        log_dirs: opener.directories().usable_ids(),
+        previous_epoch: opener.previous_broker_epoch(),
+        migrating_zk_level: None,
+    };
+    let incarnation = registration.incarnation;
+    let (thread, kraft) = start_thread(&config, settings, interface, &opener, registration)?;
+    let (handles, grace) = (kraft.clone(), settings.request_timeout);
+    let joined = thread.block_on(move || await_own_registration(handles, incarnation, grace));
+    let CommittedMetadataImage { image, offset } = match joined {
+        Ok(first) => first,
+        Err(interruption) => {
+            abandon(&thread, &kraft, opener);
+            return match interruption {
+                KraftStartInterruption::Failure(why) => Err(BrokerStartOrRunError::Kraft(why)),
+                KraftStartInterruption::Signal(signal) => {
+                    tracing::info!(?signal, "ended before the node has joined its cluster");
+                    Ok(None)
+                }
+            };
+        }
+    };
+    kraft.status.set_installed_offset(offset);
+    config.report_ignored(&image);
+    let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
+        Ok(security) => security,
+        Err(error) => {
+            abandon(&thread, &kraft, opener);
+            return Err(error);
+        }
+    };
+    let directories = opener.finish();
+    let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
+        is_kept_by_kraft_broker(&image, config.node_id, partition, topic_id)
+    };
+    let found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
+    let mode = MetadataMode::Kraft(kraft.status.clone());
+    let node = SharedNodeState::new(config, mode, directories, &image);
+    node.listener_security.set_all(security);
+    let logs = found.assign_replicas(&node, &image);
+    Ok(Some(BrokerStateBeforeShardsStart {
+        listeners: bind_others(&node.config, listeners)?,
+        node: Arc::new(node),
+        logs,
+        store: None,
+        joined: None,
+        kraft: Some(kraft),
+    }))
+}
+
+fn start_thread(
+    config: &ServerConfig,
+    settings: &KraftBrokerSettings,
+    interface: ring::KernelIoInterfaceKind,
+    opener: &KraftLogDirOpener,
+    registration: KraftBrokerRegistration,
+) -> Result<(DedicatedNonShardThread, KraftThreadHandles), BrokerStartOrRunError> {
+    let security = ListenerSecurity::load_for_controllers(settings);
+    let security = security.map_err(|error| BrokerStartOrRunError::ListenerSecurity {
+        error: error.with_origin(&config.origins),
+        is_dynamic: false,
+    })?;
+    let thread = DedicatedNonShardThread::start("kraft", interface);
+    let thread = thread.map_err(|source| BrokerStartOrRunError::System {
+        what: "could not start a thread",
+        source,
+    })?;
+    let cluster = opener.cluster_id();
+    tracing::info!(
+        cluster,
+        "joining the KRaft cluster of {}",
+        settings.describe_quorum_setting()
+    );
+    let status = Arc::new(KraftBrokerStatus::new(
+        config.node_id,
+        cluster.to_owned(),
+        security,
+    ));
+    let of_log = config.metadata_log.clone();
+    let log = opener.open_metadata_log(Arc::new(of_log.log_config()));
+    let log = log.map_err(MetadataStoreStartupError::from)?;
+    let directory = opener.metadata_directory_id();
+    let observer = KraftMetadataObserver::open(log, directory, status.clone(), settings, of_log);
+    let observer = observer.map_err(|error| BrokerStartOrRunError::Kraft(error.to_string()))?;
+    let handles = KraftThreadHandles {
+        status: status.clone(),
+        feed: observer.feed(),
+        closer: observer.closer(),
+    };
+    let settings = settings.clone();
+    thread.spawn(move || observer.run());
+    thread.spawn(move || lifecycle::run(status, settings, registration));
+    Ok((thread, handles))
+}
+
+/// Waits for the first image in which this process is registered. After a failure of the observer, the
+/// registration gets the time `grace` for a refusal, which may name the cause.
+async fn await_own_registration(
+    kraft: KraftThreadHandles,
+    incarnation: Uuid,
+    grace: Duration,
+) -> Result<CommittedMetadataImage, KraftStartInterruption> {
+    let status = &kraft.status;
+    let registered = async {
+        // The image can be faster than the response with the epoch.
+        let has_epoch = |status: &KraftBrokerStatus| status.epoch() != BrokerEpoch::NONE;
+        status.wait_until(|now| has_epoch(now).then_some(())).await;
+        let mut offset = Offset(-1);
+        loop {
+            let newest = kraft.feed.newer_than(offset).await;
+            let own = newest.image.broker(status.broker_id);
+            if own.is_some_and(|own| own.incarnation == incarnation) {
+                return newest;
+            }
+            offset = newest.offset;
+        }
+    };
+    let failed = async {
+        let first = status.wait_until(KraftBrokerStatus::fatal_error).await;
+        let decided = status.wait_until(|now| {
+            (now.may_shut_down() || now.epoch() != BrokerEpoch::NONE).then_some(())
+        });
+        let _ = ring::timer::timeout(grace, decided).await;
+        KraftStartInterruption::Failure(status.fatal_error().unwrap_or(first))
+    };
+    let signalled = async {
+        match ring::signal::terminated().await {
+            Ok(signal) => KraftStartInterruption::Signal(signal),
+            Err(error) => {
+                KraftStartInterruption::Failure(format!("could not wait for signals: {error}"))
+            }
+        }
+    };
+    let registered = reporting(
+        status,
+        "the metadata log to reach its registration",
+        registered,
+    );
+    match first_of(first_of(failed, signalled), registered).await {
+        FirstFinishedFutureOutput::A(
+            FirstFinishedFutureOutput::A(interruption) | FirstFinishedFutureOutput::B(interruption),
+        ) => Err(interruption),
+        FirstFinishedFutureOutput::B(first) => Ok(first),
+    }
+}
+
+/// Awaits a step of the start, and says in the log what it waits for while that takes long.
+async fn reporting<T>(status: &KraftBrokerStatus, what: &str, step: impl Future<Output = T>) -> T {
+    let mut step = std::pin::pin!(step);
+    loop {
+        match ring::timer::timeout(REPORT_INTERVAL, &mut step).await {
+            Ok(result) => return result,
+            // Until then the registration reports its attempts.
+            Err(_) if status.epoch() == BrokerEpoch::NONE => {}
+            Err(_) => tracing::info!("the broker is registered, and waits for {what}"),
+        }
+    }
+}
+
+/// Ends the session and the observer of a start that has not touched the partitions' logs.
+fn abandon(
+    thread: &DedicatedNonShardThread,
+    kraft: &KraftThreadHandles,
+    opener: KraftLogDirOpener,
+) {
+    kraft.status.allow_shutdown();
+    let closer = kraft.closer.clone();
+    let log = thread.block_on(async move || closer.take_log().await);
+    if let Some(Err(error)) = log.map(|log| opener.abandon(log)) {
+        tracing::error!(%error, "could not close the metadata log; the next start recovers the logs");
+    }
+}
+
+/// Binds the configured listeners that are not among `kept`, and returns all in their order.
+fn bind_others(
+    config: &ServerConfig,
+    mut kept: Vec<BoundListener>,
+) -> Result<Vec<BoundListener>, ListenerBindError> {
+    let all = config.listeners.iter().map(|listener| {
+        match kept.iter().position(|it| it.listener == *listener) {
+            Some(at) => Ok(kept.remove(at)),
+            None => accept::bind_one(listener, config),
+        }
+    });
+    all.collect()
+}
+
+/// Runs on the metadata shard: follows the images from now on, and returns when the controller has unfenced the
+/// broker. The image must show that too, or the broker would be missing in its own responses to Metadata.
+pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
+    let status = &kraft.status;
+    ring::spawn(publish_images::publish_forever(
+        shard.clone(),
+        kraft.feed.clone(),
+    ));
+    ring::spawn(watch_registrations::watch_forever(
+        shard.clone(),
+        status.clone(),
+    ));
+    ring::spawn(reload_controller_stores::reload_forever(
+        shard.clone(),
+        status.clone(),
+    ));
+    // The replicas in a directory that failed while the logs were loaded must not be elected.
+    for directory in shard.node.directories.failed_ids() {
+        status.add_failed_directory(directory);
+    }
+    // A reason to stop may have come up while the logs were loaded. The caller finds it.
+    if status.fatal_error().is_none() {
+        status.set_ready_to_unfence();
+    }
+    let unfenced = status.wait_until(|status| {
+        let image = shard.image();
+        let own = image.broker(status.broker_id)?;
+        (own.epoch == status.epoch() && !own.fenced).then_some(())
+    });
+    reporting(status, "the controller to unfence it", unfenced).await;
+}
