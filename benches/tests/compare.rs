@@ -113,10 +113,6 @@ fn what_cannot_be_measured_is_refused_before_a_server_starts() {
             "only the generator can send the load of tls",
         ),
         (
-            "run --side kafka-4 --scenario large-cluster",
-            "kafka-4 has none",
-        ),
-        (
             "run --side kafka --scenario shards",
             "only chiplog has shards",
         ),
@@ -211,6 +207,24 @@ mod long {
                     (6, sum),
                     "{text}"
                 );
+            }
+        }
+    }
+
+    #[test]
+    fn kraft_brokers_of_both_kinds_replicate_and_restart() {
+        let (text, json) = ComparisonDirectory::new().succeed(
+            "run --scenario replicated-max --scenario large-cluster --side chiplog-kraft --side kafka-4 \
+             --warmup 0 --cluster-partitions 12 --session-ms 12000",
+        );
+        assert!(text.contains("chiplog with KRaft"), "{text}");
+        for side in ["kraft", "kafka_4"] {
+            assert!(median(&json, "replicated-max", "MB/s", side) > 0.0);
+            for metric in [
+                "restart: start to writes in all, s",
+                "largest broker's resident memory, MiB",
+            ] {
+                assert!(median(&json, "large-cluster", metric, side) > 0.0);
             }
         }
     }

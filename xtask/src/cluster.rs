@@ -1,4 +1,4 @@
-//! `cargo xtask cluster`: a ZooKeeper and brokers on this machine, which run until `down`.
+//! `cargo xtask cluster`: brokers on this machine, with ZooKeeper or a KRaft controller, which run until `down`.
 //!
 //! All state is in one directory: target/cluster, or `CHIPLOG_CLUSTER_DIR`. The servers listen on the
 //! loopback interface only.
@@ -22,8 +22,10 @@ const USAGE: &str = "\
 usage: cargo xtask cluster <command>
   up [--brokers 3] [--kafka 0] [--port 9092] [--zookeeper-port 2181]
                       start ZooKeeper and brokers on consecutive ports; --kafka of them are Kafka
+  up --kraft [--controller-port 9091] ...
+                      the same with one of Kafka's KRaft controllers instead of ZooKeeper
   status              list the servers
-  kill N, stop N      end a server with SIGKILL, or in order; N is a broker's id or `zookeeper`
+  kill N, stop N      end a server with SIGKILL, or in order; N is a broker's id, `zookeeper` or `controller`
   start [N]           start a server again with its data, or all that do not run
   pause N, resume N   SIGSTOP, SIGCONT
   down                end all servers and delete their data";
@@ -67,10 +69,11 @@ fn lock(directory: &Path) -> Result<File, XtaskError> {
 fn up(directory: &Path, layout: LocalClusterOptions) -> Result<(), XtaskError> {
     require_empty(directory)?;
     let cluster = LocalCluster::new(directory, layout);
+    let (option, _) = layout.metadata_server_port();
     for server in cluster.servers() {
         server.require_free_port().map_err(|in_use| {
             XtaskError::new(format!(
-                "{in_use}, or choose other ports with --port and --zookeeper-port"
+                "{in_use}, or choose other ports with --port and {option}"
             ))
         })?;
     }
@@ -122,7 +125,9 @@ fn down(directory: &Path) -> Result<(), XtaskError> {
 }
 
 struct LocalCluster {
-    zookeeper: LocalClusterServer,
+    /// ZooKeeper or the controller.
+    metadata_server: LocalClusterServer,
+    is_kraft: bool,
     brokers: Vec<LocalClusterServer>,
 }
 
@@ -135,9 +140,14 @@ impl LocalCluster {
             };
             LocalClusterServer::new(directory, &id.to_string(), program, layout.port + (id - 1))
         };
-        let (program, port) = (LocalClusterServerKind::ZooKeeper, layout.zookeeper_port);
+        let (name, program) = match layout.is_kraft {
+            true => ("controller", LocalClusterServerKind::KraftController),
+            false => ("zookeeper", LocalClusterServerKind::ZooKeeper),
+        };
+        let (_, port) = layout.metadata_server_port();
         LocalCluster {
-            zookeeper: LocalClusterServer::new(directory, "zookeeper", program, port),
+            metadata_server: LocalClusterServer::new(directory, name, program, port),
+            is_kraft: layout.is_kraft,
             brokers: (1..=layout.brokers).map(broker).collect(),
         }
     }
@@ -156,7 +166,7 @@ impl LocalCluster {
     }
 
     fn servers(&self) -> impl Iterator<Item = &LocalClusterServer> {
-        self.brokers.iter().chain([&self.zookeeper])
+        self.brokers.iter().chain([&self.metadata_server])
     }
 
     fn server(&self, name: &str) -> Result<&LocalClusterServer, XtaskError> {
@@ -172,36 +182,39 @@ impl LocalCluster {
         if server.is_alive() {
             return Err(XtaskError::new(format!("{server} is already started")));
         }
-        match name == self.zookeeper.name() {
-            true => self.start_zookeeper(),
+        match name == self.metadata_server.name() {
+            true => self.start_metadata_server(),
             false => self.start_brokers(&[server]),
         }
     }
 
     fn start_all(&self) -> Result<(), XtaskError> {
-        if !self.zookeeper.is_alive() {
-            self.start_zookeeper()?;
+        if !self.metadata_server.is_alive() {
+            self.start_metadata_server()?;
         }
         let ended: Vec<_> = self.brokers.iter().filter(|it| !it.is_alive()).collect();
         self.start_brokers(&ended)
     }
 
-    fn start_zookeeper(&self) -> Result<(), XtaskError> {
-        let zookeeper = &self.zookeeper;
-        zookeeper.spawn()?;
-        zookeeper.wait_until("answer", || {
-            probe::ephemeral_znodes(zookeeper.port()).is_some()
+    fn start_metadata_server(&self) -> Result<(), XtaskError> {
+        let server = &self.metadata_server;
+        server.spawn()?;
+        server.wait_until("answer", || match self.is_kraft {
+            true => probe::is_listening(server.port()),
+            false => probe::ephemeral_znodes(server.port()).is_some(),
         })
     }
 
     fn start_brokers(&self, brokers: &[&LocalClusterServer]) -> Result<(), XtaskError> {
-        let zookeeper = &self.zookeeper;
-        zookeeper.require_running()?;
+        let server = &self.metadata_server;
+        server.require_running()?;
         for broker in brokers {
-            // Kafka does not start while the session of its previous process exists.
+            // Kafka does not start while the session of its previous process exists. With KRaft it waits.
             let znode = format!("/brokers/ids/{}", broker.name());
-            zookeeper.wait_until(&format!("end the session of {broker}"), || {
-                probe::ephemeral_znodes(zookeeper.port()).is_some_and(|all| !all.contains(&znode))
+            server.wait_until(&format!("end the session of {broker}"), || {
+                self.is_kraft
+                    || probe::ephemeral_znodes(server.port())
+                        .is_some_and(|all| !all.contains(&znode))
             })?;
             broker.spawn()?;
         }

@@ -97,3 +97,25 @@ fn clusters_go_up_and_down() {
     cluster.prints("down", "deleted");
     assert!(is_empty(cluster.0.path()));
 }
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn kraft_clusters_go_up_and_down() {
+        let name = "long::kraft_clusters_go_up_and_down";
+        if !own_network::enter(name, "localhost", "127.0.0.1 localhost\n") {
+            return;
+        }
+        let cluster = Cluster(TempDir::new().expect("a temporary directory can be created"));
+        cluster.prints("up --kraft --kafka 1", "localhost:9091  running");
+        cluster.rejects("kill 4", "only 1, 2, 3, controller");
+        for name in ["1", "controller"] {
+            cluster.prints(&format!("kill {name}"), "not running");
+        }
+        cluster.rejects("start 1", "controller (Kafka) is not running");
+        cluster.prints("start", "localhost:9092  running");
+        cluster.prints("down", "deleted");
+        assert!(is_empty(cluster.0.path()));
+    }
+}

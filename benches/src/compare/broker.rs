@@ -13,7 +13,7 @@ use benches::clock::Nanos;
 use benches::{BenchError, IoErrorContextExt, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};
-use crate::kafka_process::{BenchKRaftController, KafkaMajorVersion, KafkaReleaseJars};
+use crate::kafka_process::{BenchKRaftController, KafkaReleaseJars, format_storage_with};
 
 /// The timeout for the start of a broker.
 const START_WITHIN: Nanos = Nanos(300_000_000_000);
@@ -24,6 +24,10 @@ const REMOVED_WITHIN: Nanos = Nanos(120_000_000_000);
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 /// The file with the output of a broker since its last start.
 const OUTPUT: &str = "output.log";
+/// The settings of a KRaft broker's listeners.
+const KRAFT_LISTENERS: &str = "inter.broker.listener.name=PLAINTEXT\n\
+     listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+     SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n";
 
 /// A type of broker with its settings.
 #[derive(Clone, Debug)]
@@ -43,8 +47,9 @@ pub enum BenchBrokerBinaryAndSettings {
 /// A broker's place in a cluster.
 pub struct BenchClusterMemberConfig {
     pub id: i32,
-    /// The address of ZooKeeper, or for Kafka 4 of its controller.
+    /// The address of ZooKeeper or of the KRaft controller.
     pub metadata_server: SocketAddr,
+    pub has_kraft_controller: bool,
 }
 
 /// What a broker has beyond a standalone one with a plain listener.
@@ -217,10 +222,14 @@ fn listeners(address: SocketAddr, additions: &BenchBrokerExtraConfig) -> String 
     all.collect::<Vec<_>>().join(",")
 }
 
-/// The settings of a broker in ZooKeeper mode.
-fn zk_settings(member: &BenchClusterMemberConfig) -> String {
-    let (id, zookeeper) = (member.id, member.metadata_server);
-    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n")
+/// The settings with which a broker joins its cluster.
+fn member_settings(member: &BenchClusterMemberConfig) -> String {
+    let (id, server) = (member.id, member.metadata_server);
+    if !member.has_kraft_controller {
+        return format!("broker.id={id}\nzookeeper.connect={server}\n");
+    }
+    let quorum = BenchKRaftController::quorum_settings(server);
+    format!("process.roles=broker\nnode.id={id}\n{quorum}{KRAFT_LISTENERS}")
 }
 
 fn chiplog(
@@ -231,9 +240,16 @@ fn chiplog(
     address: SocketAddr,
 ) -> Result<Command> {
     let listeners = listeners(address, additions);
-    let cluster = additions.cluster.as_ref().map(zk_settings);
+    let cluster = additions.cluster.as_ref().map(member_settings);
     let own = format!("listeners={listeners}\n") + &cluster.unwrap_or_default();
     let config = write_settings(dir, common_settings(dir, &listeners, additions) + &own)?;
+    if additions
+        .cluster
+        .as_ref()
+        .is_some_and(|member| member.has_kraft_controller)
+    {
+        format_storage_with(Command::new(binary).arg("storage"), &config)?;
+    }
     let mut command = Command::new(binary);
     command.arg("serve").arg("--config").arg(config);
     for setting in settings {
@@ -250,26 +266,16 @@ fn kafka(
     address: SocketAddr,
 ) -> Result<Command> {
     let listeners = listeners(address, additions);
-    let kraft = "inter.broker.listener.name=PLAINTEXT\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
-         SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n";
-    let settings = match (&additions.cluster, jars.major) {
-        (Some(member), KafkaMajorVersion::Three) => {
-            format!("{}listeners={listeners}\n", zk_settings(member))
-        }
-        (Some(member), KafkaMajorVersion::Four) => {
-            let quorum = BenchKRaftController::quorum_settings(member.metadata_server);
-            let id = member.id;
-            format!("process.roles=broker\nnode.id={id}\nlisteners={listeners}\n{quorum}{kraft}")
-        }
-        (None, _) => {
+    let settings = match &additions.cluster {
+        Some(member) => format!("{}listeners={listeners}\n", member_settings(member)),
+        None => {
             let controller = free_address()?;
             format!(
                 "process.roles=broker,controller\n\
                  node.id=1\n\
                  controller.quorum.voters=1@{controller}\n\
                  controller.listener.names=CONTROLLER\n\
-                 listeners={listeners},CONTROLLER://{controller}\n{kraft}"
+                 listeners={listeners},CONTROLLER://{controller}\n{KRAFT_LISTENERS}"
             )
         }
     };
@@ -283,7 +289,11 @@ fn kafka(
     // The last value of a duplicate key is used.
     let settings = settings + &overrides.join("\n") + "\n";
     let config = write_settings(dir, common_settings(dir, &listeners, additions) + &settings)?;
-    if additions.cluster.is_none() || jars.major == KafkaMajorVersion::Four {
+    if additions
+        .cluster
+        .as_ref()
+        .is_none_or(|member| member.has_kraft_controller)
+    {
         jars.format_storage(dir, &config)?;
     }
     jars.server(dir, &config)

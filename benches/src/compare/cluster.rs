@@ -1,4 +1,4 @@
-//! The servers of a cluster: three brokers of one kind, and ZooKeeper or, for Kafka 4, a KRaft controller.
+//! The servers of a cluster: three brokers of one kind, and ZooKeeper or a KRaft controller.
 
 use std::path::{Path, PathBuf};
 
@@ -62,6 +62,12 @@ impl ThreeBrokerBenchCluster {
                     BenchKRaftController::start(jars, &dir.join("controller"), &settings)?;
                 BenchClusterMetadataServer::KRaft(controller)
             }
+            _ if side.has_kraft_controller() => {
+                let jars = options.kafka_jars(KafkaMajorVersion::Three)?;
+                let controller =
+                    BenchKRaftController::start(&jars, &dir.join("controller"), settings)?;
+                BenchClusterMetadataServer::KRaft(controller)
+            }
             _ => {
                 let jars = options.kafka_jars(KafkaMajorVersion::Three)?;
                 let zookeeper = BenchZooKeeper::start(&jars, &dir.join("zookeeper"))?;
@@ -82,6 +88,7 @@ impl ThreeBrokerBenchCluster {
                 cluster: Some(BenchClusterMemberConfig {
                     id,
                     metadata_server,
+                    has_kraft_controller: side.has_kraft_controller(),
                 }),
                 listeners: Vec::new(),
                 settings: settings.to_owned(),

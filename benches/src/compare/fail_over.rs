@@ -6,7 +6,8 @@
 use std::path::Path;
 
 use benches::clock::Nanos;
-use benches::{BenchError, Result};
+use benches::process_cost::ProcessResourceUsage;
+use benches::{BenchError, IoErrorContextExt, Result};
 use rustix::process::Signal;
 
 use crate::availability_probe::PartitionWriteAvailabilityProbe;
@@ -72,8 +73,8 @@ pub fn of_leaders(
         .try_for_each(|(_, cluster)| cluster.remove())
 }
 
-/// Restarts a new cluster with many partitions, and kills its controller. Such a cluster is busy even without
-/// clients, so only one runs at a time.
+/// Restarts a new cluster with many partitions, and kills its controller if that is a broker. Such a cluster is busy
+/// even without clients, so only one runs at a time.
 pub fn of_large_cluster(
     side: BrokerComparisonBenchParticipant,
     options: &BrokerComparisonBenchOptions,
@@ -91,7 +92,11 @@ pub fn of_large_cluster(
     let mut figures = vec![("creation to writes in all, s", seconds_since(begun))];
     figures.extend(restart_all(&mut cluster, probe)?);
     cluster.restore_leaders()?;
-    figures.extend(kill_controller(&mut cluster)?);
+    let resident = resident_mib_max(&cluster)?;
+    figures.push(("largest broker's resident memory, MiB", resident));
+    if !side.has_kraft_controller() {
+        figures.extend(kill_controller(&mut cluster)?);
+    }
     cluster.remove()?;
     Ok(figures)
 }
@@ -103,13 +108,13 @@ pub fn start(
     dir: &Path,
 ) -> Result<ThreeBrokerBenchCluster> {
     let session_ms = options.session_ms;
-    let session = match side {
+    let session = match side.has_kraft_controller() {
         // ZooKeeper's client also pings after a third of the timeout.
-        BrokerComparisonBenchParticipant::Kafka4 => format!(
+        true => format!(
             "broker.session.timeout.ms={session_ms}\nbroker.heartbeat.interval.ms={}\n",
             session_ms / 3
         ),
-        _ => format!(
+        false => format!(
             "zookeeper.session.timeout.ms={session_ms}\nzookeeper.connection.timeout.ms=18000\n"
         ),
     };
@@ -190,6 +195,7 @@ fn restart_all(
         .brokers
         .iter_mut()
         .try_for_each(BenchBroker::wait_for_response)?;
+    figures.push(("restart: start to all responding, s", seconds_since(begun)));
     probe.write_to_all()?;
     figures.push(("restart: start to writes in all, s", seconds_since(begun)));
     cluster.wait_until_in_sync()?;
@@ -231,6 +237,15 @@ fn kill(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<(Nanos, Option
         process.has_ended().then_some(())
     })?;
     Ok((killed, expired))
+}
+
+fn resident_mib_max(cluster: &ThreeBrokerBenchCluster) -> Result<f64> {
+    let mut kib_max = 0;
+    for pid in cluster.pids() {
+        let usage = ProcessResourceUsage::of(pid).context("reading a broker's cost")?;
+        kib_max = usage.rss_kib.max(kib_max);
+    }
+    Ok(kib_max as f64 / 1024.0)
 }
 
 fn seconds_since(earlier: Nanos) -> f64 {

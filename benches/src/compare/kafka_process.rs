@@ -133,20 +133,23 @@ impl KafkaReleaseJars {
     pub fn format_storage(&self, dir: &Path, config: &Path) -> Result<()> {
         let mut command = self.java(dir, "WARN")?;
         command.args(["-Xmx256M", "-XX:TieredStopAtLevel=1"]);
-        command.args(["kafka.tools.StorageTool", "format"]);
-        command
-            .args(["--cluster-id", CLUSTER_ID, "--config"])
-            .arg(config);
-        let output = command.output().context("running java")?;
-        if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stdout).into_owned()
-                + &String::from_utf8_lossy(&output.stderr);
-            return Err(BenchError::Unusable(format!(
-                "Kafka's storage cannot be formatted: {said}"
-            )));
-        }
-        Ok(())
+        format_storage_with(command.arg("kafka.tools.StorageTool"), config)
     }
+}
+
+/// Formats the directories of a server with Kafka's or chiplog's storage tool.
+pub fn format_storage_with(tool: &mut Command, config: &Path) -> Result<()> {
+    tool.args(["format", "--cluster-id", CLUSTER_ID, "--config"]);
+    let doing = format!("running {}", tool.get_program().display());
+    let output = tool.arg(config).output().context(doing)?;
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stdout).into_owned()
+            + &String::from_utf8_lossy(&output.stderr);
+        return Err(BenchError::Unusable(format!(
+            "the storage cannot be formatted: {said}"
+        )));
+    }
+    Ok(())
 }
 
 impl BenchKRaftController {

@@ -11,7 +11,7 @@ use crate::kafka_process::KafkaMajorVersion;
 use crate::machine::MachineDescription;
 use crate::options::BrokerComparisonBenchOptions;
 use crate::options::BrokerComparisonBenchParticipant::{
-    self, Baseline, Chiplog, ChiplogEpoll, Floor, Kafka, Kafka4,
+    self, Baseline, Chiplog, ChiplogEpoll, ChiplogKraft, Floor, Kafka, Kafka4,
 };
 use crate::scenario::BenchScenario;
 use crate::summary::{BenchSummaryTableRow, short};
@@ -28,7 +28,7 @@ pub struct BenchComparisonTable {
 }
 
 impl BenchComparisonTable {
-    /// The columns of a baseline and of Kafka 4 are left out if these did not take part.
+    /// The columns of a baseline, of chiplog with KRaft and of Kafka 4 are left out if these did not take part.
     pub fn new(lines: &[BenchSummaryTableRow], options: &BrokerComparisonBenchOptions) -> Self {
         let column =
             |head: &str, jvm: &str, cell: &dyn Fn(&BenchSummaryTableRow) -> Option<String>| {
@@ -79,6 +79,11 @@ impl BenchComparisonTable {
             Some(ratio("chiplog ÷ bare", |it| it.chiplog_over_floor)),
             Some(spread("chiplog on epoll", ChiplogEpoll)),
             Some(ratio("epoll ÷ io_uring", |it| it.epoll_over_chiplog)),
+            if_measured(ChiplogKraft, spread("chiplog with KRaft", ChiplogKraft)),
+            if_measured(
+                ChiplogKraft,
+                ratio("KRaft ÷ ZooKeeper", |it| it.kraft_over_chiplog),
+            ),
             if_measured(Baseline, spread("baseline", Baseline)),
             if_measured(
                 Baseline,

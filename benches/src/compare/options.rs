@@ -148,6 +148,9 @@ pub enum BrokerComparisonBenchParticipant {
     Chiplog,
     /// chiplog without io_uring; not measured by default.
     ChiplogEpoll,
+    /// chiplog, whose clusters have a KRaft controller of Kafka 3; not measured by default.
+    #[value(name = "chiplog-kraft")]
+    ChiplogKraft,
     /// Another build of chiplog, without --chiplog-override; not measured by default.
     Baseline,
     /// Apache Kafka 3; its clusters use ZooKeeper.
@@ -165,6 +168,7 @@ impl BrokerComparisonBenchParticipant {
         match self {
             Self::Chiplog => "chiplog",
             Self::ChiplogEpoll => "chiplog-epoll",
+            Self::ChiplogKraft => "chiplog-kraft",
             Self::Baseline => "baseline",
             Self::Kafka => "Kafka",
             Self::Kafka4 => "Kafka-4",
@@ -175,6 +179,11 @@ impl BrokerComparisonBenchParticipant {
     /// Whether it is a release of Kafka, and so runs in JVMs.
     pub fn is_kafka(self) -> bool {
         matches!(self, Self::Kafka | Self::Kafka4)
+    }
+
+    /// Whether its clusters have a KRaft controller instead of ZooKeeper.
+    pub fn has_kraft_controller(self) -> bool {
+        matches!(self, Self::ChiplogKraft | Self::Kafka4)
     }
 }
 
@@ -192,11 +201,6 @@ impl BrokerComparisonBenchOptions {
                 ));
             }
         }
-        if self.wants(BenchScenario::LargeCluster) && self.sides.contains(&Kafka4) {
-            let said =
-                "large-cluster kills the broker that is the controller, and kafka-4 has none";
-            return unusable(said.to_owned());
-        }
         if self.wants(BenchScenario::Shards) && self.broker_sides().all(|it| it.is_kafka()) {
             return unusable("only chiplog has shards: add --side chiplog".to_owned());
         }
@@ -212,8 +216,8 @@ impl BrokerComparisonBenchOptions {
                 self.make(side)?;
             }
         }
-        let needs_zookeeper = self.broker_sides().any(|side| side != Kafka4);
-        if needs_zookeeper && self.wants_any(BenchScenario::has_clusters) {
+        let needs_kafka_3 = self.broker_sides().any(|side| side != Kafka4);
+        if needs_kafka_3 && self.wants_any(BenchScenario::has_clusters) {
             self.kafka_jars(KafkaMajorVersion::Three)?;
         }
         if self.wants_java_client() {
@@ -259,6 +263,7 @@ impl BrokerComparisonBenchOptions {
             true => !matches!(
                 side,
                 BrokerComparisonBenchParticipant::ChiplogEpoll
+                    | BrokerComparisonBenchParticipant::ChiplogKraft
                     | BrokerComparisonBenchParticipant::Baseline
                     | BrokerComparisonBenchParticipant::Kafka4
             ),
@@ -290,7 +295,8 @@ impl BrokerComparisonBenchOptions {
                 }))
             }
             BrokerComparisonBenchParticipant::Chiplog
-            | BrokerComparisonBenchParticipant::ChiplogEpoll => {
+            | BrokerComparisonBenchParticipant::ChiplogEpoll
+            | BrokerComparisonBenchParticipant::ChiplogKraft => {
                 let binary = match &self.chiplog {
                     Some(binary) => binary.clone(),
                     None => std::env::current_exe()

@@ -35,7 +35,7 @@ pub enum BenchScenario {
     Shards,
     /// The time without writes when a leader in such a cluster is killed or stopped; not run by default.
     FailOver,
-    /// A restart of such a cluster with very many partitions, and kill -9 of its controller; not run by default.
+    /// A restart of such a cluster with very many partitions, and with ZooKeeper kill -9 of its controller; not run by default.
     LargeCluster,
     /// Like produce-max and consume, over TLS; needs openssl and is not run by default.
     Tls,

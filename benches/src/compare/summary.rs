@@ -51,6 +51,10 @@ pub struct BenchSummaryTableRow {
     pub epoll: Option<BenchMetricMedianAndRange>,
     /// The median without io_uring divided by chiplog's.
     pub epoll_over_chiplog: Option<f64>,
+    /// The result of chiplog under a KRaft controller.
+    pub kraft: Option<BenchMetricMedianAndRange>,
+    /// That median divided by chiplog's with ZooKeeper.
+    pub kraft_over_chiplog: Option<f64>,
     /// The result of another build of chiplog.
     pub baseline: Option<BenchMetricMedianAndRange>,
     /// chiplog's median divided by that build's.
@@ -73,6 +77,7 @@ impl BenchSummaryTableRow {
         match side {
             BrokerComparisonBenchParticipant::Chiplog => self.chiplog,
             BrokerComparisonBenchParticipant::ChiplogEpoll => self.epoll,
+            BrokerComparisonBenchParticipant::ChiplogKraft => self.kraft,
             BrokerComparisonBenchParticipant::Baseline => self.baseline,
             BrokerComparisonBenchParticipant::Kafka => self.kafka,
             BrokerComparisonBenchParticipant::Kafka4 => self.kafka_4,
@@ -169,6 +174,7 @@ impl AllBenchRunMetrics {
         let kafka_4 = spread(BrokerComparisonBenchParticipant::Kafka4);
         let floor = spread(BrokerComparisonBenchParticipant::Floor);
         let epoll = spread(BrokerComparisonBenchParticipant::ChiplogEpoll);
+        let kraft = spread(BrokerComparisonBenchParticipant::ChiplogKraft);
         let ratio = |above: Option<BenchMetricMedianAndRange>,
                      below: Option<BenchMetricMedianAndRange>| {
             Some(above?.median / below?.median).filter(|ratio| ratio.is_finite())
@@ -183,6 +189,8 @@ impl AllBenchRunMetrics {
             chiplog_over_floor: ratio(chiplog, floor),
             epoll,
             epoll_over_chiplog: ratio(epoll, chiplog),
+            kraft,
+            kraft_over_chiplog: ratio(kraft, chiplog),
             baseline: spread(BrokerComparisonBenchParticipant::Baseline),
             chiplog_over_baseline: ratio(
                 chiplog,

@@ -18,6 +18,9 @@ pub struct LocalClusterOptions {
     /// The port of broker 1. The others have the following ones.
     pub port: u16,
     pub zookeeper_port: u16,
+    /// Whether one of Kafka's KRaft controllers takes the place of ZooKeeper.
+    pub is_kraft: bool,
+    pub controller_port: u16,
 }
 
 impl LocalClusterOptions {
@@ -28,17 +31,24 @@ impl LocalClusterOptions {
             kafka: 0,
             port: 9092,
             zookeeper_port: 2181,
+            is_kraft: false,
+            controller_port: 9091,
         };
-        for option in options.chunks(2) {
-            let name = option[0];
+        let mut options = options.iter().copied();
+        while let Some(name) = options.next() {
             let (field, min, max) = match name {
                 "--brokers" => (&mut layout.brokers, 1, BROKERS_MAX),
                 "--kafka" => (&mut layout.kafka, 0, BROKERS_MAX),
                 "--port" => (&mut layout.port, 1, u16::MAX - BROKERS_MAX),
                 "--zookeeper-port" => (&mut layout.zookeeper_port, 1, u16::MAX),
+                "--controller-port" => (&mut layout.controller_port, 1, u16::MAX),
+                "--kraft" => {
+                    layout.is_kraft = true;
+                    continue;
+                }
                 _ => return Err(XtaskError::new(format!("unknown option {name}\n{USAGE}"))),
             };
-            let value = option.get(1).and_then(|value| value.parse().ok());
+            let value = options.next().and_then(|value| value.parse().ok());
             let invalid = || XtaskError::new(format!("{name} needs a number from {min} to {max}"));
             let value = value.filter(|value| (min..=max).contains(value));
             *field = value.ok_or_else(invalid)?;
@@ -49,19 +59,30 @@ impl LocalClusterOptions {
                 "--kafka {kafka} is more than --brokers {brokers}, which includes Kafka's"
             )));
         }
-        if (layout.port..layout.port + layout.brokers).contains(&layout.zookeeper_port) {
-            return Err(XtaskError::new("--zookeeper-port is the port of a broker"));
+        let (option, port) = layout.metadata_server_port();
+        if (layout.port..layout.port + layout.brokers).contains(&port) {
+            return Err(XtaskError::new(format!("{option} is the port of a broker")));
         }
         Ok(layout)
+    }
+
+    /// The port of ZooKeeper or of the controller, with the option that sets it.
+    pub fn metadata_server_port(self) -> (&'static str, u16) {
+        match self.is_kraft {
+            true => ("--controller-port", self.controller_port),
+            false => ("--zookeeper-port", self.zookeeper_port),
+        }
     }
 }
 
 impl fmt::Display for LocalClusterOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (option, port) = self.metadata_server_port();
+        let kraft = if self.is_kraft { " --kraft" } else { "" };
         write!(
             f,
-            "--brokers {} --kafka {} --port {} --zookeeper-port {}",
-            self.brokers, self.kafka, self.port, self.zookeeper_port
+            "--brokers {} --kafka {} --port {}{kraft} {option} {port}",
+            self.brokers, self.kafka, self.port
         )
     }
 }
@@ -76,8 +97,12 @@ mod tests {
 
     #[test]
     fn layouts_are_read_as_displayed() {
-        let options = "--brokers 5 --kafka 2 --port 7000 --zookeeper-port 7005";
-        assert_eq!(parse(options).expect("valid").to_string(), options);
+        for options in [
+            "--brokers 5 --kafka 2 --port 7000 --zookeeper-port 7005",
+            "--brokers 5 --kafka 2 --port 7000 --kraft --controller-port 7005",
+        ] {
+            assert_eq!(parse(options).expect("valid").to_string(), options);
+        }
     }
 
     #[test]
@@ -89,6 +114,7 @@ mod tests {
             ("--port 65535", "--port needs a number"),
             ("--kafka 4", "more than --brokers 3"),
             ("--zookeeper-port 9094", "the port of a broker"),
+            ("--kraft --port 9090", "--controller-port is the port of"),
             ("--nodes 3", "unknown option --nodes"),
         ] {
             let failure = parse(options).expect_err(options).to_string();

@@ -19,6 +19,11 @@ pub fn ephemeral_znodes(port: u16) -> Option<Vec<String>> {
     Some(paths.map(str::to_owned).collect())
 }
 
+/// Whether a server accepts connections.
+pub fn is_listening(port: u16) -> bool {
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok()
+}
+
 /// The ports of the brokers that a broker knows, if it responds and knows a controller.
 pub fn broker_ports(port: u16) -> Option<Vec<u16>> {
     let response = &mut send(port, &METADATA_REQUEST)?;

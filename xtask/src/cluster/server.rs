@@ -1,4 +1,4 @@
-//! One server of a cluster, ZooKeeper or a broker: its directory, its configuration and its process.
+//! One server of a cluster, ZooKeeper, a controller or a broker: its directory, its configuration and its process.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -23,6 +23,11 @@ const PROCESS: &str = "process";
 /// A link to the command with which the cluster was created.
 const CHIPLOG: &str = "chiplog";
 
+/// Any cluster id in base64url.
+const CLUSTER_ID: &str = "Y2hpcGxvZy1sb2NhbC0wMQ";
+/// No broker has this id.
+const CONTROLLER_ID: u16 = 100;
+
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(50);
 /// The end of the output that is shown when a server fails.
@@ -32,6 +37,7 @@ const SHOWN_LINES: usize = 15;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalClusterServerKind {
     ZooKeeper,
+    KraftController,
     Chiplog,
     Kafka,
 }
@@ -75,7 +81,7 @@ impl LocalClusterServer {
         self.process().is_some()
     }
 
-    /// Creates the directory with the configuration.
+    /// Creates the directory with the configuration, and with KRaft formats the log directory.
     pub fn configure(
         &self,
         layout: LocalClusterOptions,
@@ -87,8 +93,6 @@ impl LocalClusterServer {
             symlink(command, self.directory.join(CHIPLOG)).map_err(failed())?;
         }
         let LocalClusterServer { name, port, .. } = self;
-        let replicas = layout.brokers.min(3);
-        let in_sync = (replicas - 1).max(1);
         let text = match self.program {
             LocalClusterServerKind::ZooKeeper => format!(
                 "clientPortAddress=127.0.0.1\n\
@@ -98,24 +102,26 @@ impl LocalClusterServer {
                  admin.enableServer=false\n\
                  4lw.commands.whitelist=dump\n"
             ),
-            LocalClusterServerKind::Chiplog | LocalClusterServerKind::Kafka => format!(
-                "broker.id={name}\n\
-                 listeners=PLAINTEXT://127.0.0.1:{port}\n\
-                 log.dirs=data\n\
-                 zookeeper.connect=127.0.0.1:{}\n\
-                 default.replication.factor={replicas}\n\
-                 min.insync.replicas={in_sync}\n\
-                 offsets.topic.replication.factor={replicas}\n\
-                 transaction.state.log.replication.factor={replicas}\n\
-                 transaction.state.log.min.isr={in_sync}\n\
-                 # Shorter than the defaults, so that experiments take seconds.\n\
-                 zookeeper.session.timeout.ms=6000\n\
-                 leader.imbalance.check.interval.seconds=10\n\
-                 group.initial.rebalance.delay.ms=0\n",
-                layout.zookeeper_port
+            LocalClusterServerKind::KraftController => format!(
+                "process.roles=controller\n\
+                 node.id={CONTROLLER_ID}\n\
+                 listeners=CONTROLLER://127.0.0.1:{port}\n{}",
+                cluster_settings(layout)
             ),
+            LocalClusterServerKind::Chiplog | LocalClusterServerKind::Kafka => {
+                let id_key = match layout.is_kraft {
+                    true => "process.roles=broker\nnode.id",
+                    false => "broker.id",
+                };
+                let shared = cluster_settings(layout);
+                format!("{id_key}={name}\nlisteners=PLAINTEXT://127.0.0.1:{port}\n{shared}")
+            }
         };
-        fs::write(self.directory.join(CONFIGURATION), text).map_err(failed())
+        fs::write(self.directory.join(CONFIGURATION), text).map_err(failed())?;
+        match layout.is_kraft {
+            true => self.format_storage(),
+            false => Ok(()),
+        }
     }
 
     /// Starts the process in a process group of its own, which the terminal's signals do not reach.
@@ -125,7 +131,9 @@ impl LocalClusterServer {
             LocalClusterServerKind::ZooKeeper => {
                 java("org.apache.zookeeper.server.ZooKeeperServerMain")?
             }
-            LocalClusterServerKind::Kafka => java("kafka.Kafka")?,
+            LocalClusterServerKind::KraftController | LocalClusterServerKind::Kafka => {
+                java("kafka.Kafka")?
+            }
             LocalClusterServerKind::Chiplog => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
                 command.args(["serve", "--config"]);
@@ -230,6 +238,36 @@ impl LocalClusterServer {
         println!("{title:19} localhost:{port:<5} {state:20} {log}");
     }
 
+    fn format_storage(&self) -> Result<(), XtaskError> {
+        let mut command = match self.program {
+            LocalClusterServerKind::Chiplog => {
+                let mut command = Command::new(self.directory.join(CHIPLOG));
+                command.arg("storage");
+                command
+            }
+            _ => java("kafka.tools.StorageTool")?,
+        };
+        let path = self.directory.join(OUTPUT);
+        let output = || File::options().create(true).append(true).open(&path);
+        let status = command
+            .args([
+                "format",
+                "--cluster-id",
+                CLUSTER_ID,
+                "--config",
+                CONFIGURATION,
+            ])
+            .current_dir(&self.directory)
+            .stdout(output().map_err(XtaskError::at(&path))?)
+            .stderr(output().map_err(XtaskError::at(&path))?)
+            .status();
+        let status = status.map_err(XtaskError::at(Path::new(command.get_program())))?;
+        match status.success() {
+            true => Ok(()),
+            false => Err(self.failure("cannot format its log directory")),
+        }
+    }
+
     fn require_alive(&self) -> Result<LocalClusterServerProcess, XtaskError> {
         self.process().ok_or_else(|| {
             XtaskError::new(format!(
@@ -267,10 +305,45 @@ impl fmt::Display for LocalClusterServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.program {
             LocalClusterServerKind::ZooKeeper => write!(f, "ZooKeeper"),
+            LocalClusterServerKind::KraftController => write!(f, "controller (Kafka)"),
             LocalClusterServerKind::Chiplog => write!(f, "broker {} (chiplog)", self.name),
             LocalClusterServerKind::Kafka => write!(f, "broker {} (Kafka)", self.name),
         }
     }
+}
+
+/// The settings of brokers, and of the controller, which decides on topics and sessions.
+fn cluster_settings(layout: LocalClusterOptions) -> String {
+    let replicas = layout.brokers.min(3);
+    let in_sync = (replicas - 1).max(1);
+    let (_, port) = layout.metadata_server_port();
+    let (metadata_server, session_key) = match layout.is_kraft {
+        true => (
+            format!(
+                "controller.quorum.voters={CONTROLLER_ID}@127.0.0.1:{port}\n\
+                 controller.listener.names=CONTROLLER\n\
+                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"
+            ),
+            "broker.session.timeout.ms",
+        ),
+        false => (
+            format!("zookeeper.connect=127.0.0.1:{port}"),
+            "zookeeper.session.timeout.ms",
+        ),
+    };
+    format!(
+        "log.dirs=data\n\
+         {metadata_server}\n\
+         default.replication.factor={replicas}\n\
+         min.insync.replicas={in_sync}\n\
+         offsets.topic.replication.factor={replicas}\n\
+         transaction.state.log.replication.factor={replicas}\n\
+         transaction.state.log.min.isr={in_sync}\n\
+         # Shorter than the defaults, so that experiments take seconds.\n\
+         {session_key}=6000\n\
+         leader.imbalance.check.interval.seconds=10\n\
+         group.initial.rebalance.delay.ms=0\n"
+    )
 }
 
 fn java(class: &str) -> Result<Command, XtaskError> {
