@@ -1,16 +1,22 @@
 //! Encodes metadata records: frame version, type and version as varints, then the body.
 //!
 //! The server puts the encoded records into batches, as record values without keys. Records have
-//! the versions that a controller writes at metadata.version 3.9-IV0, so that Kafka's tools can
-//! read the log. Invariant: `decode(encode(record)) == record`.
+//! the versions that a controller writes at metadata.version 3.9-IV0, or in a snapshot at the cluster's, so
+//! that Kafka can read the log. Invariant: `decode(encode(record)) == record`.
 
+use protocol::ids::Uuid;
 use protocol::records::any::AnyMetadataRecord;
 use protocol::wire::{DecodeError, WireDecoder, WireEncoder};
 
-use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
+use crate::image::DIRECTORY_MIGRATING;
+use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord, PartitionRecord};
+use crate::replica_directories;
 
 /// The only frame version in any Kafka release.
 const FRAME_VERSION: u32 = 1;
+
+/// The level of metadata.version that added the records and fields for a migration from ZooKeeper (3.4-IV0).
+pub(crate) const MIGRATION_LEVEL_MIN: i16 = 8;
 
 /// The reason why a record cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +46,34 @@ pub enum MetadataRecordDecodeError {
 ///
 /// If a field is set that the record's version does not have, which is a bug.
 pub fn encode(record: &MetadataRecord) -> Vec<u8> {
-    let (key, version) = (record.key(), version(record));
+    encode_in_version(record, version(record))
+}
+
+/// Encodes a record of a snapshot as a controller does at this level of metadata.version, so that all releases
+/// which support the level can read it. A record with content that the level cannot hold gets a later version.
+pub fn encode_at_level(record: &MetadataRecord, level: i16) -> Vec<u8> {
+    if level >= replica_directories::LEVEL_MIN {
+        return encode(record);
+    }
+    let is_unset = |directory: &Uuid| *directory == DIRECTORY_MIGRATING;
+    match record {
+        MetadataRecord::RegisterBroker(broker) if broker.log_dirs.is_empty() => {
+            let has_migration_flag = level >= MIGRATION_LEVEL_MIN || broker.is_migrating_zk_broker;
+            encode_in_version(record, if has_migration_flag { 2 } else { 1 })
+        }
+        MetadataRecord::Partition(partition) if partition.directories.iter().all(is_unset) => {
+            let without_directories = MetadataRecord::Partition(PartitionRecord {
+                directories: Vec::new(),
+                ..partition.clone()
+            });
+            encode_in_version(&without_directories, 0)
+        }
+        _ => encode(record),
+    }
+}
+
+fn encode_in_version(record: &MetadataRecord, version: i16) -> Vec<u8> {
+    let key = record.key();
     let mut out = WireEncoder::new();
     out.unsigned_varint(FRAME_VERSION);
     out.unsigned_varint(key.unsigned_abs().into());
@@ -90,5 +123,36 @@ fn registration_change_version(change: &BrokerRegistrationChangeRecord) -> i16 {
         (false, _) => 2,
         (true, 0) => 0,
         (true, _) => 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::RegisterBrokerRecord;
+
+    /// The third varint of the frame.
+    fn version_at(record: &MetadataRecord, level: i16) -> u8 {
+        let value = encode_at_level(record, level);
+        assert_eq!(decode(&value).unwrap().key(), record.key());
+        value[2]
+    }
+
+    #[test]
+    fn records_of_a_snapshot_have_the_versions_of_the_level() {
+        let broker = MetadataRecord::RegisterBroker(RegisterBrokerRecord::default());
+        let partition = |directory| {
+            MetadataRecord::Partition(PartitionRecord {
+                replicas: vec![1],
+                directories: vec![directory],
+                ..PartitionRecord::default()
+            })
+        };
+        for (level, of_broker, of_partition) in [(7, 1, 0), (8, 2, 0), (16, 2, 0), (17, 3, 1)] {
+            assert_eq!(version_at(&broker, level), of_broker);
+            let without_directory = partition(DIRECTORY_MIGRATING);
+            assert_eq!(version_at(&without_directory, level), of_partition);
+        }
+        assert_eq!(version_at(&partition(Uuid([9; 16])), 16), 1);
     }
 }

@@ -11,7 +11,7 @@ use crate::record::{MetadataRecord, PartitionChangeRecord};
 use crate::standalone_partition_change::TopicIdPartition;
 
 /// The lowest metadata.version whose records have directories: 3.7-IV2.
-const LEVEL_MIN: i16 = 17;
+pub(crate) const LEVEL_MIN: i16 = 17;
 
 /// The directory of a broker's replica; `None` if the broker has not reported one.
 pub fn directory_of(partition: &PartitionImage, broker: BrokerId) -> Option<Uuid> {

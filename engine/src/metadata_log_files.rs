@@ -1,5 +1,6 @@
 //! Files that only the metadata log has besides its segments.
 
+pub mod committed_offset;
 pub(crate) mod integrity;
 pub mod quorum_state;
 pub mod snapshot;

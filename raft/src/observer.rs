@@ -151,6 +151,11 @@ impl RaftObserver {
         self.leader.as_ref()
     }
 
+    /// Whether there is a leader, and no request has failed since it last served the log or a whole snapshot.
+    pub fn is_served_by_leader(&self) -> bool {
+        self.leader.is_some() && self.failures == 0
+    }
+
     /// The latest epoch of the quorum, as far as it is known.
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch

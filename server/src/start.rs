@@ -14,6 +14,7 @@ mod replication_tests;
 mod shard_service_list;
 mod standalone;
 mod zk_broker;
+mod zk_migration;
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -57,7 +58,7 @@ use crate::stop;
 use crate::transport::reload_stores;
 use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::join_cluster::{JoinClusterError, OwnZkSessionAndRegistration};
-use crate::zk::reregister_and_reload;
+use crate::zk::{migration, reregister_and_reload};
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn ReplicaRoleChangeListener] = &[
@@ -150,7 +151,7 @@ struct ShardThreadStartArgs {
     store: Option<Box<dyn MetadataStore>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
     joined: Option<OwnZkSessionAndRegistration>,
-    /// In KRaft mode, for [`METADATA_SHARD`].
+    /// In KRaft mode and during a migration, for [`METADATA_SHARD`].
     kraft: Option<KraftThreadHandles>,
     /// For [`METADATA_SHARD`], which accepts all connections.
     listeners: Option<Vec<BoundListener>>,
@@ -441,8 +442,16 @@ async fn run_node(
     cleaner::start(shard);
     directory_presence::start(shard);
     let serving = async {
-        if let Some(kraft) = &kraft {
-            kraft_broker::follow_and_unfence(shard, kraft).await;
+        match kraft.clone() {
+            Some(kraft) if shard.node.zk_broker().is_some() => {
+                ring::spawn(migration::report_offsets(
+                    shard.clone(),
+                    kraft.status,
+                    kraft.feed,
+                ));
+            }
+            Some(kraft) => kraft_broker::follow_and_unfence(shard, &kraft).await,
+            None => {}
         }
         reconfigure::start(shard, listeners);
         ring::spawn(reload_stores::reload_forever(shard.clone()));
@@ -457,17 +466,17 @@ async fn run_node(
     };
     let (FirstFinishedFutureOutput::A(result) | FirstFinishedFutureOutput::B(result)) =
         first_of(serving, await_reason_to_stop(shard)).await;
-    stop::stop_node(shard, kraft.map(|it| it.closer), monitor).await;
+    stop::stop_node(shard, kraft.map(|it| it.log_copy), monitor).await;
     tracing::info!("[KafkaServer id={id}] shut down completed");
     result
 }
 
-/// Waits for a signal, or for an error with which a broker in KRaft mode cannot go on.
+/// Waits for a signal, or for an error with which a broker under a KRaft controller cannot go on.
 async fn await_reason_to_stop(shard: &Shard) -> Result<(), BrokerStartOrRunError> {
     let failed = async {
         match shard.node.kraft_broker() {
             Some(status) => status.wait_until(KraftBrokerStatus::fatal_error).await,
-            None => std::future::pending().await,
+            None => migration::await_reason_to_stop(shard).await,
         }
     };
     let signal = match first_of(failed, ring::signal::terminated()).await {

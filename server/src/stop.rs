@@ -18,7 +18,7 @@ use crate::coordination;
 use crate::directories::PartitionCheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
 use crate::kraft::lifecycle;
-use crate::kraft::observer::KraftMetadataLogCloser;
+use crate::kraft::observer::SharedKraftMetadataLogCopy;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
@@ -146,7 +146,7 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
 /// `observed_log` ends the observer of a KRaft quorum, if the node has one.
 pub async fn stop_node(
     shard: &Rc<Shard>,
-    observed_log: Option<KraftMetadataLogCloser>,
+    observed_log: Option<SharedKraftMetadataLogCopy>,
     monitor: &NodeHealthAndMetricsSource,
 ) {
     if let Some(status) = shard.node.kraft_broker() {
@@ -157,8 +157,9 @@ pub async fn stop_node(
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         member.begin_leaving();
         let handing_over = controlled_shutdown::hand_over(shard);
-        if let FirstFinishedFutureOutput::B(()) =
-            first_of(handing_over, zk::wrong_zookeeper(shard)).await
+        if !zk::migration::leave_quorum(shard).await
+            && let FirstFinishedFutureOutput::B(()) =
+                first_of(handing_over, zk::wrong_zookeeper(shard)).await
         {
             tracing::warn!(
                 "stopping without handing leaderships over, which needs the right ZooKeeper"
@@ -177,8 +178,8 @@ pub async fn stop_node(
     if shard.node.kraft_broker().is_none() {
         metadata_log = end_metadata_store(shard, epoch).await;
     }
-    if let Some(closer) = observed_log {
-        metadata_log = closer.take_log().await;
+    if let Some(log_copy) = observed_log {
+        metadata_log = log_copy.take_log().await;
     }
     if let Some(log) = metadata_log {
         let end = log.log_end_offset();

@@ -9,6 +9,7 @@ use crate::record::{
     MetadataRecord, PartitionRecord, RegisterBrokerRecord, ZkMigrationStateRecord, config_record,
     feature_record, next_producer_id_record, raw_ids, topic_record,
 };
+use crate::record_codec::MIGRATION_LEVEL_MIN;
 
 impl MetadataImage {
     /// The records that produce this image.
@@ -46,9 +47,11 @@ impl MetadataImage {
             .features()
             .filter(|(name, _)| ![METADATA_VERSION, KRAFT_VERSION].contains(name));
         records.extend(others.map(|(name, at)| feature_record(name, at)));
-        records.push(MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
-            zk_migration_state: self.migration_state,
-        }));
+        if self.migration_state != 0 || version.is_none_or(|at| at >= MIGRATION_LEVEL_MIN) {
+            records.push(MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
+                zk_migration_state: self.migration_state,
+            }));
+        }
         records
     }
 }

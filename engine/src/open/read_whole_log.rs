@@ -1,10 +1,11 @@
-//! Reads a whole log at start-up, batch by batch: the metadata log, and the logs of coordinators.
+//! Reads a log to its end, batch by batch: the metadata log at start-up, and its new records on a broker.
 //!
 //! Blocking.
 
 use crate::disk;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::segment::active::SegmentSearchStart;
 use crate::segment::scan::{SegmentBatchScanner, SegmentScanError};
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
@@ -20,6 +21,30 @@ impl Log {
         from: Offset,
         each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
     ) -> io::Result<()> {
+        self.replay_with_active_from(from, Position::ZERO, each)
+    }
+
+    /// Like [`Log::replay`], for frequent calls: it relies on the active segment's index, instead of walking
+    /// over all batches before `from`.
+    pub fn replay_tail(
+        &self,
+        from: Offset,
+        each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
+    ) -> io::Result<()> {
+        let active = &self.segments.active;
+        let start = match (from > active.base_offset).then(|| active.start_of(from)) {
+            Some(SegmentSearchStart::At(floor)) => floor.position,
+            Some(SegmentSearchStart::InFile) | None => Position::ZERO,
+        };
+        self.replay_with_active_from(from, start, each)
+    }
+
+    fn replay_with_active_from(
+        &self,
+        from: Offset,
+        start_in_active: Position,
+        each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
+    ) -> io::Result<()> {
         let first = self.segments.floor(from);
         for segment in self.segments.sealed.iter().skip(first) {
             let start = segment.floor_position_blocking(from)?;
@@ -29,7 +54,7 @@ impl Log {
             }
         }
         let active = &self.segments.active;
-        replay_stretch(&active.file, (Position::ZERO, active.end), from, each).map(|_| ())
+        replay_stretch(&active.file, (start_in_active, active.end), from, each).map(|_| ())
     }
 }
 

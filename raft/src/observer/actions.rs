@@ -19,7 +19,7 @@ pub enum RaftObserverAction<'a> {
     /// The records below this offset are committed, and may be applied. It is the end of a batch or of the
     /// snapshot. The first one after a start may repeat what was known before.
     Commit(Offset),
-    /// Write bytes of the leader's snapshot to its partial file. Position 0 begins a new file.
+    /// Add bytes to the download of the leader's snapshot. Position 0 begins a new one.
     WriteSnapshotChunk {
         /// The id of the snapshot.
         snapshot: RaftOffsetAndEpoch,
@@ -28,11 +28,10 @@ pub enum RaftObserverAction<'a> {
         /// The bytes, which need not end with a batch.
         bytes: &'a [u8],
     },
-    /// Delete the partial file of this snapshot.
+    /// Drop the download of this snapshot.
     DiscardSnapshot(RaftOffsetAndEpoch),
-    /// The partial file is complete. Check it, sync it and rename it, empty the log and restart it at the
-    /// snapshot's end, then call `on_snapshot_installed`. If the file is damaged, only delete it: it is
-    /// fetched again.
+    /// The download is complete. Check it, store it durably, empty the log and restart it at the snapshot's
+    /// end, then call `on_snapshot_installed`. If it is damaged, only drop it: it is fetched again.
     InstallSnapshot(RaftOffsetAndEpoch),
     /// The leader's log is not the one that the local log was copied from. Nothing was changed, and the
     /// observer goes on looking for a leader whose log is.

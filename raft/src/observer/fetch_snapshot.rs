@@ -19,8 +19,8 @@ use crate::log_summary::{RaftLogSummary, RaftOffsetAndEpoch};
 use crate::quorum_state::RaftLeader;
 use crate::voter_set::RaftEndpoint;
 
-/// Limits the disk space that a controller can take with one snapshot.
-const SNAPSHOT_BYTES_MAX: u64 = 16 << 30;
+/// Limits the memory that a controller can take with one snapshot.
+const SNAPSHOT_BYTES_MAX: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RaftSnapshotDownload {
@@ -151,7 +151,7 @@ impl RaftObserver {
         if end == size {
             out.push(RaftObserverAction::InstallSnapshot(snapshot));
             self.step = RaftReplicationStep::FetchRecords;
-            // For a damaged file; `on_snapshot_installed` cancels it.
+            // For a damaged snapshot; `on_snapshot_installed` cancels it.
             self.back_off();
         }
     }

@@ -1,8 +1,10 @@
-//! The store of a standalone node: a KRaft metadata log with its snapshots, and a quorum of one.
+//! A KRaft metadata log with its snapshots. A standalone node writes it as a quorum of one (`log`, `quorum`); a
+//! KRaft broker replays its copy, and writes snapshots of it.
 
-mod batches;
+pub(crate) mod batches;
 mod bootstrap;
+pub(crate) mod format_files;
 pub(super) mod log;
 pub(super) mod quorum;
-pub(super) mod replay;
-mod snapshots;
+pub(crate) mod replay;
+pub(crate) mod snapshots;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::TopicPartition;
+use engine::log::Log;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
@@ -23,7 +24,7 @@ use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::directories::KraftLogDirOpener;
 use crate::entropy::random_uuid;
 use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
-use crate::kraft::observer::{KraftMetadataLogCloser, KraftMetadataObserver};
+use crate::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
 use crate::kraft::registration::KraftBrokerRegistration;
 use crate::kraft::{lifecycle, publish_images, reload_controller_stores, watch_registrations};
 use crate::listeners::accept::{self, BoundListener, ListenerBindError};
@@ -46,7 +47,17 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 pub struct KraftThreadHandles {
     pub status: Arc<KraftBrokerStatus>,
     pub feed: Arc<CommittedMetadataImageFeed>,
-    pub closer: KraftMetadataLogCloser,
+    pub log_copy: SharedKraftMetadataLogCopy,
+}
+
+/// What the thread `kraft` begins with.
+pub(super) struct KraftThreadStartArgs<'a> {
+    pub cluster_id: &'a str,
+    /// The local copy of the metadata log.
+    pub log: Log,
+    /// The id of that log's directory.
+    pub directory_id: Uuid,
+    pub registration: KraftBrokerRegistration,
 }
 
 /// Why the start ends before the logs are loaded.
@@ -84,7 +95,14 @@ pub fn prepare(
         migrating_zk_level: None,
     };
     let incarnation = registration.incarnation;
-    let (thread, kraft) = start_thread(&config, settings, interface, &opener, registration)?;
+    let log = opener.open_metadata_log(Arc::new(config.metadata_log.log_config()));
+    let args = KraftThreadStartArgs {
+        cluster_id: opener.cluster_id(),
+        log: log.map_err(MetadataStoreStartupError::from)?,
+        directory_id: opener.metadata_directory_id(),
+        registration,
+    };
+    let (thread, kraft) = start_thread(&config, settings, interface, args)?;
     let (handles, grace) = (kraft.clone(), settings.request_timeout);
     let joined = thread.block_on(move || await_own_registration(handles, incarnation, grace));
     let CommittedMetadataImage { image, offset } = match joined {
@@ -128,12 +146,12 @@ pub fn prepare(
     }))
 }
 
-fn start_thread(
+/// Starts the observer and the broker's session with the controller.
+pub(super) fn start_thread(
     config: &ServerConfig,
     settings: &KraftBrokerSettings,
     interface: ring::KernelIoInterfaceKind,
-    opener: &KraftLogDirOpener,
-    registration: KraftBrokerRegistration,
+    args: KraftThreadStartArgs<'_>,
 ) -> Result<(DedicatedNonShardThread, KraftThreadHandles), BrokerStartOrRunError> {
     let security = ListenerSecurity::load_for_controllers(settings);
     let security = security.map_err(|error| BrokerStartOrRunError::ListenerSecurity {
@@ -145,7 +163,7 @@ fn start_thread(
         what: "could not start a thread",
         source,
     })?;
-    let cluster = opener.cluster_id();
+    let (cluster, log, registration) = (args.cluster_id, args.log, args.registration);
     tracing::info!(
         cluster,
         "joining the KRaft cluster of {}",
@@ -156,16 +174,13 @@ fn start_thread(
         cluster.to_owned(),
         security,
     ));
-    let of_log = config.metadata_log.clone();
-    let log = opener.open_metadata_log(Arc::new(of_log.log_config()));
-    let log = log.map_err(MetadataStoreStartupError::from)?;
-    let directory = opener.metadata_directory_id();
+    let (directory, of_log) = (args.directory_id, config.metadata_log.clone());
     let observer = KraftMetadataObserver::open(log, directory, status.clone(), settings, of_log);
     let observer = observer.map_err(|error| BrokerStartOrRunError::Kraft(error.to_string()))?;
     let handles = KraftThreadHandles {
         status: status.clone(),
         feed: observer.feed(),
-        closer: observer.closer(),
+        log_copy: observer.log_copy(),
     };
     let settings = settings.clone();
     thread.spawn(move || observer.run());
@@ -244,8 +259,8 @@ fn abandon(
     opener: KraftLogDirOpener,
 ) {
     kraft.status.allow_shutdown();
-    let closer = kraft.closer.clone();
-    let log = thread.block_on(async move || closer.take_log().await);
+    let log_copy = kraft.log_copy.clone();
+    let log = thread.block_on(async move || log_copy.take_log().await);
     if let Some(Err(error)) = log.map(|log| opener.abandon(log)) {
         tracing::error!(%error, "could not close the metadata log; the next start recovers the logs");
     }

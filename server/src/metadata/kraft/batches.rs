@@ -1,5 +1,6 @@
 //! Encodes metadata records as record batches, for the log and for its snapshots.
 
+use controller::image::METADATA_VERSION;
 use controller::{MetadataRecord, record_codec};
 use protocol::batch::control::ControlRecordType;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
@@ -16,7 +17,7 @@ const SNAPSHOT_BATCH_RECORDS_MAX: usize = 1024;
 /// Encodes records in batches of up to `records_max`. The log assigns the offsets.
 pub fn in_batches(records: &[MetadataRecord], epoch: LeaderEpoch, records_max: usize) -> Vec<u8> {
     let timestamp = clock::now_ms();
-    let batch = |records| data_batch(records, timestamp, in_epoch(epoch));
+    let batch = |records| data_batch(records, record_codec::encode, timestamp, in_epoch(epoch));
     records.chunks(records_max).flat_map(batch).collect()
 }
 
@@ -45,15 +46,28 @@ pub fn snapshot(
             ..in_epoch(epoch)
         }
     };
+    let level = metadata_version(records);
+    let encode = |record: &MetadataRecord| match level {
+        Some(level) => record_codec::encode_at_level(record, level),
+        None => record_codec::encode(record),
+    };
     let head = head_records(last_timestamp, kraft);
     let mut content = control_batch(&head, now, at(head.len()));
     for records in records.chunks(SNAPSHOT_BATCH_RECORDS_MAX) {
-        content.extend(data_batch(records, now, at(records.len())));
+        content.extend(data_batch(records, encode, now, at(records.len())));
     }
     let footer = encoded(|out| SnapshotFooterRecord { version: 0 }.encode(out, 0));
     let footer = (ControlRecordType::SnapshotFooter, footer);
     content.extend(control_batch(&[footer], now, at(1)));
     content
+}
+
+/// The level of metadata.version, which is the first record of a snapshot.
+fn metadata_version(records: &[MetadataRecord]) -> Option<i16> {
+    match records.first()? {
+        MetadataRecord::FeatureLevel(it) if it.name == METADATA_VERSION => Some(it.feature_level),
+        _ => None,
+    }
 }
 
 /// The header, and with a kraft.version above 0 that version and the voters.
@@ -91,12 +105,13 @@ pub fn encoded<E: std::fmt::Debug>(
 
 fn data_batch(
     records: &[MetadataRecord],
+    encode: impl Fn(&MetadataRecord) -> Vec<u8>,
     timestamp: TimestampMs,
     options: BatchOptions,
 ) -> Vec<u8> {
     let mut batch = BatchBuilder::new(options);
     for record in records {
-        let value = record_codec::encode(record);
+        let value = encode(record);
         batch.append(&NewRecord {
             timestamp,
             value: Some(&value),

@@ -16,6 +16,7 @@ use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::LogFlushScope;
 use engine::append::{AppendError, AppendOrigin, AppendRequest};
 use engine::log::Log;
+use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use ring::DiskCallKind;
@@ -57,7 +58,8 @@ impl KraftMetadataLog {
         settings: MetadataLogSettings,
     ) -> Result<KraftMetadataLog, MetadataStoreStartupError> {
         let replayed = replay(cluster_id, &mut log)?;
-        let snapshots = MetadataSnapshotGenerator::new(log.directory(), settings, &replayed);
+        let snapshots = MetadataSnapshotGenerator::new(log.directory(), settings);
+        snapshots.committed(replayed.bytes_since_snapshot, replayed.last_timestamp);
         Ok(KraftMetadataLog {
             log: RefCell::new(Some(log)),
             loader: RefCell::new(replayed.loader),
@@ -116,8 +118,12 @@ impl KraftMetadataLog {
             return; // The node stops.
         };
         let image = self.image();
-        let start = self.snapshots.take(&image, (end, self.epoch), bytes).await;
-        if let Some(start) = start
+        let id = MetadataSnapshotId {
+            epoch: self.epoch,
+            offset: end,
+        };
+        let written = self.snapshots.take(&image, &self.kraft, id, bytes).await;
+        if let Some(start) = written.and_then(|written| written.log_start)
             && let Err(error) = self.delete_before(start).await
         {
             tracing::warn!(

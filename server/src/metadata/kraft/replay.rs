@@ -1,21 +1,22 @@
-//! Replays the metadata log at startup: its newest snapshot and the batches after it.
+//! Replays the metadata log: its newest snapshot and the batches after it.
 
 use std::ops::ControlFlow;
+use std::path::Path;
 
 use controller::image::{MetadataRecordReplayError, TransactionalMetadataImageReplayer};
-use controller::{MetadataImage, record_codec};
+use controller::{MetadataImage, MetadataRecord, record_codec};
 use engine::log::Log;
 use engine::metadata_log_files::snapshot;
 use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::batch::control::ControlRecordType;
-use protocol::batch::{BatchError, BatchView};
+use protocol::batch::{BatchError, BatchIter, BatchView};
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::KRaftVersionRecord;
 use protocol::wire::WireDecoder;
 
 use crate::clock;
 
-/// Why the metadata log cannot be replayed. The node does not start.
+/// Why the metadata log cannot be replayed. The node cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataReplayError {
     #[error("it cannot be read: {0}")]
@@ -55,63 +56,124 @@ pub struct ReplayedMetadata {
     pub last_timestamp: TimestampMs,
     /// The size of the log after the newest snapshot.
     pub bytes_since_snapshot: u64,
+    /// The number of records so far that may have changed the image.
+    pub changes: u64,
 }
 
-/// Replays a recovered log. If the log ends before its newest snapshot, it is restarted at the end
-/// of the snapshot.
+/// Replays a recovered log to its end.
 pub fn replay(cluster_id: &str, log: &mut Log) -> Result<ReplayedMetadata, MetadataReplayError> {
-    let mut replayed = ReplayedMetadata {
-        loader: TransactionalMetadataImageReplayer::new(MetadataImage::new(cluster_id)),
-        kraft: KraftVersionAndVoters::default(),
-        last_epoch: log.latest_epoch().unwrap_or(LeaderEpoch(0)),
-        last_timestamp: TimestampMs(0),
-        bytes_since_snapshot: 0,
-    };
-    let snapshots = snapshot::list(log.directory())?;
-    let start = log.log_start_offset();
-    let from = match snapshots.last() {
-        Some(newest) if newest.offset >= start => replayed.read_snapshot(log, *newest)?,
-        _ if start > Offset::ZERO => return Err(MetadataReplayError::NoSnapshot(start)),
-        _ => start,
-    };
+    let (mut replayed, snapshot) = replay_newest_snapshot(cluster_id, log)?;
+    let from = snapshot.map_or(Offset::ZERO, |id| id.offset);
     let mut failed = Ok(());
     log.replay(from, &mut |batch| {
         replayed.bytes_since_snapshot += batch.bytes.len() as u64;
-        flow(&mut failed, replayed.batch(batch, from))
+        flow(&mut failed, replayed.apply_batch(batch, from))
     })?;
     failed.map(|()| replayed)
 }
 
-impl ReplayedMetadata {
-    fn read_snapshot(
-        &mut self,
-        log: &mut Log,
-        id: MetadataSnapshotId,
-    ) -> Result<Offset, MetadataReplayError> {
-        let (mut failed, mut complete) = (Ok(()), false);
-        snapshot::read(log.directory(), id, &mut |batch| {
-            complete = is_footer(batch);
-            flow(&mut failed, self.batch(batch, Offset::ZERO))
-        })?;
-        failed?;
-        if !complete {
-            return Err(MetadataReplayError::Incomplete(id.offset));
-        }
-        self.last_epoch = self.last_epoch.max(id.epoch);
+/// Replays the snapshot at which the replay of a recovered log begins, if there is one. A log that ends
+/// before the snapshot is restarted at its end.
+pub fn replay_newest_snapshot(
+    cluster_id: &str,
+    log: &mut Log,
+) -> Result<(ReplayedMetadata, Option<MetadataSnapshotId>), MetadataReplayError> {
+    let snapshots = snapshot::list(log.directory())?;
+    let start = log.log_start_offset();
+    let newest = match snapshots.last() {
+        Some(newest) if newest.offset >= start => Some(*newest),
+        _ if start > Offset::ZERO => return Err(MetadataReplayError::NoSnapshot(start)),
+        _ => None,
+    };
+    let last_in_log = log.latest_epoch().unwrap_or(LeaderEpoch(0));
+    let mut replayed = ReplayedMetadata::empty(cluster_id);
+    if let Some(id) = newest {
+        replayed = ReplayedMetadata::of_snapshot(cluster_id, log.directory(), id)?;
         if log.log_end_offset() < id.offset {
             tracing::warn!(
                 log_end = log.log_end_offset().0,
                 snapshot_end = id.offset.0,
                 "the metadata log ends before its snapshot: continuing it at the end of the snapshot"
             );
-            let removals = log.truncate_fully_and_start_at(id.offset, clock::now_ms())?;
-            removals.into_iter().for_each(|it| it.run_blocking());
+            restart_at_snapshot(log, id)?;
         }
-        Ok(id.offset)
+    }
+    replayed.last_epoch = replayed.last_epoch.max(last_in_log);
+    Ok((replayed, newest))
+}
+
+/// Empties the log, and continues it at the end of a snapshot. Blocking.
+pub fn restart_at_snapshot(log: &mut Log, id: MetadataSnapshotId) -> std::io::Result<()> {
+    let removals = log.truncate_fully_and_start_at(id.offset, clock::now_ms())?;
+    removals.into_iter().for_each(|it| it.run_blocking());
+    Ok(())
+}
+
+impl ReplayedMetadata {
+    /// The state before the first record.
+    fn empty(cluster_id: &str) -> Self {
+        Self {
+            loader: TransactionalMetadataImageReplayer::new(MetadataImage::new(cluster_id)),
+            kraft: KraftVersionAndVoters::default(),
+            last_epoch: LeaderEpoch(0),
+            last_timestamp: TimestampMs(0),
+            bytes_since_snapshot: 0,
+            changes: 0,
+        }
+    }
+
+    /// The state at the end of a snapshot in the log's directory. Blocking.
+    fn of_snapshot(
+        cluster_id: &str,
+        directory: &Path,
+        id: MetadataSnapshotId,
+    ) -> Result<Self, MetadataReplayError> {
+        let mut replayed = Self::empty(cluster_id);
+        let (mut failed, mut complete) = (Ok(()), false);
+        snapshot::read(directory, id, &mut |batch| {
+            complete = is_footer(batch);
+            flow(&mut failed, replayed.apply_batch(batch, Offset::ZERO))
+        })?;
+        failed?;
+        replayed.end_snapshot(id, complete)
+    }
+
+    /// The same for the content of a snapshot that is not stored yet.
+    pub fn of_snapshot_content(
+        cluster_id: &str,
+        content: &[u8],
+        id: MetadataSnapshotId,
+    ) -> Result<Self, MetadataReplayError> {
+        let (mut replayed, mut complete) = (Self::empty(cluster_id), false);
+        let offset = id.offset;
+        let damaged = |source| MetadataReplayError::Batch { offset, source };
+        for batch in BatchIter::new(content) {
+            let batch = batch.map_err(damaged)?;
+            batch.validate_relaxed().map_err(damaged)?;
+            complete = is_footer(&batch);
+            replayed.apply_batch(&batch, Offset::ZERO)?;
+        }
+        replayed.end_snapshot(id, complete)
+    }
+
+    fn end_snapshot(
+        mut self,
+        id: MetadataSnapshotId,
+        has_footer: bool,
+    ) -> Result<Self, MetadataReplayError> {
+        self.last_epoch = id.epoch;
+        match has_footer {
+            true => Ok(self),
+            false => Err(MetadataReplayError::Incomplete(id.offset)),
+        }
     }
 
     /// Applies the records of a batch, beginning with the offset `from`.
-    fn batch(&mut self, batch: &BatchView<'_>, from: Offset) -> Result<(), MetadataReplayError> {
+    pub fn apply_batch(
+        &mut self,
+        batch: &BatchView<'_>,
+        from: Offset,
+    ) -> Result<(), MetadataReplayError> {
         let offset = batch.header.base_offset;
         let damaged = |source| MetadataReplayError::Batch { offset, source };
         self.last_timestamp = self.last_timestamp.max(batch.header.max_timestamp);
@@ -131,6 +193,7 @@ impl ReplayedMetadata {
                 let reason = error.to_string();
                 MetadataReplayError::Record { offset, reason }
             })?;
+            self.changes += u64::from(!matches!(record, MetadataRecord::NoOp(_)));
             let applied = self.loader.apply(&record);
             applied.map_err(|source| MetadataReplayError::Apply { offset, source })?;
         }
@@ -143,6 +206,7 @@ impl ReplayedMetadata {
                 if let Ok(version) = KRaftVersionRecord::decode(&mut WireDecoder::new(value), 0) {
                     self.kraft.level = version.kraft_version;
                     self.loader.set_kraft_version(version.kraft_version);
+                    self.changes += 1;
                 }
             }
             Some(ControlRecordType::KraftVoters) => self.kraft.voters = Some(value.to_vec()),
@@ -159,10 +223,8 @@ fn is_footer(batch: &BatchView<'_>) -> bool {
         && key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::SnapshotFooter)
 }
 
-fn flow(
-    failed: &mut Result<(), MetadataReplayError>,
-    step: Result<(), MetadataReplayError>,
-) -> ControlFlow<()> {
+/// Continues a walk over batches until a step fails.
+pub fn flow<E>(failed: &mut Result<(), E>, step: Result<(), E>) -> ControlFlow<()> {
     *failed = step;
     match failed {
         Ok(()) => ControlFlow::Continue(()),

@@ -10,7 +10,7 @@ use std::time::Instant;
 use controller::MetadataImage;
 use engine::metadata_log_files::snapshot;
 use engine::metadata_log_files::snapshot::MetadataSnapshotId;
-use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
+use protocol::ids::{Offset, TimestampMs};
 use protocol::records::raft::SnapshotHeaderRecord;
 use protocol::wire::WireDecoder;
 use ring::{DiskCallKind, MountedFileSystem};
@@ -18,7 +18,7 @@ use ring::{DiskCallKind, MountedFileSystem};
 use crate::clock;
 use crate::config::metadata_log::MetadataLogSettings;
 use crate::metadata::kraft::batches;
-use crate::metadata::kraft::replay::{KraftVersionAndVoters, ReplayedMetadata};
+use crate::metadata::kraft::replay::KraftVersionAndVoters;
 
 /// The state of the snapshots beside the metadata log.
 pub struct MetadataSnapshotGenerator {
@@ -26,27 +26,28 @@ pub struct MetadataSnapshotGenerator {
     pub disk: MountedFileSystem,
     directory: PathBuf,
     settings: MetadataLogSettings,
-    kraft: KraftVersionAndVoters,
     bytes_since: Cell<u64>,
     taken_at: Cell<Instant>,
     last_timestamp: Cell<TimestampMs>,
 }
 
+/// A snapshot that was written.
+pub struct WrittenMetadataSnapshot {
+    pub bytes: u64,
+    /// The offset before which the log may be deleted, if it changed.
+    pub log_start: Option<Offset>,
+}
+
 impl MetadataSnapshotGenerator {
-    /// Continues after a replay. Blocking.
-    pub fn new(
-        directory: &Path,
-        settings: MetadataLogSettings,
-        replayed: &ReplayedMetadata,
-    ) -> Self {
+    /// For the log in a directory. Blocking.
+    pub fn new(directory: &Path, settings: MetadataLogSettings) -> Self {
         Self {
             disk: MountedFileSystem::holding(directory),
             directory: directory.to_owned(),
             settings,
-            kraft: replayed.kraft.clone(),
-            bytes_since: Cell::new(replayed.bytes_since_snapshot),
+            bytes_since: Cell::new(0),
             taken_at: Cell::new(Instant::now()),
-            last_timestamp: Cell::new(replayed.last_timestamp),
+            last_timestamp: Cell::new(TimestampMs(0)),
         }
     }
 
@@ -64,28 +65,31 @@ impl MetadataSnapshotGenerator {
             || (bytes > 0 && late.is_some_and(|late| waited >= late))
     }
 
-    /// Writes a snapshot of the image at the end of the log, and deletes old ones. Returns the
-    /// offset before which the log may be deleted, if it changed.
+    /// Writes a snapshot of the image at an offset of the log, and deletes old ones. Returns `None` if that
+    /// failed.
     pub async fn take(
         &self,
         image: &MetadataImage,
-        (end, epoch): (Offset, LeaderEpoch),
+        kraft: &KraftVersionAndVoters,
+        id: MetadataSnapshotId,
         log_bytes: u64,
-    ) -> Option<Offset> {
+    ) -> Option<WrittenMetadataSnapshot> {
         self.bytes_since.set(0);
         self.taken_at.set(Instant::now());
-        let id = MetadataSnapshotId { epoch, offset: end };
-        let (directory, kraft, image) = (self.directory.clone(), self.kraft.clone(), image.clone());
+        let (directory, kraft, image) = (self.directory.clone(), kraft.clone(), image.clone());
         let (timestamp, settings) = (self.last_timestamp.get(), self.settings.clone());
         let taken = self.disk.offload(DiskCallKind::Change, move || {
-            let content = batches::snapshot(&image.records(), epoch, timestamp, &kraft);
+            let content = batches::snapshot(&image.records(), id.epoch, timestamp, &kraft);
             snapshot::write(&directory, id, &content)?;
-            remove_old(&directory, &settings, log_bytes)
+            remove_old(&directory, &settings, log_bytes).map(|oldest| WrittenMetadataSnapshot {
+                bytes: content.len() as u64,
+                log_start: oldest.map(|oldest| oldest.offset),
+            })
         });
         match taken.await {
-            Ok(oldest) => {
-                tracing::info!(offset = end.0, "wrote a snapshot of the metadata log");
-                oldest.map(|oldest| oldest.offset)
+            Ok(written) => {
+                tracing::info!(offset = id.offset.0, "wrote a snapshot of the metadata log");
+                Some(written)
             }
             Err(error) => {
                 tracing::error!(

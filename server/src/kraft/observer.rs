@@ -1,0 +1,450 @@
+//! Copies the metadata log from the leader of the KRaft quorum, and turns its committed records into images.
+//!
+//! The crate `raft` decides. This task sends its requests (`quorum_connection`), carries its actions out on
+//! the files (`log_copy`), and puts each image into the feed. `maintenance` writes snapshots beside that, and
+//! `snapshot_history` checks those of the leader. The task runs on the thread `kraft`, and never blocks it.
+//!
+//! Invariants: the feed gets no image before a leader has confirmed the copy. After an action has failed, or a
+//! committed record did not apply, nothing more is applied and the broker stops.
+
+mod log_copy;
+mod maintenance;
+mod quorum_connection;
+mod snapshot_history;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::append::AppendError;
+use engine::log::Log;
+use protocol::ids::{BrokerEpoch, Offset, Uuid};
+use protocol::messages::fetch::FetchResponse;
+use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
+use raft::{
+    RaftBatchError, RaftEndpoint, RaftLeader, RaftObserver, RaftObserverAction, RaftObserverReport,
+    RaftObserverRequest, RaftObserverRequestBody, RaftObserverSettings, RaftOffsetAndEpoch,
+    RaftVoter,
+};
+use ring::{DiskCallKind, MountedFileSystem};
+
+use self::log_copy::{FetchedMetadataSnapshot, KraftMetadataLogCopy, KraftMetadataProgress};
+use self::maintenance::KraftMetadataLogMaintenance;
+use self::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
+use crate::config::MetadataLogSettings;
+use crate::config::kraft::{KraftBrokerSettings, KraftControllerAddress};
+use crate::inter_broker::broker_connection::UndecodedInterBrokerResponse;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::metadata::committed_image_feed::CommittedMetadataImageFeed;
+use crate::metadata::kraft::replay::MetadataReplayError;
+use crate::metadata::kraft::snapshots::MetadataSnapshotGenerator;
+use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
+
+/// Attempts are repeated several times a second. The subject is the controller with the kind of the line.
+static QUORUM_PROBLEMS: LoggingRateLimiter = LoggingRateLimiter::new(10, 1);
+
+/// Why the broker cannot follow the metadata log.
+#[derive(Debug, thiserror::Error)]
+pub enum KraftObserverError {
+    #[error(
+        "this broker's copy of the metadata log cannot be used: {source}. The controllers have the original: \
+         remove {}, and the next start fetches it",
+        .directory.display()
+    )]
+    UnusableCopy {
+        directory: PathBuf,
+        source: KraftMetadataLogCopyError,
+    },
+    #[error(
+        "neither controller.quorum.voters nor controller.quorum.bootstrap.servers names a controller"
+    )]
+    NoController,
+    #[error("this broker cannot follow the metadata log: {0}")]
+    Copy(#[from] KraftMetadataLogCopyError),
+    /// The quorum is not the one that the copy was made from.
+    #[error(
+        "the metadata log of the controller at {endpoint} does not continue this broker's copy: {conflict}. The \
+         quorum was formatted again or restored from a backup, and nothing was changed here. Start the controllers \
+         with their former directories. Or, to join this quorum, remove {} while the broker is stopped: logs of \
+         partitions that the quorum does not assign to it are then renamed to *-stray",
+        .directory.display()
+    )]
+    OtherHistory {
+        endpoint: RaftEndpoint,
+        conflict: String,
+        directory: PathBuf,
+    },
+}
+
+/// Why an operation on the local copy of the metadata log failed.
+#[derive(Debug, thiserror::Error)]
+pub enum KraftMetadataLogCopyError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    #[error(transparent)]
+    Batch(#[from] RaftBatchError),
+    #[error(transparent)]
+    Replay(#[from] MetadataReplayError),
+    #[error("the copy has no committed batch that begins at offset {0}")]
+    MissingBatch(Offset),
+    /// The broker stops.
+    #[error("the copy is closed")]
+    Closed,
+}
+
+/// A handle on the local copy of the metadata log, for any thread. Only the threads of its disk take the lock.
+#[derive(Clone)]
+pub struct SharedKraftMetadataLogCopy {
+    disk: MountedFileSystem,
+    /// `None` once the log was taken.
+    copy: Arc<Mutex<Option<KraftMetadataLogCopy>>>,
+}
+
+impl SharedKraftMetadataLogCopy {
+    /// Ends the observer. Returns the log for the caller to close, unless it was taken before.
+    pub async fn take_log(&self) -> Option<Log> {
+        let copy = self.copy.clone();
+        let take = move || copy.lock().expect("lock poisoned").take();
+        // In the queue of snapshots, so that one which is being written is completed.
+        let taken = move || take().map(KraftMetadataLogCopy::into_log);
+        self.disk.offload(DiskCallKind::Change, taken).await
+    }
+
+    async fn with_copy<T: Send + 'static>(
+        &self,
+        kind: DiskCallKind,
+        call: impl FnOnce(&mut KraftMetadataLogCopy) -> Result<T, KraftMetadataLogCopyError>
+        + Send
+        + 'static,
+    ) -> Result<T, KraftMetadataLogCopyError> {
+        let copy = self.copy.clone();
+        let locked = move || {
+            let mut copy = copy.lock().expect("lock poisoned");
+            copy.as_mut()
+                .map_or(Err(KraftMetadataLogCopyError::Closed), call)
+        };
+        self.disk.offload(kind, locked).await
+    }
+}
+
+/// The observer of the metadata quorum, before it runs.
+pub struct KraftMetadataObserver {
+    raft: RaftObserver,
+    status: Arc<KraftBrokerStatus>,
+    directory: PathBuf,
+    copy: SharedKraftMetadataLogCopy,
+    snapshots: MetadataSnapshotGenerator,
+    feed: Arc<CommittedMetadataImageFeed>,
+}
+
+impl KraftMetadataObserver {
+    /// Reads the recovered copy of the metadata log. Blocking.
+    pub fn open(
+        log: Log,
+        directory_id: Uuid,
+        status: Arc<KraftBrokerStatus>,
+        settings: &KraftBrokerSettings,
+        log_settings: MetadataLogSettings,
+    ) -> Result<Self, KraftObserverError> {
+        let (directory, disk) = (log.directory().to_owned(), log.disk());
+        let opened = KraftMetadataLogCopy::open(&status.cluster_id, log);
+        let (copy, quorum_state, summary) = match opened {
+            Ok(opened) => opened,
+            Err(source) => return Err(KraftObserverError::UnusableCopy { directory, source }),
+        };
+        let settings = raft_settings(&status, settings, directory_id);
+        let raft = RaftObserver::new(settings, quorum_state, summary);
+        Ok(Self {
+            raft: raft.ok_or(KraftObserverError::NoController)?,
+            status,
+            copy: SharedKraftMetadataLogCopy {
+                disk,
+                copy: Arc::new(Mutex::new(Some(copy))),
+            },
+            snapshots: MetadataSnapshotGenerator::new(&directory, log_settings),
+            directory,
+            feed: Arc::default(),
+        })
+    }
+
+    pub fn feed(&self) -> Arc<CommittedMetadataImageFeed> {
+        self.feed.clone()
+    }
+
+    pub fn log_copy(&self) -> SharedKraftMetadataLogCopy {
+        self.copy.clone()
+    }
+
+    /// Follows the quorum until the log is taken, or until an error ends the broker.
+    pub async fn run(self) {
+        let (status, copy) = (self.status.clone(), self.copy.clone());
+        let maintenance =
+            KraftMetadataLogMaintenance::new(self.snapshots, self.directory.clone(), copy, status);
+        let mut task = KraftMetadataObserverTask {
+            raft: self.raft,
+            status: self.status,
+            directory: self.directory,
+            copy: self.copy,
+            maintenance: Rc::new(maintenance),
+            feed: self.feed,
+            connection: KraftQuorumConnection::default(),
+            download: Vec::new(),
+        };
+        loop {
+            match task.exchange().await {
+                Ok(()) => {}
+                Err(KraftObserverError::Copy(KraftMetadataLogCopyError::Closed)) => return,
+                Err(error) => return task.status.fail(error.to_string()),
+            }
+        }
+    }
+}
+
+struct KraftMetadataObserverTask {
+    raft: RaftObserver,
+    status: Arc<KraftBrokerStatus>,
+    directory: PathBuf,
+    copy: SharedKraftMetadataLogCopy,
+    maintenance: Rc<KraftMetadataLogMaintenance>,
+    feed: Arc<CommittedMetadataImageFeed>,
+    connection: KraftQuorumConnection,
+    /// The bytes of the leader's snapshot so far. They are fewer than those of the image in it.
+    download: Vec<u8>,
+}
+
+impl KraftMetadataObserverTask {
+    /// Sends one request, and processes its result.
+    async fn exchange(&mut self) -> Result<(), KraftObserverError> {
+        let request = self.raft.next_request();
+        if !request.delay.is_zero() {
+            ring::timer::sleep(request.delay).await;
+        }
+        match self.connection.send(&self.status, &request).await {
+            Ok(response) => self.on_response(&request, &response).await?,
+            Err(error) => self.on_failure(&request.destination, &error),
+        }
+        self.report_state();
+        Ok(())
+    }
+
+    async fn on_response(
+        &mut self,
+        request: &RaftObserverRequest,
+        response: &UndecodedInterBrokerResponse,
+    ) -> Result<(), KraftObserverError> {
+        let endpoint = &request.destination;
+        let undecodable = match request.body {
+            RaftObserverRequestBody::Fetch { .. } => match response.decode(FetchResponse::decode) {
+                Ok(response) => {
+                    let actions = self.raft.on_fetch_response(&response);
+                    return self.carry_out(endpoint, actions).await;
+                }
+                Err(error) => error,
+            },
+            RaftObserverRequestBody::FetchSnapshot { .. } => {
+                match response.decode(FetchSnapshotResponse::decode) {
+                    Ok(response) => {
+                        let actions = self.raft.on_fetch_snapshot_response(&response);
+                        return self.carry_out(endpoint, actions).await;
+                    }
+                    Err(error) => error,
+                }
+            }
+        };
+        self.on_failure(endpoint, &undecodable.into());
+        Ok(())
+    }
+
+    fn on_failure(&mut self, endpoint: &RaftEndpoint, error: &KraftQuorumRequestError) {
+        self.connection.close();
+        self.raft.on_request_failed();
+        if let Some(more) = QUORUM_PROBLEMS.due(endpoint) {
+            tracing::warn!(
+                %endpoint,
+                %error,
+                "could not fetch the metadata log from a controller; trying all known controllers in turn{more}"
+            );
+        }
+    }
+
+    async fn carry_out(
+        &mut self,
+        endpoint: &RaftEndpoint,
+        actions: Vec<RaftObserverAction<'_>>,
+    ) -> Result<(), KraftObserverError> {
+        // Not a queue in order, in which the metadata would wait for the creation of logs or for their syncs.
+        let kind = DiskCallKind::Write;
+        for action in actions {
+            match action {
+                RaftObserverAction::StoreQuorumState(state) => {
+                    let store = self.copy.with_copy(kind, |it| it.store_quorum_state(state));
+                    store.await?;
+                }
+                RaftObserverAction::Truncate(end) => {
+                    let truncate = self.copy.with_copy(kind, move |it| it.truncate_to(end));
+                    truncate.await?;
+                }
+                RaftObserverAction::Append(batches) => {
+                    let batches = Bytes::copy_from_slice(batches);
+                    self.copy.with_copy(kind, |it| it.append(batches)).await?;
+                }
+                RaftObserverAction::Commit(end) => {
+                    let progress = self.copy.with_copy(kind, move |it| it.commit(end)).await?;
+                    self.publish(progress);
+                }
+                RaftObserverAction::WriteSnapshotChunk {
+                    position, bytes, ..
+                } => {
+                    if position == 0 {
+                        self.download.clear();
+                    }
+                    self.download.extend_from_slice(bytes);
+                }
+                RaftObserverAction::DiscardSnapshot(_) => self.download = Vec::new(),
+                RaftObserverAction::InstallSnapshot(id) => self.install(endpoint, id).await?,
+                RaftObserverAction::RefuseLeader(_, conflict) => {
+                    self.refuse(endpoint, conflict.to_string())?;
+                }
+                RaftObserverAction::Report(report) => log_report(endpoint, &report),
+            }
+        }
+        Ok(())
+    }
+
+    async fn install(
+        &mut self,
+        endpoint: &RaftEndpoint,
+        id: RaftOffsetAndEpoch,
+    ) -> Result<(), KraftObserverError> {
+        let (content, cluster_id) = (
+            std::mem::take(&mut self.download),
+            self.status.cluster_id.clone(),
+        );
+        let read = ring::compute(move || FetchedMetadataSnapshot::read(&cluster_id, id, content));
+        let (snapshot, summary) = match read.await {
+            Ok(read) => read,
+            Err(KraftMetadataLogCopyError::Replay(
+                error @ (MetadataReplayError::Batch { .. } | MetadataReplayError::Incomplete(_)),
+            )) => {
+                if let Some(more) = QUORUM_PROBLEMS.due((endpoint, "damaged snapshot")) {
+                    tracing::error!(
+                        %endpoint,
+                        %error,
+                        "the controller's snapshot of the metadata log is damaged; fetching it again{more}"
+                    );
+                }
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let image = self
+            .copy
+            .with_copy(DiskCallKind::Write, |it| Ok(it.image()));
+        let (before, me) = (image.await?, (self.status.broker_id, self.status.epoch()));
+        if let Err(conflict) = snapshot_history::check(&before, snapshot.image(), me) {
+            // `raft` has accepted this leader, so the broker would go on sending it heartbeats.
+            return Err(self.other_history(endpoint, conflict.to_string()));
+        }
+        // After a snapshot of this broker that is being written.
+        let installed = self
+            .copy
+            .with_copy(DiskCallKind::Change, |it| it.install(snapshot));
+        let progress = installed.await?;
+        tracing::info!(%endpoint, offset = id.offset.0, "loaded the controller's snapshot of the metadata log");
+        self.raft.on_snapshot_installed(summary);
+        let statistics = &self.status.observer_statistics;
+        statistics.update(|it| it.snapshots_loaded += 1);
+        self.publish(progress);
+        Ok(())
+    }
+
+    /// A start ends. A registered broker goes on as if the quorum were down, since the right one may return.
+    fn refuse(&self, endpoint: &RaftEndpoint, conflict: String) -> Result<(), KraftObserverError> {
+        let error = self.other_history(endpoint, conflict);
+        if self.status.epoch() == BrokerEpoch::NONE {
+            return Err(error);
+        }
+        if let Some(more) = QUORUM_PROBLEMS.due((endpoint, "other history")) {
+            tracing::error!("{error}{more}");
+        }
+        Ok(())
+    }
+
+    fn other_history(&self, endpoint: &RaftEndpoint, conflict: String) -> KraftObserverError {
+        KraftObserverError::OtherHistory {
+            endpoint: endpoint.clone(),
+            conflict,
+            directory: self.directory.clone(),
+        }
+    }
+
+    fn publish(&self, progress: KraftMetadataProgress) {
+        if let Some(image) = &progress.committed {
+            self.feed.put(image.clone());
+        }
+        let statistics = &self.status.observer_statistics;
+        statistics.update(|it| it.last_applied_timestamp = Some(progress.last_timestamp));
+        self.maintenance.on_progress(progress);
+    }
+
+    fn report_state(&self) {
+        let controller = |leader: &RaftLeader| KraftActiveController {
+            id: leader.id,
+            endpoint: self
+                .status
+                .controller_endpoint(&leader.endpoint.host, leader.endpoint.port),
+        };
+        let raft = &self.raft;
+        self.status
+            .set_active_controller(raft.leader().map(controller));
+        let (end, now) = (raft.log_end(), Instant::now());
+        self.status.observer_statistics.update(|it| {
+            it.quorum_epoch = raft.epoch();
+            it.high_watermark = raft.leader_high_watermark();
+            (it.log_end, it.log_end_epoch) = (end.offset, end.epoch);
+            if raft.is_served_by_leader() {
+                it.leader_responded_at = now;
+            }
+        });
+    }
+}
+
+fn log_report(endpoint: &RaftEndpoint, report: &RaftObserverReport) {
+    if !report.is_warning() {
+        tracing::info!("{report}");
+    } else if let Some(more) = QUORUM_PROBLEMS.due((endpoint, std::mem::discriminant(report))) {
+        tracing::warn!("{report}{more}");
+    }
+}
+
+fn raft_settings(
+    status: &KraftBrokerStatus,
+    settings: &KraftBrokerSettings,
+    directory_id: Uuid,
+) -> RaftObserverSettings {
+    let endpoint = |address: &KraftControllerAddress| RaftEndpoint {
+        host: address.host.clone(),
+        port: address.port,
+    };
+    let voters = settings.voters.iter().map(|voter| RaftVoter {
+        id: voter.id,
+        endpoint: endpoint(&voter.address),
+    });
+    RaftObserverSettings {
+        cluster_id: status.cluster_id.clone(),
+        node_id: status.broker_id,
+        directory_id,
+        listener_name: settings.controller_listener.clone(),
+        static_voters: voters.collect(),
+        bootstrap_servers: settings.bootstrap_servers.iter().map(endpoint).collect(),
+        request_timeout: settings.request_timeout,
+        retry_backoff: settings.retry_backoff,
+    }
+}
