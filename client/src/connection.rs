@@ -17,7 +17,7 @@ use security::connector::{
 use super::{ClientResult, ToolClientError, ToolClientRequest, ToolClientSettings};
 use crate::interrupt::{self, CHECK_INTERVAL};
 
-/// The version of ApiVersions requests. Every broker since 2.4 supports it.
+/// The version of a connection's first ApiVersions request. Every broker since 2.4 supports it.
 const API_VERSIONS_VERSION: i16 = 3;
 /// The maximum size of a response, unless another one is set.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -83,10 +83,7 @@ impl ToolBrokerConnection {
             response_bytes_max: RESPONSE_BYTES_MAX,
             throttled_until: Instant::now(),
         };
-        let request = ApiVersionsRequest {
-            client_software_name: "chiplog".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-        };
+        let request = api_versions_request();
         let response = connection.send_in_version(limits, &request, API_VERSIONS_VERSION)?;
         ToolClientError::check(response.error_code, None)?;
         connection.versions = response.api_keys;
@@ -210,6 +207,13 @@ impl ToolBrokerConnection {
             }
             response => response,
         }
+    }
+}
+
+pub(super) fn api_versions_request() -> ApiVersionsRequest<'static> {
+    ApiVersionsRequest {
+        client_software_name: "chiplog".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
     }
 }
 

@@ -18,6 +18,7 @@ mod groups;
 pub mod interrupt;
 pub mod join;
 pub mod known_properties;
+mod kraft_admin;
 mod list_offsets;
 mod metadata;
 mod note;
@@ -47,6 +48,7 @@ pub use error::{ClientResult, ToolClientError};
 pub use groups::{
     ConsumerGroupDescription, GroupMemberDescription, assigned_partitions, assigned_partitions_of,
 };
+pub use kraft_admin::{BootstrapEndpointType, MetadataQuorumDescription};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
 pub use request_versions::{MultiGroupOffsetFetchRequest, ToolClientRequest};
@@ -75,6 +77,7 @@ pub type AdminChangeResult = (i16, Option<Cow<'static, str>>);
 pub struct ToolClusterClient {
     settings: ToolClientSettings,
     bootstrap: Vec<String>,
+    endpoint_type: BootstrapEndpointType,
     /// `host:port` of every broker in the newest metadata.
     brokers: BTreeMap<i32, String>,
     controller: Option<i32>,
@@ -94,6 +97,7 @@ impl ToolClusterClient {
         Ok(ToolClusterClient {
             settings,
             bootstrap: addresses::parse(bootstrap)?,
+            endpoint_type: BootstrapEndpointType::Brokers,
             brokers: BTreeMap::new(),
             controller: None,
             connections: HashMap::new(),
@@ -102,6 +106,11 @@ impl ToolClusterClient {
             election_awaited_since: None,
             is_incomplete: false,
         })
+    }
+
+    /// Says what the bootstrap addresses are, before the first request. By default they are brokers.
+    pub fn set_endpoint_type(&mut self, endpoint_type: BootstrapEndpointType) {
+        self.endpoint_type = endpoint_type;
     }
 
     /// The settings that the client was created with.
@@ -292,7 +301,8 @@ impl ToolClusterClient {
         address.ok_or(ToolClientError::NoSuchBroker(broker))
     }
 
-    /// Sends a request to the controller, which it looks up first, without retrying.
+    /// Sends a request to the controller, which it looks up first, without retrying. The brokers of a KRaft
+    /// cluster name a random one of them, which forwards the request.
     pub fn send_to_controller<E: ToolClientRequest>(
         &mut self,
         request: &E,
@@ -319,6 +329,9 @@ impl ToolClusterClient {
 
     /// Updates the known brokers and the controller.
     pub fn refresh(&mut self) -> ClientResult {
+        if self.endpoint_type == BootstrapEndpointType::Controllers {
+            return self.refresh_controllers();
+        }
         let request = MetadataRequest {
             topics: Some(Vec::new()),
             allow_auto_topic_creation: true,

@@ -86,11 +86,12 @@ macro_rules! exchanges {
 
 exchanges! {
     add_partitions_to_txn::AddPartitionsToTxnRequest<'_> => AddPartitionsToTxnResponse<'static>, AddPartitionsToTxn, 0..=3;
+    add_raft_voter::AddRaftVoterRequest<'_> => AddRaftVoterResponse<'static>, AddRaftVoter, 0..=0;
     alter_client_quotas::AlterClientQuotasRequest<'_> => AlterClientQuotasResponse<'static>, AlterClientQuotas, 0..=1;
     alter_partition_reassignments::AlterPartitionReassignmentsRequest<'_> => AlterPartitionReassignmentsResponse<'static>, AlterPartitionReassignments, 0..=0;
     alter_replica_log_dirs::AlterReplicaLogDirsRequest<'_> => AlterReplicaLogDirsResponse<'static>, AlterReplicaLogDirs, 0..=2;
     alter_user_scram_credentials::AlterUserScramCredentialsRequest<'_> => AlterUserScramCredentialsResponse<'static>, AlterUserScramCredentials, 0..=0;
-    api_versions::ApiVersionsRequest<'_> => ApiVersionsResponse<'static>, ApiVersions, 3..=3;
+    api_versions::ApiVersionsRequest<'_> => ApiVersionsResponse<'static>, ApiVersions, 3..=4;
     create_acls::CreateAclsRequest<'_> => CreateAclsResponse<'static>, CreateAcls, 1..=3;
     create_delegation_token::CreateDelegationTokenRequest<'_> => CreateDelegationTokenResponse<'static>, CreateDelegationToken, 0..=3;
     create_topics::CreateTopicsRequest<'_> => CreateTopicsResponse<'static>, CreateTopics, 2..=7;
@@ -101,11 +102,13 @@ exchanges! {
     delete_topics::DeleteTopicsRequest<'_> => DeleteTopicsResponse<'static>, DeleteTopics, 1..=5;
     describe_acls::DescribeAclsRequest<'_> => DescribeAclsResponse<'static>, DescribeAcls, 1..=3;
     describe_client_quotas::DescribeClientQuotasRequest<'_> => DescribeClientQuotasResponse<'static>, DescribeClientQuotas, 0..=1;
+    describe_cluster::DescribeClusterRequest => DescribeClusterResponse<'static>, DescribeCluster, 0..=1;
     describe_configs::DescribeConfigsRequest<'_> => DescribeConfigsResponse<'static>, DescribeConfigs, 1..=4;
     describe_delegation_token::DescribeDelegationTokenRequest<'_> => DescribeDelegationTokenResponse<'static>, DescribeDelegationToken, 0..=3;
     describe_groups::DescribeGroupsRequest<'_> => DescribeGroupsResponse<'static>, DescribeGroups, 0..=5;
     describe_log_dirs::DescribeLogDirsRequest<'_> => DescribeLogDirsResponse<'static>, DescribeLogDirs, 0..=4;
     describe_producers::DescribeProducersRequest<'_> => DescribeProducersResponse<'static>, DescribeProducers, 0..=0;
+    describe_quorum::DescribeQuorumRequest<'_> => DescribeQuorumResponse<'static>, DescribeQuorum, 0..=2;
     describe_topic_partitions::DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'static>, DescribeTopicPartitions, 0..=0;
     describe_transactions::DescribeTransactionsRequest<'_> => DescribeTransactionsResponse<'static>, DescribeTransactions, 0..=0;
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest<'_> => DescribeUserScramCredentialsResponse<'static>, DescribeUserScramCredentials, 0..=0;
@@ -129,7 +132,9 @@ exchanges! {
     offset_delete::OffsetDeleteRequest<'_> => OffsetDeleteResponse<'static>, OffsetDelete, 0..=0;
     offset_fetch::OffsetFetchRequest<'_> => OffsetFetchResponse<'static>, OffsetFetch, 2..=7;
     produce::ProduceRequest<'_> => ProduceResponse<'static>, Produce, 3..=11, has_response |request| request.acks != 0, throttled_by throttle_time_ms;
+    remove_raft_voter::RemoveRaftVoterRequest<'_> => RemoveRaftVoterResponse<'static>, RemoveRaftVoter, 0..=0;
     renew_delegation_token::RenewDelegationTokenRequest<'_> => RenewDelegationTokenResponse, RenewDelegationToken, 0..=2;
     sync_group::SyncGroupRequest<'_> => SyncGroupResponse<'static>, SyncGroup, 0..=5;
+    update_features::UpdateFeaturesRequest<'_> => UpdateFeaturesResponse<'static>, UpdateFeatures, 1..=1;
     write_txn_markers::WriteTxnMarkersRequest<'_> => WriteTxnMarkersResponse<'static>, WriteTxnMarkers, 0..=1;
 }

@@ -30,7 +30,7 @@ interface ClusterJson {
   clusterId: string | null;
   controllerId: number | null;
   nodeId: number;
-  mode: "standalone" | "zookeeper";
+  mode: "standalone" | "zookeeper" | "kraft";
   brokers: number;
   brokersDown: number;
   topics: number;

@@ -1,6 +1,8 @@
 //! Versions of the protocol between brokers and of the cluster's metadata, such as `3.9-IV0`: a release of
 //! Kafka, and the number of a step on the way to it.
 
+use std::fmt;
+
 /// A value of `inter.broker.protocol.version` or `metadata.version`, such as `3.9-IV0`.
 /// A later version is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,11 +61,55 @@ impl MetadataVersion {
             Some(Self { release, step })
         })
     }
+
+    /// The versions that KRaft has, which are the levels of `metadata.version` from 1 on.
+    pub fn with_levels() -> impl Iterator<Item = Self> {
+        let releases = RELEASES.iter().enumerate();
+        let all = releases
+            .flat_map(|(release, (_, steps))| (0..*steps).map(move |step| Self { release, step }));
+        all.skip_while(|it| (RELEASES[it.release].0, it.step) != ("3.0", 1))
+    }
+
+    /// The version with this level of `metadata.version`.
+    pub fn from_level(level: i16) -> Option<Self> {
+        Self::with_levels().nth(usize::try_from(level).ok()?.checked_sub(1)?)
+    }
+
+    /// Its level of `metadata.version`; `None` before `3.0-IV1`.
+    pub fn level(self) -> Option<i16> {
+        let index = Self::with_levels().position(|it| it == self)?;
+        i16::try_from(index + 1).ok()
+    }
+}
+
+impl fmt::Display for MetadataVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match RELEASES[self.release] {
+            (name, 0) => f.write_str(name),
+            (name, _) => write!(f, "{name}-IV{}", self.step),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn levels_are_those_of_kafka() {
+        for (level, name) in [
+            (1, "3.0-IV1"),
+            (7, "3.3-IV3"),
+            (17, "3.7-IV2"),
+            (21, "3.9-IV0"),
+        ] {
+            let version = MetadataVersion::from_level(level).unwrap();
+            assert_eq!(version.to_string(), name);
+            assert_eq!(version.level(), Some(level));
+        }
+        assert_eq!([-1, 0, 22].map(MetadataVersion::from_level), [None; 3]);
+        assert_eq!(MetadataVersion::parse("3.0-IV0").unwrap().level(), None);
+    }
 
     #[test]
     fn versions_are_parsed_as_by_kafka() {

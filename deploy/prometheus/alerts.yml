@@ -4,7 +4,8 @@ groups:
   - name: chiplog-cluster
     rules:
       - alert: ChiplogOfflinePartitions
-        expr: sum by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        # KRaft controllers may be in another job.
+        expr: (sum by (job) (kafka_controller_kafkacontroller_offlinepartitionscount) or max by (job) (chiplog_cluster_leaderless_partitions)) > 0
         for: 1m
         labels:
           severity: critical
@@ -37,7 +38,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} controllers"
-          description: "Without a controller, failed leaders are not replaced. Check ZooKeeper, and that all brokers are scraped. With several, check that the job has only one cluster."
+          description: "Without a controller, failed leaders are not replaced. Check ZooKeeper or the KRaft quorum, and that all nodes are scraped. With several, check that the job has only one cluster."
 
       - alert: ChiplogBrokerDown
         expr: max by (job) (chiplog_cluster_brokers_down) > 0
@@ -46,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} brokers with replicas are not part of {{ $labels.job }}"
-          description: "They have ended or lost their ZooKeeper session. Start them, or move their replicas with `chiplog reassign-partitions`."
+          description: "They have ended, have lost their ZooKeeper session or are fenced. Start them, or move their replicas with `chiplog reassign-partitions`."
 
       - alert: ChiplogUncleanLeaderElection
         expr: sum by (job) (increase({__name__=~"kafka_controller_controllerstats_uncleanleaderelections(persec)?(_total)?"}[15m])) > 0
@@ -128,6 +129,15 @@ groups:
         annotations:
           summary: "The ZooKeeper session of {{ $labels.instance }} has expired"
           description: "The broker left the cluster until it had a new session. Check the network and ZooKeeper's latency."
+
+      - alert: ChiplogKraftQuorumUnreachable
+        expr: chiplog_kraft_last_fetch_age_seconds > 5
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has not heard from the active KRaft controller for {{ $value | humanizeDuration }}"
+          description: "Check the network, and the quorum with `chiplog metadata-quorum describe --status`. If all brokers are affected, they go on serving, but no failed leader is replaced."
 
       - alert: ChiplogCertificateExpiresSoon
         expr: chiplog_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -25,6 +25,30 @@ const SERVER: &str = "kafka.server.KafkaServer";
 const ZOOKEEPER: &str = "kafka.server.SessionExpireListener";
 const GROUPS: &str = "kafka.coordinator.group.GroupMetadataManager";
 const TRANSACTIONS: &str = "kafka.server.transaction-coordinator-metrics";
+const LOADER: &str = "kafka.server.MetadataLoader";
+const SNAPSHOTS: &str = "kafka.server.SnapshotEmitter";
+
+/// An attribute of `raft-metrics`, whose hyphen Strimzi's rules drop.
+macro_rules! raft_gauge {
+    ($name:literal) => {
+        per_scheme(
+            concat!("kafka_server_raftmetrics_", $name),
+            concat!("kafka_server_raft_metrics_", $name),
+            concat!("kafka_server_raft_metrics_", $name),
+        )
+    };
+}
+
+/// The same for `broker-metadata-metrics`.
+macro_rules! broker_metadata_gauge {
+    ($name:literal) => {
+        per_scheme(
+            concat!("kafka_server_brokermetadatametrics_", $name),
+            concat!("kafka_server_broker_metadata_metrics_", $name),
+            concat!("kafka_server_broker_metadata_metrics_", $name),
+        )
+    };
+}
 
 macro_rules! series {
     ($($id:ident = $definition:expr, [$($label:ident),*], $help:literal;)*) => {
@@ -257,6 +281,44 @@ series! {
         "Mean milliseconds to load a partition of the transaction log; NaN without a recent load.";
     TransactionPartitionLoadTimeMax = mbean_gauge(TRANSACTIONS, "partition-load-time-max"), [],
         "Most milliseconds to load a partition of the transaction log; NaN without a recent load.";
+
+    RaftCurrentState = per_scheme(
+            "kafka_server_raftmetrics_current_state",
+            "kafka_server_raft_metrics_current_state",
+            "kafka_server_raft_metrics_current_state_info"), [current_state],
+        "1, with `observer` while the quorum's leader is known, else `unattached`.";
+    RaftCurrentLeader = raft_gauge!("current_leader"), [],
+        "The id of the quorum's leader; -1 if it is not known.";
+    RaftCurrentVote = raft_gauge!("current_vote"), [],
+        "Always -1, since a broker does not vote.";
+    RaftCurrentEpoch = raft_gauge!("current_epoch"), [],
+        "The quorum's epoch, which rises with each election.";
+    RaftHighWatermark = raft_gauge!("high_watermark"), [],
+        "The offset after the last committed metadata record; -1 if it is not known.";
+    RaftLogEndOffset = raft_gauge!("log_end_offset"), [],
+        "The end of this broker's copy of the metadata log.";
+    RaftLogEndEpoch = raft_gauge!("log_end_epoch"), [],
+        "The epoch of the last record in that copy.";
+    LastAppliedRecordOffset = broker_metadata_gauge!("last_applied_record_offset"), [],
+        "The last metadata record that all shards work with.";
+    LastAppliedRecordTimestamp = broker_metadata_gauge!("last_applied_record_timestamp"), [],
+        "The time of the last applied metadata record, in milliseconds since 1970.";
+    LastAppliedRecordLag = broker_metadata_gauge!("last_applied_record_lag_ms"), [],
+        "The age of that record. By default the controller appends one every 500 ms.";
+    CurrentMetadataVersion = mbean_gauge(LOADER, "CurrentMetadataVersion"), [],
+        "The level of metadata.version.";
+    CurrentControllerId = mbean_gauge(LOADER, "CurrentControllerId"), [],
+        "The id of the active controller; -1 if it is not known.";
+    HandleLoadSnapshotCount = mbean_gauge(LOADER, "HandleLoadSnapshotCount"), [],
+        "Snapshots from which the metadata was loaded.";
+    LatestSnapshotGeneratedBytes = mbean_gauge(SNAPSHOTS, "LatestSnapshotGeneratedBytes"), [],
+        "The size of the last snapshot that this process has written; 0 without one.";
+    LatestSnapshotGeneratedAge = mbean_gauge(SNAPSHOTS, "LatestSnapshotGeneratedAgeMs"), [],
+        "Milliseconds since that snapshot, or else since the start.";
+    KraftLastFetchAge = gauge("chiplog_kraft_last_fetch_age_seconds"), [],
+        "Time since the quorum's leader last responded to a fetch of metadata.";
+    KraftFenced = gauge("chiplog_kraft_fenced"), [],
+        "1 if the controller's last response to a heartbeat called this broker fenced.";
 
     ExporterBrokers = gauge("kafka_brokers"), [],
         "Live brokers of the cluster.";

@@ -11,13 +11,14 @@ const BEGIN: &str = "<!-- series: begin -->\n";
 const END: &str = "<!-- series: end -->";
 
 /// The first series of each table, with its heading.
-const HEADINGS: [(MetricSeries, &str); 9] = [
+const HEADINGS: [(MetricSeries, &str); 10] = [
     (MetricSeries::BytesIn, "Topics"),
     (MetricSeries::LeaderCount, "Replicas and logs"),
     (MetricSeries::ActiveControllerCount, "Controller"),
     (MetricSeries::Requests, "Requests and connections"),
     (MetricSeries::ProduceQuotaByteRate, "Quotas"),
     (MetricSeries::BrokerState, "Broker and coordinators"),
+    (MetricSeries::RaftCurrentState, "KRaft broker"),
     (MetricSeries::ExporterBrokers, "kafka_exporter's series"),
     (MetricSeries::ProcessCpuSeconds, "Process"),
     (MetricSeries::BuildInfo, "chiplog's own series"),

@@ -8,6 +8,7 @@ pub fn random_u64() -> u64 {
     u64::from_ne_bytes(bytes)
 }
 
+/// A random id whose text does not begin with a dash.
 pub fn random_uuid() -> Uuid {
     controller::decision::draw_uuid(&mut random_u64)
 }

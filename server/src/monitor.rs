@@ -16,6 +16,7 @@ mod coordinator_samples;
 mod disk_space;
 mod hosted_replicas;
 mod kafka_exporter_samples;
+mod kraft_samples;
 mod leader_offsets;
 mod process_samples;
 mod replica_samples;
@@ -44,7 +45,9 @@ use crate::node::SharedNodeState;
 use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
 pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};
-pub use console_listener::{WebConsoleKafkaListener, WebConsoleUnusableListenerError};
+pub use console_listener::{
+    WebConsoleClusterMode, WebConsoleKafkaListener, WebConsoleUnusableListenerError,
+};
 use disk_space::DiskSpaceByLogDir;
 use leader_offsets::PeerBrokerHighWatermarkCache;
 pub use restart_probes::NodeMetadataNotCurrentError;
@@ -100,6 +103,7 @@ impl NodeHealthAndMetricsSource {
             has_metrics: AtomicBool::new(false),
             status: Mutex::new(BrokerReadinessState {
                 state: BrokerLifecycleState::Starting,
+                // A KRaft broker has its image before its shards start.
                 has_controller_metadata: config.zookeeper.is_none(),
             }),
             status_changed: Condvar::new(),
@@ -134,8 +138,8 @@ impl NodeHealthAndMetricsSource {
     }
 
     /// Whether the node serves clients: its logs are loaded and their directory exists, its listeners accept, and in a
-    /// cluster it has received the controller's metadata once. It does not depend on ZooKeeper or on other
-    /// brokers after that.
+    /// cluster it has received the controller's metadata once. It does not depend on ZooKeeper, the KRaft
+    /// quorum or other brokers after that.
     pub fn readiness(&self) -> Result<(), NodeNotReadyReason> {
         let status = *self.status();
         match status.state {
@@ -147,6 +151,11 @@ impl NodeHealthAndMetricsSource {
             }
             BrokerLifecycleState::Running => Err(NodeNotReadyReason::NoControllerMetadata),
             BrokerLifecycleState::Starting => Err(NodeNotReadyReason::Starting),
+            BrokerLifecycleState::Recovery
+                if self.config.kraft.is_some() && self.node().is_some() =>
+            {
+                Err(NodeNotReadyReason::Fenced)
+            }
             BrokerLifecycleState::Recovery => {
                 Err(NodeNotReadyReason::LoadingLogs(self.log_load_progress()))
             }

@@ -7,6 +7,7 @@ mod console_api;
 mod counters;
 mod health;
 mod http;
+mod kraft;
 mod metrics_page;
 mod monitoring;
 mod node_metrics;

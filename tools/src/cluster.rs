@@ -65,6 +65,7 @@ pub fn run(options: &ClusterStatusCommandOptions, out: &mut dyn Write) -> ToolRe
     let cluster = loop {
         let metadata = client.retry_at_any(&request)?;
         let mut cluster = ClusterReplicationStatus::of(metadata);
+        cluster.find_kraft_controller(&mut client);
         match cluster.find_lags(&mut client, &silent) {
             Ok(()) => break cluster,
             Err(broker) => silent.insert(broker),
@@ -123,6 +124,23 @@ impl ClusterReplicationStatus {
             controller: Some(metadata.controller_id).filter(|id| *id >= 0),
             brokers: brokers.into_values().collect(),
             partitions,
+        }
+    }
+
+    /// The Metadata of a KRaft cluster names a random broker as the controller. Brokers in ZooKeeper mode do not
+    /// have DescribeQuorum, and for them and for a user who may not send it, that name stays.
+    fn find_kraft_controller(&mut self, client: &mut ToolClusterClient) {
+        let timeout = client
+            .settings()
+            .election_timeout
+            .min(client.settings().request_timeout);
+        match client.with_request_timeout(timeout, ToolClusterClient::describe_quorum) {
+            Ok(quorum) => self.controller = Some(quorum.leader_id),
+            Err(error) if error.is_temporary() => {
+                note!("WARN The active controller is not known: {error}");
+                self.controller = None;
+            }
+            Err(_) => {}
         }
     }
 

@@ -8,11 +8,15 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use controller::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
+use server::config::is_known_key;
 
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};
 use client::note;
-use client::{ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, unknown};
+use client::{
+    BootstrapEndpointType, ToolClientError, ToolClientSettings, ToolClusterClient,
+    known_properties, unknown,
+};
 
 /// A short timeout of calls shortens that of a single response to no less than this.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(5);
@@ -49,16 +53,75 @@ impl ToolConnectionOptions {
         limit: Option<Duration>,
     ) -> ToolResult<ToolClusterClient> {
         let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
+        self.client_of(bootstrap, client_id, limit, |_| false)
+    }
+
+    /// `is_foreign_key` finds the properties that are meant for another program.
+    fn client_of(
+        &self,
+        bootstrap: &str,
+        client_id: &str,
+        limit: Option<Duration>,
+        is_foreign_key: fn(&str) -> bool,
+    ) -> ToolResult<ToolClusterClient> {
         let (properties, origins) =
             input_file::properties_with_origins(self.command_config.as_deref())?;
         let values = ValidatedConfigValues::new(properties, known_properties::common)?;
-        let mut settings = settings(&values, &origins, client_id)?;
+        let mut settings = settings_beside(is_foreign_key, &values, &origins, client_id)?;
         if let Some(limit) = limit {
             (settings.api_timeout, settings.election_timeout) = (limit, limit);
         }
         let longest = settings.api_timeout.max(REQUEST_TIMEOUT_MIN);
         settings.request_timeout = settings.request_timeout.min(longest);
         Ok(ToolClusterClient::new(bootstrap, settings)?)
+    }
+}
+
+/// The options of the tools that can also connect to the controllers of a KRaft cluster (KIP-919).
+#[derive(Args)]
+#[command(mut_arg("bootstrap_server", |option| option.help("The brokers to connect to in the form HOST1:PORT1,HOST2:PORT2")))]
+pub struct BrokerOrControllerConnectionOptions {
+    #[command(flatten)]
+    connect: ToolConnectionOptions,
+    /// The controllers to connect to, in place of brokers.
+    #[arg(long, value_name = "controller(s) to connect to")]
+    bootstrap_controller: Option<String>,
+}
+
+impl BrokerOrControllerConnectionOptions {
+    pub fn command_config(&self) -> Option<&Path> {
+        self.connect.command_config()
+    }
+
+    /// Creates a client. `client_id` is the default of `client.id`.
+    pub fn client(&self, client_id: &str) -> ToolResult<ToolClusterClient> {
+        self.client_beside(|_| false, client_id)
+    }
+
+    /// Like [`Self::client`], where `--command-config` is a node's `server.properties` too.
+    pub fn client_with_node_file(&self, client_id: &str) -> ToolResult<ToolClusterClient> {
+        self.client_beside(is_known_key, client_id)
+    }
+
+    fn client_beside(
+        &self,
+        is_foreign_key: fn(&str) -> bool,
+        client_id: &str,
+    ) -> ToolResult<ToolClusterClient> {
+        let connect = &self.connect;
+        let (bootstrap, endpoint_type) =
+            match (&connect.bootstrap_server, &self.bootstrap_controller) {
+                (Some(brokers), None) => (brokers, BootstrapEndpointType::Brokers),
+                (None, Some(controllers)) => (controllers, BootstrapEndpointType::Controllers),
+                (Some(_), Some(_)) | (None, None) => {
+                    return Err(ToolError::usage(
+                        "Exactly one of --bootstrap-server and --bootstrap-controller is required",
+                    ));
+                }
+            };
+        let mut client = connect.client_of(bootstrap, client_id, None, is_foreign_key)?;
+        client.set_endpoint_type(endpoint_type);
+        Ok(client)
     }
 }
 
@@ -106,11 +169,20 @@ pub fn settings(
     origins: &ConfigKeySourceLocations,
     client_id: &str,
 ) -> ToolResult<ToolClientSettings> {
+    settings_beside(|_| false, values, origins, client_id)
+}
+
+fn settings_beside(
+    is_foreign_key: fn(&str) -> bool,
+    values: &ValidatedConfigValues,
+    origins: &ConfigKeySourceLocations,
+    client_id: &str,
+) -> ToolResult<ToolClientSettings> {
     let settings = ToolClientSettings::new(values, client_id).map_err(|error| {
         let located = origins.locate(&error.to_string(), "");
         located.map_or(error, ToolClientError::Settings)
     })?;
-    for key in unknown(values) {
+    for key in unknown(values).filter(|key| !is_foreign_key(key)) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");
     }
     for warning in settings.connector.warnings() {

@@ -4,9 +4,10 @@
 //! `variables` reads them, and `settings` turns them into settings, with `tls` and `logins` for those that
 //! name files or users, and `log_levels` for those of Log4j.
 //!
-//! No file is written, so the image runs under any user and with a read-only root. No message has the value
-//! of a variable that may be secret.
+//! Only `format_directories` writes files, in the log directories, so the image runs under any user and with a
+//! read-only root. No message has the value of a variable that may be secret.
 
+mod format_directories;
 mod log_levels;
 mod logins;
 mod settings;
@@ -29,7 +30,7 @@ use clap::Args;
 use client::note;
 use rustix::fs::{MemfdFlags, memfd_create};
 use server::BootstrapScramCredentials;
-use server::config::ServerConfig;
+use server::config::{NodeStorageSettings, ServerConfig};
 use server::monitor::NodeHealthAndMetricsSource;
 use text::jvm_options::JAAS_FILE;
 
@@ -81,6 +82,10 @@ fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
     log_lines::use_format(config.logging_format());
     for warning in &settings.warnings {
         tracing::warn!(target: LOGGER, "{warning}");
+    }
+    if settings.is_kraft_broker() {
+        let formatted = format_directories::format_if_new(&NodeStorageSettings::of(&config));
+        formatted.map_err(|error| error.to_string())?;
     }
     let monitor = NodeHealthAndMetricsSource::new(&config);
     if let Err(error) = announce_readiness(monitor.clone()) {

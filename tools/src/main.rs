@@ -14,6 +14,7 @@ mod container;
 mod delegation_tokens;
 mod delete_records;
 mod dump_log;
+mod features;
 mod get_offsets;
 mod health;
 mod input_file;
@@ -23,10 +24,12 @@ mod leader_election;
 mod log_dirs;
 mod log_lines;
 mod man_pages;
+mod metadata_quorum;
 mod progress_bar;
 mod reassign_partitions;
 mod recover_zookeeper;
 mod serve;
+mod storage;
 mod table;
 mod tool_error;
 mod topic_filter;
@@ -104,6 +107,13 @@ enum TopLevelSubcommand {
     LeaderElection(Box<leader_election::LeaderElectionCommandOptions>),
     /// Create, renew, expire and describe delegation tokens, as kafka-delegation-tokens does.
     DelegationTokens(Box<delegation_tokens::DelegationTokenCommandOptions>),
+    /// Format and describe the log directories of a KRaft node, as kafka-storage does.
+    #[command(subcommand)]
+    Storage(storage::StorageToolSubcommand),
+    /// Describe a KRaft quorum and change its voters, as kafka-metadata-quorum does.
+    MetadataQuorum(metadata_quorum::MetadataQuorumCommandOptions),
+    /// Describe and change the levels of features, as kafka-features does.
+    Features(features::FeatureCommandOptions),
     /// Measure a cluster under load, or compare clusters.
     #[command(subcommand)]
     Bench(bench::BenchSubcommand),
@@ -177,6 +187,9 @@ fn main() -> ExitCode {
         TopLevelSubcommand::DelegationTokens(options) => {
             run_tool(delegation_tokens::run, &*options)
         }
+        TopLevelSubcommand::Storage(command) => run_tool(storage::run, &command),
+        TopLevelSubcommand::MetadataQuorum(options) => run_tool(metadata_quorum::run, &options),
+        TopLevelSubcommand::Features(options) => run_tool(features::run, &options),
         TopLevelSubcommand::Cluster(options) => run_tool(cluster::run, &options),
         TopLevelSubcommand::Health(options) => health::run(&options),
         TopLevelSubcommand::RecoverZookeeper(options) => recover_zookeeper::run(options),

@@ -41,6 +41,11 @@ impl ToolError {
         ToolError::Message(text.into())
     }
 
+    /// An error with the text of another one.
+    pub fn message_of(error: impl std::error::Error) -> ToolError {
+        ToolError::Message(error.to_string())
+    }
+
     pub fn usage(text: impl Into<String>) -> ToolError {
         ToolError::Usage(text.into())
     }

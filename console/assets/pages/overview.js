@@ -15,6 +15,11 @@ import { noTopics } from "./topics.js";
 const TOP_ROWS = 5;
 const TOP_INTERVAL_MS = 5000;
 const PROBLEM_TOPICS = link(["topics"], { problems: "true", internal: "true" });
+const MODE_NAMES = {
+  standalone: "Standalone node",
+  zookeeper: "Cluster with ZooKeeper",
+  kraft: "Cluster with KRaft controllers",
+};
 
 /** @returns {PageView} */
 export function overviewPage() {
@@ -26,7 +31,7 @@ export function overviewPage() {
     pageHeader("Overview", {
       badges: problems(cluster).length === 0 && badge("Healthy", "good"),
       note: [
-        cluster.mode === "standalone" ? "Standalone node" : "Cluster with ZooKeeper",
+        MODE_NAMES[cluster.mode],
         cluster.clusterId && [" · ", h("code", {}, cluster.clusterId)],
       ],
     }),

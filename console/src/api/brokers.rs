@@ -10,7 +10,7 @@ use replication::restart_checks::{
     LISTED_PARTITIONS_MAX, PartitionRiskOnBrokerStop, PartitionStateForRestartCheck,
 };
 use serde_json::{Value, json};
-use server::monitor::NodeHealthAndMetricsSource;
+use server::monitor::{NodeHealthAndMetricsSource, WebConsoleClusterMode};
 
 use super::{WebConsoleApiCall, merged};
 use crate::cluster::log_dirs::WebConsoleLogDirSizes;
@@ -54,11 +54,16 @@ pub(super) fn cluster(call: &WebConsoleApiCall<'_>) -> WebConsoleApiResult<Value
             under_min_isr += usize::from(has_leader && partition.isr_nodes.len() < needed);
         }
     }
+    let mode = match call.cluster.listener.mode {
+        WebConsoleClusterMode::Standalone => "standalone",
+        WebConsoleClusterMode::ZooKeeper => "zookeeper",
+        WebConsoleClusterMode::Kraft { .. } => "kraft",
+    };
     Ok(json!({
         "clusterId": metadata.cluster_id,
         "controllerId": metadata.controller,
         "nodeId": call.cluster.listener.node_id,
-        "mode": if call.cluster.listener.is_standalone { "standalone" } else { "zookeeper" },
+        "mode": mode,
         "brokers": brokers.len(),
         "brokersDown": brokers.values().filter(|row| row.alive.is_none()).count(),
         "topics": metadata.topics.len(),

@@ -12,6 +12,7 @@ use protocol::messages::metadata::{
     MetadataResponseTopic,
 };
 use server::logging::text::QuotedTextForLogging;
+use server::monitor::WebConsoleClusterMode;
 
 use super::{WebConsoleClusterAccessContext, only};
 use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult};
@@ -44,7 +45,12 @@ impl WebConsoleClusterAccessContext<'_> {
             let topics = topics.map(WebConsoleTopicMetadata::of);
             Ok(WebConsoleClusterMetadata {
                 cluster_id: response.cluster_id.map(String::from),
-                controller: Some(response.controller_id).filter(|id| *id >= 0),
+                controller: match call.listener.mode {
+                    WebConsoleClusterMode::Kraft { active_controller } => active_controller,
+                    WebConsoleClusterMode::Standalone | WebConsoleClusterMode::ZooKeeper => {
+                        Some(response.controller_id).filter(|id| *id >= 0)
+                    }
+                },
                 brokers: response.brokers,
                 topics: topics.map(|it| (it.name.clone(), it)).collect(),
             })
@@ -78,6 +84,11 @@ impl WebConsoleClusterAccessContext<'_> {
 
     /// The broker that takes changes of topics now.
     pub fn controller(&self) -> ClientResult<i32> {
+        if let WebConsoleClusterMode::Kraft { active_controller } = self.listener.mode {
+            // This node forwards a change and responds once its own metadata has it, so the next page shows it.
+            let here = active_controller.map(|_| self.listener.node_id);
+            return here.ok_or(ToolClientError::NoController);
+        }
         let id = self.send_here(&request(Some(Vec::new())))?.controller_id;
         (id >= 0).then_some(id).ok_or(ToolClientError::NoController)
     }

@@ -55,7 +55,7 @@ impl MetaPropertiesVersion {
 
 impl MetaProperties {
     /// Reads a directory's file; `None` if it has none.
-    pub(crate) fn read(directory: &Path) -> io::Result<Option<Self>> {
+    pub fn read(directory: &Path) -> io::Result<Option<Self>> {
         let path = directory.join(FILE);
         let Some(bytes) = atomic_file::read_bytes(&path)? else {
             return Ok(None);

@@ -7,7 +7,8 @@ use super::StartupLogLoadProgress;
 pub enum BrokerLifecycleState {
     /// The node opens its directories and reads the cluster's metadata.
     Starting = 1,
-    /// It loads its logs, and recovers them after an unclean shutdown. In a cluster it then registers.
+    /// It loads its logs, and recovers them after an unclean shutdown. It then registers in ZooKeeper, or waits
+    /// until the KRaft controller has unfenced it.
     Recovery = 2,
     /// Its listeners accept connections.
     Running = 3,
@@ -47,6 +48,12 @@ pub enum NodeNotReadyReason {
     /// It is in the state [`BrokerLifecycleState::Recovery`].
     #[error("the node is starting, and has {} of {} logs left to load", .0.remaining(), .0.total)]
     LoadingLogs(StartupLogLoadProgress),
+    /// It has loaded its logs, and the KRaft controller has not unfenced it yet.
+    #[error(
+        "the node has loaded its logs, and waits until the controller has unfenced it. If this lasts, check \
+         that it can reach the controllers"
+    )]
+    Fenced,
     /// It is registered, but no controller has reached it.
     #[error(
         "the node is registered, and waits for the controller's metadata. If this lasts, check that the \

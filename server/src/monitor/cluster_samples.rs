@@ -11,6 +11,7 @@ use protocol::ids::BrokerId;
 
 use super::hosted_replicas::HostedReplicasForMetrics;
 use crate::node::SharedNodeState;
+use crate::node::metadata_mode::MetadataMode;
 use crate::node::recent_durations::RecentAndTotalDurations;
 use crate::zk::ZkClientStatistics;
 
@@ -69,13 +70,15 @@ impl ClusterHealthCounts {
 }
 
 /// A broker that is not the controller reports zeros, as in Kafka. A standalone node is its own controller.
+/// A KRaft broker has none of these series, as in Kafka.
 pub(super) fn add_controller(
     samples: &mut MetricSamplesOfScrape,
     node: &SharedNodeState,
     health: &ClusterHealthCounts,
 ) {
-    let (counts, unclean_elections, broker_changes) = match node.zk_broker() {
-        Some(broker) => {
+    let (counts, unclean_elections, broker_changes) = match &node.metadata_mode {
+        MetadataMode::Kraft(_) => return,
+        MetadataMode::ZooKeeper(broker) => {
             let statistics = &broker.controller_statistics;
             let broker_changes = statistics.broker_changes.durations(Instant::now());
             (
@@ -84,7 +87,7 @@ pub(super) fn add_controller(
                 broker_changes,
             )
         }
-        None => (
+        MetadataMode::Standalone => (
             health.counts,
             &node.events.standalone_unclean_elections,
             RecentAndTotalDurations::default(),

@@ -20,8 +20,8 @@ pub struct WebConsoleKafkaListener {
     pub name: String,
     /// The id of this node.
     pub node_id: i32,
-    /// Whether this node runs without ZooKeeper.
-    pub is_standalone: bool,
+    /// Who controls the cluster.
+    pub mode: WebConsoleClusterMode,
     /// The address of this node's socket. The configured or the advertised one may be that of another program,
     /// which would get the users' passwords.
     pub local_address: SocketAddr,
@@ -31,6 +31,20 @@ pub struct WebConsoleKafkaListener {
     pub mechanisms: Vec<SaslMechanism>,
     /// The listener's stores, if it has TLS.
     pub tls: Option<TlsServerContext>,
+}
+
+/// Who controls the cluster of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WebConsoleClusterMode {
+    /// The node itself, which is alone.
+    Standalone,
+    /// The broker that Metadata names.
+    ZooKeeper,
+    /// A quorum, also during a migration. Metadata names a random broker.
+    Kraft {
+        /// The leader of the quorum, if this node knows one.
+        active_controller: Option<i32>,
+    },
 }
 
 /// Why the console cannot reach the brokers.
@@ -83,7 +97,13 @@ impl NodeHealthAndMetricsSource {
         Ok(WebConsoleKafkaListener {
             name: name.clone(),
             node_id: node.broker_id.0,
-            is_standalone: node.zk_broker().is_none(),
+            mode: match node.kraft_control() {
+                Some(status) => WebConsoleClusterMode::Kraft {
+                    active_controller: status.active_controller().map(|it| it.id.0),
+                },
+                None if node.metadata_mode.has_other_brokers() => WebConsoleClusterMode::ZooKeeper,
+                None => WebConsoleClusterMode::Standalone,
+            },
             local_address: local_address_of(bound, &listener.host),
             brokers,
             mechanisms: mechanisms_of(settings),

@@ -1,7 +1,7 @@
 //! The samples that kafka_exporter has of brokers, topics and partitions; `consumer_lag` has those of groups.
 //!
 //! Dashboards add them up over all targets, so each comes from one node: a partition's from its leader, all others
-//! from the controller.
+//! from the controller, or under KRaft controllers from the live broker with the lowest id.
 
 use controller::MetadataImage;
 use controller::image::PartitionImage;
@@ -17,12 +17,16 @@ pub(super) fn add(
     image: &MetadataImage,
     replicas: &HostedReplicasForMetrics<'_>,
 ) {
+    let reports_cluster = match node.kraft_control() {
+        Some(_) => image.brokers().find(|it| !it.fenced).map(|it| it.id) == Some(node.broker_id),
+        None => node.is_controller(),
+    };
     for replica in &replicas.0 {
         let Some((snapshot, leader)) = replica.snapshot.and_then(|it| Some((it, it.leader?)))
         else {
             continue;
         };
-        if replica.metadata.leader.is_none() && node.is_controller() {
+        if replica.metadata.leader.is_none() && reports_cluster {
             continue; // It is reported below, until the image has the election too.
         }
         let labels = [(&*replica.topic.name).into(), replica.index.0.into()];
@@ -45,7 +49,7 @@ pub(super) fn add(
             );
         }
     }
-    if node.is_controller() {
+    if reports_cluster {
         add_brokers(samples, node, image);
         add_topics(samples, image);
     }

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use controller::MetadataImage;
 use controller::image::PartitionImage;
@@ -16,6 +17,9 @@ use crate::node::SharedNodeState;
 use crate::shard::Shard;
 use crate::zk;
 
+/// The quorum's leader responds to each fetch within 500 ms. After this time without a response it counts as lost.
+const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(5);
+
 /// Why the node's metadata does not show whether it is in sync, or safe to stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeMetadataNotCurrentError {
@@ -25,7 +29,10 @@ pub enum NodeMetadataNotCurrentError {
     /// It may have missed changes. If ZooKeeper is down, no other broker could take over its partitions.
     #[error("the node has no connection to ZooKeeper")]
     NoZooKeeper,
-    /// The controller has not yet learnt of its new session.
+    /// The same under KRaft controllers.
+    #[error("the node has no connection to the active KRaft controller")]
+    NoKraftQuorum,
+    /// The controller has not yet learnt of its new session, or has fenced it.
     #[error("the controller does not count the node as a live broker")]
     NotAlive,
 }
@@ -37,11 +44,13 @@ impl NodeHealthAndMetricsSource {
         let mut report = BrokerInSyncReport::default();
         for topic in image.topics() {
             for (&partition, state) in topic.partitions.iter() {
+                let is_adding = state.adding.contains(&node.broker_id);
                 let state = state_of(state);
                 let is_being_added = || {
                     let topic = topic.name.clone();
                     let log = TopicPartition { topic, partition };
-                    node.directories.is_being_added(&log)
+                    (is_adding && node.metadata_mode.roles_come_from_image())
+                        || node.directories.is_being_added(&log)
                 };
                 if !(state.is_out_of_sync(node.broker_id) && is_being_added()) {
                     report.add((&topic.name, partition.0), &state, node.broker_id);
@@ -87,6 +96,16 @@ impl NodeHealthAndMetricsSource {
             let results = self.run_on_shards(task_of).unwrap_or_default();
             if results.contains(&true) {
                 return Err(NodeMetadataNotCurrentError::NoZooKeeper);
+            }
+        }
+        if let Some(status) = node.kraft_control() {
+            let silence = status
+                .observer_statistics
+                .figures()
+                .leader_responded_at
+                .elapsed();
+            if status.active_controller().is_none() || silence > QUORUM_SILENCE_MAX {
+                return Err(NodeMetadataNotCurrentError::NoKraftQuorum);
             }
         }
         let image = self.image().ok_or(NodeNotReadyReason::Starting)?;

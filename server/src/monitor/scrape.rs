@@ -15,7 +15,7 @@ use super::hosted_replicas::HostedReplicasForMetrics;
 use super::shard_snapshot::ShardStateMetricsSnapshot;
 use super::{
     NodeHealthAndMetricsSource, ShardUnresponsiveError, coordinator_samples, disk_space,
-    kafka_exporter_samples, leader_offsets, process_samples, replica_samples,
+    kafka_exporter_samples, kraft_samples, leader_offsets, process_samples, replica_samples,
 };
 use crate::config::http::HTTP_LISTENER_NAME;
 use crate::logging::rate_limit::LoggingRateLimiter;
@@ -68,7 +68,7 @@ impl NodeHealthAndMetricsSource {
         ring::spawn(shard_counters::advance_windows_forever());
         if shard.id == METADATA_SHARD {
             disk_space::start(shard, self);
-            if shard.node.zk_broker().is_some() {
+            if shard.node.metadata_mode.has_other_brokers() {
                 ring::spawn(leader_offsets::refresh_forever(shard.clone(), self.clone()));
             }
         }
@@ -116,6 +116,10 @@ impl NodeHealthAndMetricsSource {
         }
         if let Some((statistics, away_for)) = shards.iter().find_map(|it| it.zookeeper.as_ref()) {
             cluster_samples::add_zookeeper(samples, statistics, *away_for);
+        }
+        let migration = node.zk_broker().and_then(|it| it.migration());
+        if let Some(status) = node.kraft_broker().or(migration) {
+            kraft_samples::add(samples, status, &image);
         }
         if settings.kafka_exporter_names {
             kafka_exporter_samples::add(samples, node, &image, &replicas);

@@ -22,7 +22,9 @@ mod long {
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use chiplog_tests::certificates::CertificateAuthority;
-    use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService, TcpProxy};
+    use chiplog_tests::cluster::{
+        BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService, TcpProxy,
+    };
     use chiplog_tests::node::{Disk, Setup};
     use chiplog_tests::paths::remove_directory_atomically;
     use chiplog_tests::raw::{Body, METADATA, batch, produce_to};
@@ -37,6 +39,8 @@ mod long {
     use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
     const FILE_LIMIT: usize = 500;
+    /// The alert that a cluster with ZooKeeper cannot have.
+    const OF_KRAFT: &str = "KraftQuorumUnreachable";
 
     /// Broker 1 is the only controller. Broker 2 has two directories, a certificate and a proxy to
     /// ZooKeeper. Broker 3 has a small disk and few file descriptors, and is never started again.
@@ -62,7 +66,33 @@ mod long {
         test.expire_a_session();
         test.lose_two_brokers();
         test.stop_the_controller();
-        assert_eq!(test.untested, BTreeSet::new());
+        assert_eq!(test.untested, BTreeSet::from([OF_KRAFT.to_owned()]));
+    }
+
+    #[test]
+    fn alerts_of_a_kraft_cluster_need_no_series_of_its_controllers() {
+        let mut cluster = Cluster::start(ClusterOptions {
+            brokers: BrokerKind::Chiplog.with_ids([1, 2]),
+            adapt: &|_, setup| with_http_port(setup),
+            metadata: MetadataService::Kraft(KraftQuorumOptions::default()),
+            ..ClusterOptions::default()
+        });
+        cluster.create_topic_on("alone", &[2], 1);
+        let rules = shortened(&fs::read_to_string(project_path(ALERTS)).unwrap());
+        let targets = [PrometheusTarget::of(&cluster[1])];
+        let prometheus = PrometheusTestServer::start(&targets, "strimzi", Some(&rules));
+        let firing =
+            |alert: &str| format!("ALERTS{{alertname=\"Chiplog{alert}\", alertstate=\"firing\"}}");
+        cluster[2].stop();
+        prometheus.wait_for(&firing("OfflinePartitions"));
+        cluster.quorum_mut().kill();
+        prometheus.wait_for(&firing(OF_KRAFT));
+        assert_eq!(prometheus.query(&firing("ControllerCountNotOne")).len(), 0);
+        cluster.quorum_mut().start_again();
+        cluster[2].start_again();
+        for alert in ["OfflinePartitions", OF_KRAFT] {
+            prometheus.wait_for(&format!("absent({})", firing(alert)));
+        }
     }
 
     impl ClusterWithAlerts {

@@ -14,6 +14,8 @@ use super::{NAMING_SCHEMES, project_path};
 use crate::http::HttpTestClient;
 use crate::metrics_page::MetricsPage;
 
+/// The table in docs/metrics.md whose series only a KRaft broker has.
+pub const KRAFT_SERIES_HEADING: &str = "KRaft broker";
 /// The cleaner uses only idle time, so on a busy machine it may never have run.
 const OF_CLEANER: &str = "chiplog_cleaner_last_success_timestamp_seconds";
 
@@ -44,7 +46,7 @@ fn pages_are_well_formed_and_have_all_documented_series() {
     });
     let all = pages.concat();
     assert!(!all.contains("\nchiplog_injected"));
-    let mut missing = documented_series();
+    let mut missing = documented_series(|heading| heading != KRAFT_SERIES_HEADING);
     assert!(missing.len() > 100, "{missing:?}");
     missing.retain(|name| !all.contains(&format!("# TYPE {name} ")));
     missing.retain(|name| name != OF_CLEANER);
@@ -70,9 +72,12 @@ pub fn with_tls_listener(setup: Setup, authority: &CertificateAuthority) -> Setu
 }
 
 /// The first column of the tables in docs/metrics.md, which are written from the table of series.
-fn documented_series() -> Vec<String> {
+pub fn documented_series(has_heading: impl Fn(&str) -> bool) -> Vec<String> {
     let text = fs::read_to_string(project_path("docs/metrics.md")).expect("readable");
-    let first_cells = text.lines().filter_map(|line| line.strip_prefix("| `"));
+    let tables = text.split("\n## ");
+    let tables = tables.filter(|it| it.lines().next().is_some_and(&has_heading));
+    let lines = tables.flat_map(str::lines);
+    let first_cells = lines.filter_map(|line| line.strip_prefix("| `"));
     let names = first_cells.filter_map(|cell| cell.split_once('`'));
     names.map(|(name, _)| name.to_owned()).collect()
 }

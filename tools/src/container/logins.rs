@@ -1,5 +1,5 @@
-//! The users of SASL listeners and the login at ZooKeeper, from the variables of Bitnami's image. Unlike
-//! there, no user exists by default.
+//! The users of SASL listeners and the logins at ZooKeeper and at KRaft controllers, from the variables of
+//! Bitnami's image. Unlike there, no user exists by default.
 
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,8 @@ const CLIENT_USERS: &str = "KAFKA_CLIENT_USERS";
 const CLIENT_PASSWORDS: &str = "KAFKA_CLIENT_PASSWORDS";
 const BROKER_USER: &str = "KAFKA_INTER_BROKER_USER";
 const BROKER_PASSWORD: &str = "KAFKA_INTER_BROKER_PASSWORD";
+const CONTROLLER_USER: &str = "KAFKA_CONTROLLER_USER";
+const CONTROLLER_PASSWORD: &str = "KAFKA_CONTROLLER_PASSWORD";
 const ZOOKEEPER_USER: &str = "KAFKA_ZOOKEEPER_USER";
 const ZOOKEEPER_PASSWORD: &str = "KAFKA_ZOOKEEPER_PASSWORD";
 const ZOOKEEPER_PROTOCOL: &str = "KAFKA_ZOOKEEPER_PROTOCOL";
@@ -71,10 +73,44 @@ pub fn apply(
             ));
         }
     }
+    if mounted.is_none() {
+        add_controller_login(variables, settings)?;
+    }
     if clients.is_empty() && broker.is_none() {
         return Ok(());
     }
     add_users(&clients, broker.as_ref(), mounted.as_deref(), settings)
+}
+
+/// Gives a KRaft broker its login, if the controllers' listener has SASL. Other nodes ignore the variables.
+fn add_controller_login(
+    variables: &mut ContainerEnvironmentVariables,
+    settings: &mut ContainerNodeSettings,
+) -> Result<(), String> {
+    let listener = settings.controller_listener();
+    let Some(listener) = listener.filter(|it| it.protocol.starts_with("SASL")) else {
+        return Ok(());
+    };
+    let Some(user) = take_user(variables, CONTROLLER_USER, CONTROLLER_PASSWORD)? else {
+        return Ok(());
+    };
+    let mechanism = settings.value("sasl.mechanism.controller.protocol");
+    let (module, mechanism) = match mechanism.unwrap_or_default() {
+        name @ "PLAIN" => (PLAIN_MODULE, name),
+        name if name.starts_with("SCRAM-") => (SCRAM_MODULE, name),
+        _ => {
+            return Err(format!(
+                "{CONTROLLER_USER} needs PLAIN or SCRAM in KAFKA_CFG_SASL_MECHANISM_CONTROLLER_PROTOCOL"
+            ));
+        }
+    };
+    let key = format!(
+        "listener.name.{}.{mechanism}.sasl.jaas.config",
+        listener.name
+    );
+    let entry = format!("{module} required{};", user.login());
+    settings.set_if_absent(&key.to_lowercase(), &entry, CONTROLLER_USER);
+    Ok(())
 }
 
 /// Gives each SASL listener a JAAS entry for PLAIN, and the cluster its first SCRAM credentials. A

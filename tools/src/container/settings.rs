@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use security::properties_file::PropertiesFile;
 use server::config::http::HTTP_LISTENER_KEY;
-use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_known_key};
+use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_known_key, is_kraft_broker};
 use text::jvm_options::JvmOptions;
 
 use super::logins::{self, ContainerJaasSource};
@@ -37,7 +37,7 @@ pub struct ContainerNodeSettings {
     overrides: BTreeMap<String, ConfigOverrideWithOrigin>,
 }
 
-/// A listener that the node opens, with its name and its security protocol in upper case.
+/// A listener that the node opens or connects to, with its name and its security protocol in upper case.
 pub struct ListenerNameAndProtocol {
     pub name: String,
     pub protocol: String,
@@ -120,26 +120,46 @@ impl ContainerNodeSettings {
     /// The listeners as far as they can be parsed, without those of KRaft controllers. The node reports
     /// errors in them.
     pub fn listeners(&self) -> Vec<ListenerNameAndProtocol> {
-        let list = |key| {
-            let items = self.value(key).unwrap_or_default().split(',');
-            Vec::from_iter(items.map(|item| item.trim().to_uppercase()))
-        };
-        let (map, controllers) = (
-            list("listener.security.protocol.map"),
-            list("controller.listener.names"),
-        );
-        let listener = |address: &String| {
-            let (name, _) = address.split_once("://")?;
-            let mut pairs = map.iter().filter_map(|pair| pair.split_once(':'));
-            let mapped = pairs.find(|(mapped, _)| mapped.trim() == name);
-            Some(ListenerNameAndProtocol {
-                name: name.to_owned(),
-                protocol: mapped.map_or(name, |(_, it)| it.trim()).to_owned(),
-            })
-        };
-        let mut listeners = Vec::from_iter(list("listeners").iter().filter_map(listener));
+        let controllers = self.list_in_upper_case("controller.listener.names");
+        let addresses = self.list_in_upper_case("listeners");
+        let names = addresses.iter().filter_map(|it| it.split_once("://"));
+        let mut listeners = Vec::from_iter(names.map(|(name, _)| self.listener_named(name)));
         listeners.retain(|listener| !controllers.contains(&listener.name));
         listeners
+    }
+
+    /// The listener of the controllers, if the node is a KRaft broker and so connects to it.
+    pub fn controller_listener(&self) -> Option<ListenerNameAndProtocol> {
+        let names = self.list_in_upper_case("controller.listener.names");
+        let first = names.first().filter(|_| self.is_kraft_broker())?;
+        Some(self.listener_named(first))
+    }
+
+    /// Whether the node joins a KRaft cluster.
+    pub fn is_kraft_broker(&self) -> bool {
+        let mut given = self.in_file.clone();
+        let overrides = self.overrides.values();
+        given.extend(overrides.map(|it| (it.key.clone(), it.value.clone())));
+        // The node completes its id in the same way.
+        let id = given.get("broker.id").cloned();
+        let id = id.unwrap_or_else(|| "0".to_owned());
+        given.entry("node.id".to_owned()).or_insert(id);
+        is_kraft_broker(&given)
+    }
+
+    fn listener_named(&self, name: &str) -> ListenerNameAndProtocol {
+        let map = self.list_in_upper_case("listener.security.protocol.map");
+        let mut pairs = map.iter().filter_map(|pair| pair.split_once(':'));
+        let mapped = pairs.find(|(mapped, _)| mapped.trim() == name);
+        ListenerNameAndProtocol {
+            name: name.to_owned(),
+            protocol: mapped.map_or(name, |(_, it)| it.trim()).to_owned(),
+        }
+    }
+
+    fn list_in_upper_case(&self, key: &str) -> Vec<String> {
+        let items = self.value(key).unwrap_or_default().split(',');
+        Vec::from_iter(items.map(|item| item.trim().to_uppercase()))
     }
 
     fn with_mounted_file(root: &Path) -> Result<Self, String> {
@@ -200,7 +220,7 @@ impl ContainerNodeSettings {
         let Some(advertised) = self.value("advertised.listeners") else {
             self.set_default("listeners", "PLAINTEXT://:9092");
             // Other brokers could not reach a member of a cluster there.
-            if self.value("zookeeper.connect").is_none() {
+            if self.value("zookeeper.connect").is_none() && !self.is_kraft_broker() {
                 self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092");
             }
             return;

@@ -107,6 +107,61 @@ fn values_are_those_of_a_properties_file() {
     }
 }
 
+const KRAFT_BROKER: Variables = &[
+    ("KAFKA_PROCESS_ROLES", "broker"),
+    ("KAFKA_NODE_ID", "4"),
+    ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@controller:9093"),
+    ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+];
+
+#[test]
+fn a_kraft_broker_logs_in_at_its_controllers_and_advertises_no_localhost() {
+    let login = [
+        (
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+            "CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT",
+        ),
+        ("KAFKA_SASL_MECHANISM_CONTROLLER_PROTOCOL", "PLAIN"),
+        ("KAFKA_CONTROLLER_USER", "node"),
+        ("KAFKA_CONTROLLER_PASSWORD", "secret"),
+    ];
+    let key = "listener.name.controller.plain.sasl.jaas.config";
+    let broker = read(&[KRAFT_BROKER, &login[..]].concat());
+    assert_eq!(broker.value("advertised.listeners"), None);
+    let entry = broker.value(key).unwrap();
+    assert!(entry.ends_with(r#"PlainLoginModule required username="node" password="secret";"#));
+    assert_eq!(read(&login).value(key), None);
+}
+
+#[test]
+fn the_directories_of_a_kraft_broker_are_formatted_only_if_all_are_new() {
+    let root = root_with(&[]);
+    let format = |directories: &[&str], cluster_id: &str| {
+        let paths = directories.iter().map(|it| root.path().join(it));
+        let list = client::join::join(paths.map(|it| it.display().to_string()), ",");
+        let own = [
+            ("KAFKA_LOG_DIRS", list.as_str()),
+            ("CLUSTER_ID", cluster_id),
+        ];
+        let settings = read_in(&root, &[KRAFT_BROKER, &own[..]].concat()).unwrap();
+        let config = ServerConfig::load_with_origins(None, settings.overrides()).unwrap();
+        format_directories::format_if_new(&NodeStorageSettings::of(&config)).unwrap();
+    };
+    let cluster_of = |directory: &str| {
+        let identity = engine::MetaProperties::read(&root.path().join(directory));
+        identity.unwrap().and_then(|it| it.cluster_id)
+    };
+    format(&["a", "b"], "");
+    assert_eq!(cluster_of("a"), None);
+    format(&["a", "b"], "first");
+    format(&["a", "b", "unmounted"], "second");
+    let first = || Some("first".to_owned());
+    assert_eq!(
+        ["a", "b", "unmounted"].map(cluster_of),
+        [first(), first(), None]
+    );
+}
+
 #[test]
 fn listeners_follow_the_advertised_ones() {
     let advertised = "A://broker:9092, B://[::1]:9093";

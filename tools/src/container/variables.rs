@@ -19,8 +19,8 @@ const PREFIX: &str = "KAFKA_";
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 const MOUNTED_FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Variables for the JVM, for other programs of Kafka's images, and for the listener of a KRaft controller,
-/// which a node does not open. A name that ends with an underscore is a prefix.
+/// Variables for the JVM, for other programs of Kafka's images, and for the listener of a KRaft controller
+/// on a node that does not log in there. A name that ends with an underscore is a prefix.
 const IGNORED: &[&str] = &[
     "KAFKA_CLIENT_LISTENER_NAME",
     "KAFKA_CLIENT_SASL_MECHANISM",

@@ -23,7 +23,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("chiplog.standalone", Boolean, Some("false"), Any, READ_ONLY,
         "Starts a node without zookeeper.connect although its settings or log directories are those of a member of a cluster."),
     row("chiplog.cluster.id", Text, None, Any, READ_ONLY,
-        "The cluster id that a standalone node takes at its first start; a random one if not set."),
+        "The cluster id that a standalone node takes at its first start; a random one if not set. A KRaft broker in a container is formatted with it."),
     row("chiplog.logging.format", Text, Some("text"), OneOf(&["text", "json"]), READ_ONLY,
         "The form of log lines: Kafka's `text`, or one `json` object on each line."),
     row("chiplog.controller.enable", Boolean, Some("true"), Any, READ_ONLY,

@@ -8,12 +8,13 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use controller::{MetadataRecord, record_codec};
+use engine::directory::format::BOOTSTRAP_CHECKPOINT;
 use engine::metadata_log_files::snapshot;
 use protocol::batch::BatchView;
 
 /// The credentials for the metadata log in `log_directory`; none if the file is missing or cannot be read. Blocking.
 pub fn credentials(log_directory: &Path) -> Vec<MetadataRecord> {
-    let path = log_directory.with_file_name("bootstrap.checkpoint");
+    let path = log_directory.with_file_name(BOOTSTRAP_CHECKPOINT);
     let (mut credentials, mut failure) = (Vec::new(), None);
     let read = snapshot::read_file(&path, &mut |batch| {
         failure = collect(batch, &mut credentials).err();

@@ -98,7 +98,7 @@ async fn list_offsets(
         topics: topics.collect(),
         ..Default::default()
     };
-    let version = shard.config.replication.request_versions.list_offsets;
+    let version = shard.request_versions().list_offsets;
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     let pending = connection.send_request(ApiKey::ListOffsets, version, encode)?;
     let received = pending.response(shard.config.request_timeout).await?;

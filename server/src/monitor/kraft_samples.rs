@@ -1,0 +1,69 @@
+//! The samples of a broker that follows the metadata log of a KRaft quorum.
+
+use controller::MetadataImage;
+use controller::image::METADATA_VERSION;
+use metrics::{MetricSamplesOfScrape, MetricSeries};
+
+use crate::clock;
+use crate::node::kraft_status::KraftBrokerStatus;
+
+/// Kafka's value of an id or an offset that is not known.
+const UNKNOWN: i64 = -1;
+
+pub(super) fn add(
+    samples: &mut MetricSamplesOfScrape,
+    status: &KraftBrokerStatus,
+    image: &MetadataImage,
+) {
+    let figures = status.observer_statistics.figures();
+    let leader = status.active_controller().map(|it| i64::from(it.id.0));
+    let state = leader.map_or("unattached", |_| "observer");
+    samples.add(MetricSeries::RaftCurrentState, &[state.into()], 1);
+    let leader = leader.unwrap_or(UNKNOWN);
+    let high_watermark = figures.high_watermark.map_or(UNKNOWN, |it| it.0);
+    let applied = status.installed_offset().0;
+    for (series, value) in [
+        (MetricSeries::RaftCurrentLeader, leader),
+        (MetricSeries::RaftCurrentVote, UNKNOWN),
+        (
+            MetricSeries::RaftCurrentEpoch,
+            i64::from(figures.quorum_epoch.0),
+        ),
+        (MetricSeries::RaftHighWatermark, high_watermark),
+        (MetricSeries::RaftLogEndOffset, figures.log_end.0),
+        (
+            MetricSeries::RaftLogEndEpoch,
+            i64::from(figures.log_end_epoch.0),
+        ),
+        (MetricSeries::LastAppliedRecordOffset, applied),
+        (MetricSeries::CurrentControllerId, leader),
+    ] {
+        samples.add(series, &[], value);
+    }
+    if let Some(at) = figures.last_applied_timestamp {
+        let lag_ms = clock::now_ms().0.saturating_sub(at.0);
+        samples.add(MetricSeries::LastAppliedRecordTimestamp, &[], at.0);
+        samples.add(MetricSeries::LastAppliedRecordLag, &[], lag_ms);
+    }
+    // The image of a broker that is migrating from ZooKeeper has none.
+    if let Some(level) = image.feature(METADATA_VERSION) {
+        samples.add(MetricSeries::CurrentMetadataVersion, &[], i32::from(level));
+    }
+    let snapshot_age_ms = figures.snapshot_written_at.elapsed().as_millis() as u64;
+    for (series, value) in [
+        (
+            MetricSeries::HandleLoadSnapshotCount,
+            figures.snapshots_loaded,
+        ),
+        (
+            MetricSeries::LatestSnapshotGeneratedBytes,
+            figures.snapshot_written_bytes,
+        ),
+        (MetricSeries::LatestSnapshotGeneratedAge, snapshot_age_ms),
+    ] {
+        samples.add(series, &[], value);
+    }
+    let fetch_age = figures.leader_responded_at.elapsed();
+    samples.add(MetricSeries::KraftLastFetchAge, &[], fetch_age);
+    samples.add(MetricSeries::KraftFenced, &[], status.is_fenced());
+}

@@ -1,0 +1,47 @@
+//! `chiplog storage`: formats and describes the log directories of a node in a KRaft cluster, with kafka-storage's
+//! subcommands, flags and lines. The node may be one of Kafka's.
+
+pub mod format;
+mod info;
+mod initial_controllers;
+mod initial_features;
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use server::config::NodeStorageSettings;
+
+use crate::tool_error::{ToolError, ToolResult};
+
+/// kafka-storage's subcommands.
+#[derive(Subcommand)]
+pub enum StorageToolSubcommand {
+    /// Print what the log directories of a node are formatted for.
+    Info(StorageToolConfigOption),
+    /// Format the log directories of a node.
+    Format(format::StorageFormatCommandOptions),
+    /// Print a random id, for a cluster or a directory.
+    RandomUuid,
+}
+
+/// The file that names the directories.
+#[derive(Args)]
+pub struct StorageToolConfigOption {
+    /// The node's server.properties.
+    #[arg(long, short = 'c', value_name = "FILE")]
+    config: PathBuf,
+}
+
+pub fn run(command: &StorageToolSubcommand, out: &mut dyn Write) -> ToolResult {
+    match command {
+        StorageToolSubcommand::Info(option) => info::run(&read_settings(&option.config)?, out),
+        StorageToolSubcommand::Format(options) => format::run(options, out),
+        StorageToolSubcommand::RandomUuid => Ok(writeln!(out, "{}", server::random_uuid())?),
+    }
+}
+
+/// Reads a node's `server.properties`.
+pub fn read_settings(path: &Path) -> ToolResult<NodeStorageSettings> {
+    NodeStorageSettings::read(path).map_err(ToolError::message_of)
+}
