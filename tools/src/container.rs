@@ -83,7 +83,7 @@ fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
     for warning in &settings.warnings {
         tracing::warn!(target: LOGGER, "{warning}");
     }
-    if settings.is_kraft_broker() {
+    if config.is_kraft_broker() {
         let formatted = format_directories::format_if_new(&NodeStorageSettings::of(&config));
         formatted.map_err(|error| error.to_string())?;
     }

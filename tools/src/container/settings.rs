@@ -136,7 +136,7 @@ impl ContainerNodeSettings {
     }
 
     /// Whether the node joins a KRaft cluster.
-    pub fn is_kraft_broker(&self) -> bool {
+    fn is_kraft_broker(&self) -> bool {
         let mut given = self.in_file.clone();
         let overrides = self.overrides.values();
         given.extend(overrides.map(|it| (it.key.clone(), it.value.clone())));
