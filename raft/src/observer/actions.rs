@@ -30,9 +30,11 @@ pub enum RaftObserverAction<'a> {
     },
     /// Drop the download of this snapshot.
     DiscardSnapshot(RaftOffsetAndEpoch),
-    /// The download is complete. Check it, store it durably, empty the log and restart it at the snapshot's
-    /// end, then call `on_snapshot_installed`. If it is damaged, only drop it: it is fetched again.
-    InstallSnapshot(RaftOffsetAndEpoch),
+    /// The download is complete. Check it, store this `quorum-state` and then the snapshot durably, empty the log
+    /// and restart it at the snapshot's end, then call `on_snapshot_installed`. If it is damaged, only drop it: it
+    /// is fetched again. Until then its sender is not accepted as the leader, since only the snapshot's records
+    /// can show that they are those of another quorum.
+    InstallSnapshot(RaftOffsetAndEpoch, RaftQuorumState),
     /// The leader's log is not the one that the local log was copied from. Nothing was changed, and the
     /// observer goes on looking for a leader whose log is.
     RefuseLeader(RaftLeader, RaftLogConflict),

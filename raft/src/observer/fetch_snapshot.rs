@@ -16,7 +16,7 @@ use super::{
     RaftLogConflict, RaftObserver, RaftObserverAction, RaftObserverReport, RaftReplicationStep,
 };
 use crate::log_summary::{RaftLogSummary, RaftOffsetAndEpoch};
-use crate::quorum_state::RaftLeader;
+use crate::quorum_state::{RaftLeader, RaftQuorumState};
 use crate::voter_set::RaftEndpoint;
 
 /// Limits the memory that a controller can take with one snapshot.
@@ -58,10 +58,11 @@ impl RaftObserver {
         out
     }
 
-    /// Completes [`RaftObserverAction::InstallSnapshot`], with the summary of that snapshot. Its records are
-    /// committed; no `Commit` says so.
-    pub fn on_snapshot_installed(&mut self, log: RaftLogSummary) {
+    /// Completes [`RaftObserverAction::InstallSnapshot`], with the summary of that snapshot and the state that was
+    /// stored. The snapshot's records are committed; no `Commit` says so.
+    pub fn on_snapshot_installed(&mut self, log: RaftLogSummary, stored: RaftQuorumState) {
         self.log = log;
+        self.stored = stored;
         self.failures = 0;
         self.delay = Duration::ZERO;
     }
@@ -83,7 +84,6 @@ impl RaftObserver {
         if snapshot.epoch > leader.epoch {
             return self.fail_as_invalid("its snapshot is of a later epoch than its own", out);
         }
-        self.accept(&leader, out);
         let begun = self.download.map(|it| (it.snapshot, it.leader_epoch));
         if begun != Some((snapshot, leader.epoch)) {
             self.discard_download(out);
@@ -149,7 +149,8 @@ impl RaftObserver {
             ..download
         });
         if end == size {
-            out.push(RaftObserverAction::InstallSnapshot(snapshot));
+            let state = self.quorum_state_under(&leader);
+            out.push(RaftObserverAction::InstallSnapshot(snapshot, state));
             self.step = RaftReplicationStep::FetchRecords;
             // For a damaged snapshot; `on_snapshot_installed` cancels it.
             self.back_off();

@@ -89,14 +89,7 @@ impl RaftObserver {
 
     /// Accepts a leader whose response does not conflict with the local log, before the response takes effect.
     pub(super) fn accept(&mut self, leader: &RaftLeader, out: &mut Vec<RaftObserverAction<'_>>) {
-        let is_dynamic = self.log.voter_set().kraft_version > 0;
-        let static_voters = self.settings.static_voters.iter().map(|voter| voter.id);
-        let state = RaftQuorumState {
-            version: u8::from(is_dynamic),
-            epoch: leader.epoch,
-            leader: Some(leader.id),
-            voters: static_voters.filter(|_| !is_dynamic).collect(),
-        };
+        let state = self.quorum_state_under(leader);
         if state != self.stored {
             self.stored = state.clone();
             out.push(RaftObserverAction::StoreQuorumState(state));
@@ -105,6 +98,17 @@ impl RaftObserver {
             self.leader = Some(leader.clone());
             let report = RaftObserverReport::Following(leader.clone());
             out.push(RaftObserverAction::Report(report));
+        }
+    }
+
+    pub(super) fn quorum_state_under(&self, leader: &RaftLeader) -> RaftQuorumState {
+        let is_dynamic = self.log.voter_set().kraft_version > 0;
+        let static_voters = self.settings.static_voters.iter().map(|voter| voter.id);
+        RaftQuorumState {
+            version: u8::from(is_dynamic),
+            epoch: leader.epoch,
+            leader: Some(leader.id),
+            voters: static_voters.filter(|_| !is_dynamic).collect(),
         }
     }
 
@@ -188,9 +192,12 @@ impl RaftObserver {
     fn on_earlier_epoch(&mut self, epoch: LeaderEpoch, out: &mut Vec<RaftObserverAction<'_>>) {
         let local_epoch = self.stored.epoch;
         if epoch < local_epoch {
+            // A node's epoch never falls, so the process at this address is not the one that has led.
+            let endpoint = self.destination();
+            self.leader.take_if(|leader| leader.endpoint == endpoint);
             out.push(RaftObserverAction::Report(
                 RaftObserverReport::ControllerIsBehind {
-                    endpoint: self.destination(),
+                    endpoint,
                     epoch,
                     local_epoch,
                 },

@@ -216,7 +216,10 @@ impl SimulatedObserverBroker {
                 assert_eq!(self.partial_snapshot.take().map(|file| file.id), Some(id));
                 self.events.push(RaftCoverageEvent::SnapshotDiscarded);
             }
-            RaftObserverAction::InstallSnapshot(id) => self.install_snapshot(id, quorum),
+            RaftObserverAction::InstallSnapshot(id, state) => {
+                self.carry_out(RaftObserverAction::StoreQuorumState(state), quorum);
+                self.install_snapshot(id, quorum);
+            }
             RaftObserverAction::RefuseLeader(_, conflict) => {
                 self.last_conflict = Some(conflict);
                 self.events.push(RaftCoverageEvent::Refusal);
@@ -265,7 +268,9 @@ impl SimulatedObserverBroker {
         }
         self.disk.snapshot = Some(file);
         self.disk.log.clear();
-        self.observer.on_snapshot_installed(self.disk.summary());
+        let stored = self.disk.quorum_state.clone();
+        self.observer
+            .on_snapshot_installed(self.disk.summary(), stored);
         self.applied = Some(id.offset);
         self.applied_ever = self.applied_ever.max(id.offset);
         self.events.push(RaftCoverageEvent::SnapshotInstalled);

@@ -38,6 +38,9 @@ fn downloading() -> SimulatedKraftCluster {
         cluster.deliver(&response);
     }
     assert_eq!(download_position(&cluster), Some(30));
+    // The snapshot may yet turn out to be that of another quorum.
+    assert_eq!(cluster.broker.disk.quorum_state.leader, None);
+    assert_eq!(cluster.broker.observer.leader(), None);
     cluster
 }
 

@@ -7,6 +7,7 @@
 //! Invariants: the feed gets no image before a leader has confirmed the copy. After an action has failed, or a
 //! committed record did not apply, nothing more is applied and the broker stops.
 
+mod errors;
 mod log_copy;
 mod maintenance;
 mod quorum_connection;
@@ -14,25 +15,24 @@ mod snapshot_history;
 #[cfg(test)]
 mod tests;
 
-use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bytes::Bytes;
-use engine::append::AppendError;
 use engine::log::Log;
-use protocol::ids::{BrokerEpoch, Offset, Uuid};
+use protocol::ids::{BrokerEpoch, Uuid};
 use protocol::messages::fetch::FetchResponse;
 use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
 use raft::{
-    RaftBatchError, RaftEndpoint, RaftLeader, RaftObserver, RaftObserverAction, RaftObserverReport,
+    RaftEndpoint, RaftLeader, RaftObserver, RaftObserverAction, RaftObserverReport,
     RaftObserverRequest, RaftObserverRequestBody, RaftObserverSettings, RaftOffsetAndEpoch,
     RaftVoter,
 };
 use ring::{DiskCallKind, MountedFileSystem};
 
+use self::errors::{KraftMetadataLogCopyError, KraftObserverError, remedy_for_other_history};
 use self::log_copy::{FetchedMetadataSnapshot, KraftMetadataLogCopy, KraftMetadataProgress};
 use self::maintenance::KraftMetadataLogMaintenance;
 use self::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
@@ -47,57 +47,6 @@ use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
 
 /// Attempts are repeated several times a second. The subject is the controller with the kind of the line.
 static QUORUM_PROBLEMS: LoggingRateLimiter = LoggingRateLimiter::new(10, 1);
-
-/// Why the broker cannot follow the metadata log.
-#[derive(Debug, thiserror::Error)]
-pub enum KraftObserverError {
-    #[error(
-        "this broker's copy of the metadata log cannot be used: {source}. The controllers have the original: \
-         remove {}, and the next start fetches it",
-        .directory.display()
-    )]
-    UnusableCopy {
-        directory: PathBuf,
-        source: KraftMetadataLogCopyError,
-    },
-    #[error(
-        "neither controller.quorum.voters nor controller.quorum.bootstrap.servers names a controller"
-    )]
-    NoController,
-    #[error("this broker cannot follow the metadata log: {0}")]
-    Copy(#[from] KraftMetadataLogCopyError),
-    /// The quorum is not the one that the copy was made from.
-    #[error(
-        "the metadata log of the controller at {endpoint} does not continue this broker's copy: {conflict}. The \
-         quorum was formatted again or restored from a backup, and nothing was changed here. Start the controllers \
-         with their former directories. Or, to join this quorum, remove {} while the broker is stopped: logs of \
-         partitions that the quorum does not assign to it are then renamed to *-stray",
-        .directory.display()
-    )]
-    OtherHistory {
-        endpoint: RaftEndpoint,
-        conflict: String,
-        directory: PathBuf,
-    },
-}
-
-/// Why an operation on the local copy of the metadata log failed.
-#[derive(Debug, thiserror::Error)]
-pub enum KraftMetadataLogCopyError {
-    #[error(transparent)]
-    Io(#[from] io::Error),
-    #[error(transparent)]
-    Append(#[from] AppendError),
-    #[error(transparent)]
-    Batch(#[from] RaftBatchError),
-    #[error(transparent)]
-    Replay(#[from] MetadataReplayError),
-    #[error("the copy has no committed batch that begins at offset {0}")]
-    MissingBatch(Offset),
-    /// The broker stops.
-    #[error("the copy is closed")]
-    Closed,
-}
 
 /// A handle on the local copy of the metadata log, for any thread. Only the threads of its disk take the lock.
 #[derive(Clone)]
@@ -155,9 +104,11 @@ impl KraftMetadataObserver {
     ) -> Result<Self, KraftObserverError> {
         let (directory, disk) = (log.directory().to_owned(), log.disk());
         let opened = KraftMetadataLogCopy::open(&status.cluster_id, log);
-        let (copy, quorum_state, summary) = match opened {
-            Ok(opened) => opened,
-            Err(source) => return Err(KraftObserverError::UnusableCopy { directory, source }),
+        let (copy, quorum_state, summary) = match opened.map_err(KraftObserverError::from) {
+            Err(KraftObserverError::Copy(source)) => {
+                return Err(KraftObserverError::UnusableCopy { directory, source });
+            }
+            opened => opened?,
         };
         let settings = raft_settings(&status, settings, directory_id);
         let raft = RaftObserver::new(settings, quorum_state, summary);
@@ -230,6 +181,7 @@ impl KraftMetadataObserverTask {
             Ok(response) => self.on_response(&request, &response).await?,
             Err(error) => self.on_failure(&request.destination, &error),
         }
+        // After an installed snapshot, the figures differ from those before the actions.
         self.report_state();
         Ok(())
     }
@@ -265,6 +217,11 @@ impl KraftMetadataObserverTask {
     fn on_failure(&mut self, endpoint: &RaftEndpoint, error: &KraftQuorumRequestError) {
         self.connection.close();
         self.raft.on_request_failed();
+        // What a controller that runs has said explains more.
+        if self.status.quorum_problem().is_none() {
+            let problem = format!("{endpoint}: {error}");
+            self.status.set_quorum_problem(Some(problem));
+        }
         if let Some(more) = QUORUM_PROBLEMS.due(endpoint) {
             tracing::warn!(
                 %endpoint,
@@ -279,6 +236,8 @@ impl KraftMetadataObserverTask {
         endpoint: &RaftEndpoint,
         actions: Vec<RaftObserverAction<'_>>,
     ) -> Result<(), KraftObserverError> {
+        // The broker can register while it catches up. A refusal may also explain why an action fails.
+        self.report_state();
         // Not a queue in order, in which the metadata would wait for the creation of logs or for their syncs.
         let kind = DiskCallKind::Write;
         for action in actions {
@@ -312,7 +271,7 @@ impl KraftMetadataObserverTask {
                 RaftObserverAction::RefuseLeader(_, conflict) => {
                     self.refuse(endpoint, conflict.to_string())?;
                 }
-                RaftObserverAction::Report(report) => log_report(endpoint, &report),
+                RaftObserverAction::Report(report) => self.on_report(endpoint, &report),
             }
         }
         Ok(())
@@ -349,7 +308,7 @@ impl KraftMetadataObserverTask {
             .with_copy(DiskCallKind::Write, |it| Ok(it.image()));
         let (before, me) = (image.await?, (self.status.broker_id, self.status.epoch()));
         if let Err(conflict) = snapshot_history::check(&before, snapshot.image(), me) {
-            // `raft` has accepted this leader, so the broker would go on sending it heartbeats.
+            // `raft` has accepted this leader, so the broker cannot wait for the right one.
             return Err(self.other_history(endpoint, conflict.to_string()));
         }
         // After a snapshot of this broker that is being written.
@@ -385,6 +344,23 @@ impl KraftMetadataObserverTask {
         }
     }
 
+    fn on_report(&self, endpoint: &RaftEndpoint, report: &RaftObserverReport) {
+        if !report.is_warning() {
+            tracing::info!("{report}");
+            return;
+        }
+        let problem = match report {
+            RaftObserverReport::ControllerIsBehind { .. } => {
+                format!("{report}. {}", remedy_for_other_history(&self.directory))
+            }
+            _ => report.to_string(),
+        };
+        if let Some(more) = QUORUM_PROBLEMS.due((endpoint, std::mem::discriminant(report))) {
+            tracing::warn!("{problem}{more}");
+        }
+        self.status.set_quorum_problem(Some(problem));
+    }
+
     fn publish(&self, progress: KraftMetadataProgress) {
         if let Some(image) = &progress.committed {
             self.feed.put(image.clone());
@@ -404,6 +380,9 @@ impl KraftMetadataObserverTask {
         let raft = &self.raft;
         self.status
             .set_active_controller(raft.leader().map(controller));
+        if raft.is_served_by_leader() {
+            self.status.set_quorum_problem(None);
+        }
         let (end, now) = (raft.log_end(), Instant::now());
         self.status.observer_statistics.update(|it| {
             it.quorum_epoch = raft.epoch();
@@ -413,14 +392,6 @@ impl KraftMetadataObserverTask {
                 it.leader_responded_at = now;
             }
         });
-    }
-}
-
-fn log_report(endpoint: &RaftEndpoint, report: &RaftObserverReport) {
-    if !report.is_warning() {
-        tracing::info!("{report}");
-    } else if let Some(more) = QUORUM_PROBLEMS.due((endpoint, std::mem::discriminant(report))) {
-        tracing::warn!("{report}{more}");
     }
 }
 
