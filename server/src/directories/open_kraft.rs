@@ -158,8 +158,10 @@ impl KraftLogDirOpener {
 
     /// Ends a start that has not loaded any other log. Opening the metadata log has removed the marker of a
     /// clean shutdown, without which the next start would recover all logs beside it.
-    pub fn abandon(self, metadata_log: Log) -> io::Result<()> {
-        metadata_log.close()?;
+    ///
+    /// `metadata_log` is `None` if nothing was appended to it, and it was dropped.
+    pub fn abandon(self, metadata_log: Option<Log>) -> io::Result<()> {
+        metadata_log.map(Log::close).transpose()?;
         let directory = &self.directories.all[self.metadata];
         let epoch = directory.clean_shutdown_epoch();
         match directory.was_clean() {
@@ -346,7 +348,7 @@ mod tests {
         let opener = open_in(path);
         let log = opener.open_metadata_log(Arc::default()).unwrap();
         assert!(!path.join(".kafka_cleanshutdown").exists());
-        opener.abandon(log).unwrap();
+        opener.abandon(Some(log)).unwrap();
 
         let opener = open_in(path);
         assert_eq!(opener.previous_broker_epoch(), BrokerEpoch(7));

@@ -35,7 +35,7 @@ impl KraftControllerConnection {
     }
 
     /// Sends a request in the newest version up to `version_max` that the controller supports, and waits for
-    /// the response until another controller is active.
+    /// the response while this controller is the active one.
     pub async fn send_request(
         &self,
         status: &KraftBrokerStatus,
@@ -50,8 +50,8 @@ impl KraftControllerConnection {
         unless_replaced(status, &self.controller, pending.response(timeout)).await
     }
 
-    /// Whether it is open, and no other controller is known to be active. While the observer knows no leader,
-    /// the last one may still be active.
+    /// Whether it is open, and its controller is still the active one. The observer gives a controller up only
+    /// when a later epoch has begun, or when its log is not that of this broker's quorum.
     pub fn is_current(&self, status: &KraftBrokerStatus) -> bool {
         !self.peer.connection.is_closed() && !is_replaced(status, &self.controller)
     }
@@ -75,6 +75,5 @@ async fn unless_replaced<T>(
 }
 
 fn is_replaced(status: &KraftBrokerStatus, controller: &KraftActiveController) -> bool {
-    let active = status.active_controller();
-    active.is_some_and(|active| active != *controller)
+    status.active_controller().as_ref() != Some(controller)
 }

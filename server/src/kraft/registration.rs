@@ -79,8 +79,14 @@ pub(super) enum KraftRegistrationError {
          the controller listener must be in its super.users, or have CLUSTER_ACTION on the cluster"
     )]
     NotAuthorized,
-    #[error("no leader of the quorum was found through {0}")]
-    NoController(String),
+    #[error(
+        "no leader of the quorum was found through {setting}{}",
+        .problem.as_ref().map(|it| format!(": {it}")).unwrap_or_default()
+    )]
+    NoController {
+        setting: String,
+        problem: Option<String>,
+    },
     #[error(transparent)]
     Request(#[from] ControllerRequestError),
     #[error(
@@ -139,7 +145,8 @@ impl KraftBrokerRegistration {
         let received = match sent.await {
             Err(ControllerRequestError::Unknown) => {
                 let setting = connection.settings.describe_quorum_setting();
-                return Err(KraftRegistrationError::NoController(setting));
+                let problem = status.quorum_problem();
+                return Err(KraftRegistrationError::NoController { setting, problem });
             }
             received => received?,
         };
@@ -168,7 +175,7 @@ impl KraftBrokerRegistration {
             port: endpoint.port,
             security_protocol: endpoint.security_protocol,
         });
-        let features = self.supported_features().into_iter();
+        let features = supported_features(self.migrating_zk_level).into_iter();
         let features =
             features.filter(|(_, min, _)| *min > 0 || version >= VERSION_WITH_LEVEL_ZERO);
         let features = features.map(|(name, min, max)| Feature {
@@ -192,13 +199,6 @@ impl KraftBrokerRegistration {
         }
     }
 
-    /// The features that the broker claims, each with its lowest and highest level.
-    fn supported_features(&self) -> [(&'static str, i16, i16); 2] {
-        let all = (METADATA_VERSION_LEVEL_MIN, METADATA_VERSION_LEVEL);
-        let (min, max) = self.migrating_zk_level.map_or(all, |level| (level, level));
-        [(KRAFT_VERSION, 0, 1), (METADATA_VERSION, min, max)]
-    }
-
     fn explain(
         &self,
         code: ErrorCode,
@@ -209,7 +209,7 @@ impl KraftBrokerRegistration {
         match code {
             ErrorCode::UnsupportedVersion => {
                 let finalized = connection.take_finalized_features();
-                match self.unsupported_features(&finalized) {
+                match unsupported_features(self.migrating_zk_level, &finalized) {
                     found if found.is_empty() => unexplained,
                     found => KraftRegistrationError::Features(found),
                 }
@@ -229,33 +229,42 @@ impl KraftBrokerRegistration {
             _ => unexplained,
         }
     }
+}
 
-    /// Describes each finalized level that the broker does not claim. A feature that it does not name counts
-    /// as claimed at level 0.
-    fn unsupported_features(&self, finalized: &[(String, i16)]) -> Vec<String> {
-        let supported = self.supported_features();
-        let describe = |(name, level): &(String, i16)| {
-            let own = supported.iter().find(|(own, ..)| own == name);
-            let (min, max) = own.map_or((0, 0), |(_, min, max)| (*min, *max));
-            let named = |level: i16| {
-                let release =
-                    MetadataVersion::from_level(level).filter(|_| name == METADATA_VERSION);
-                release.map_or(level.to_string(), |release| format!("{level} ({release})"))
-            };
-            let range = match min == max {
-                true => format!("only {}", named(min)),
-                false => format!("{} to {}", named(min), named(max)),
-            };
-            let is_claimed = (min..=max).contains(level);
-            (!is_claimed).then(|| {
-                format!(
-                    "{name} is {}, and the broker supports {range}",
-                    named(*level)
-                )
-            })
+/// The features that the broker claims, each with its lowest and highest level.
+fn supported_features(migrating_zk_level: Option<i16>) -> [(&'static str, i16, i16); 2] {
+    let all = (METADATA_VERSION_LEVEL_MIN, METADATA_VERSION_LEVEL);
+    let (min, max) = migrating_zk_level.map_or(all, |level| (level, level));
+    [(KRAFT_VERSION, 0, 1), (METADATA_VERSION, min, max)]
+}
+
+/// Describes each finalized level that the broker does not claim. A feature that it does not name counts
+/// as claimed at level 0.
+pub(super) fn unsupported_features(
+    migrating_zk_level: Option<i16>,
+    finalized: &[(String, i16)],
+) -> Vec<String> {
+    let supported = supported_features(migrating_zk_level);
+    let describe = |(name, level): &(String, i16)| {
+        let own = supported.iter().find(|(own, ..)| own == name);
+        let (min, max) = own.map_or((0, 0), |(_, min, max)| (*min, *max));
+        let named = |level: i16| {
+            let release = MetadataVersion::from_level(level).filter(|_| name == METADATA_VERSION);
+            release.map_or(level.to_string(), |release| format!("{level} ({release})"))
         };
-        let mut found: Vec<String> = finalized.iter().filter_map(describe).collect();
-        found.sort();
-        found
-    }
+        let range = match min == max {
+            true => format!("only {}", named(min)),
+            false => format!("{} to {}", named(min), named(max)),
+        };
+        let is_claimed = (min..=max).contains(level);
+        (!is_claimed).then(|| {
+            format!(
+                "{name} is {}, and the broker supports {range}",
+                named(*level)
+            )
+        })
+    };
+    let mut found: Vec<String> = finalized.iter().filter_map(describe).collect();
+    found.sort();
+    found
 }

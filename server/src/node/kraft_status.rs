@@ -33,6 +33,8 @@ pub struct KraftBrokerStatus {
     pub observer_statistics: KraftObserverStatistics,
     controller_security: Mutex<Arc<ListenerSecurity>>,
     controller: Mutex<Option<KraftActiveController>>,
+    /// Why the observer has no leader.
+    quorum_problem: Mutex<Option<String>>,
     controller_api_versions: Mutex<Option<Arc<[ApiVersion]>>>,
     epoch: AtomicI64,
     installed_offset: AtomicI64,
@@ -65,6 +67,7 @@ impl KraftBrokerStatus {
             observer_statistics: KraftObserverStatistics::default(),
             controller_security: Mutex::new(Arc::new(controller_security)),
             controller: Mutex::default(),
+            quorum_problem: Mutex::default(),
             controller_api_versions: Mutex::default(),
             epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             installed_offset: AtomicI64::new(-1),
@@ -138,6 +141,15 @@ impl KraftBrokerStatus {
     /// A connection to the active controller was opened, which has these APIs.
     pub fn set_controller_api_versions(&self, versions: &[ApiVersion]) {
         *locked(&self.controller_api_versions) = Some(versions.into());
+    }
+
+    /// What has last kept the observer from a leader, unless one has served it since.
+    pub fn quorum_problem(&self) -> Option<String> {
+        locked(&self.quorum_problem).clone()
+    }
+
+    pub fn set_quorum_problem(&self, problem: Option<String>) {
+        *locked(&self.quorum_problem) = problem;
     }
 
     /// The epoch of this process's registration; [`BrokerEpoch::NONE`] before it is accepted.

@@ -102,7 +102,13 @@ pub fn prepare(
         directory_id: opener.metadata_directory_id(),
         registration,
     };
-    let (thread, kraft) = start_thread(&config, settings, interface, args)?;
+    let (thread, kraft) = match start_thread(&config, settings, interface, args) {
+        Ok(started) => started,
+        Err(error) => {
+            close_directories(opener, None);
+            return Err(error);
+        }
+    };
     let (handles, grace) = (kraft.clone(), settings.request_timeout);
     let joined = thread.block_on(move || await_own_registration(handles, incarnation, grace));
     let CommittedMetadataImage { image, offset } = match joined {
@@ -261,7 +267,11 @@ fn abandon(
     kraft.status.allow_shutdown();
     let log_copy = kraft.log_copy.clone();
     let log = thread.block_on(async move || log_copy.take_log().await);
-    if let Some(Err(error)) = log.map(|log| opener.abandon(log)) {
+    close_directories(opener, log);
+}
+
+fn close_directories(opener: KraftLogDirOpener, metadata_log: Option<Log>) {
+    if let Err(error) = opener.abandon(metadata_log) {
         tracing::error!(%error, "could not close the metadata log; the next start recovers the logs");
     }
 }

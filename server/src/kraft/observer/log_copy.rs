@@ -18,7 +18,7 @@ use protocol::batch::{BatchIter, BatchView};
 use protocol::ids::{Offset, TimestampMs};
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
-use super::KraftMetadataLogCopyError;
+use super::errors::KraftMetadataLogCopyError;
 use crate::clock;
 use crate::metadata::committed_image_feed::CommittedMetadataImage;
 use crate::metadata::kraft::replay::{

@@ -13,8 +13,9 @@ use engine::metadata_log_files::committed_offset;
 use protocol::ids::Offset;
 use ring::DiskCallKind;
 
+use super::SharedKraftMetadataLogCopy;
+use super::errors::KraftMetadataLogCopyError;
 use super::log_copy::KraftMetadataProgress;
-use super::{KraftMetadataLogCopyError, SharedKraftMetadataLogCopy};
 use crate::metadata::kraft::snapshots::MetadataSnapshotGenerator;
 use crate::node::kraft_status::KraftBrokerStatus;
 

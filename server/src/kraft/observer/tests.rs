@@ -14,10 +14,11 @@ use controller::{MetadataImage, MetadataRecord, topic_name};
 use engine::TopicPartition;
 use engine::directory::LogDirectory;
 use engine::metadata_log_files::snapshot::{self, MetadataSnapshotId};
+use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
-use super::KraftMetadataLogCopyError;
+use super::errors::{KraftMetadataLogCopyError, KraftObserverError};
 use super::log_copy::{FetchedMetadataSnapshot, KraftMetadataLogCopy};
 use crate::clock;
 use crate::config::MetadataLogSettings;
@@ -160,6 +161,35 @@ fn a_record_that_does_not_apply_is_an_error() {
     copy.append(fetched(0, 1, &[level(), removal])).unwrap();
     let error = copy.commit(Offset(2)).err().unwrap().to_string();
     assert!(error.contains("offset 1 does not apply"), "{error}");
+}
+
+#[test]
+fn a_record_of_a_later_release_is_explained_by_the_features() {
+    let place = tempfile::tempdir().unwrap();
+    let (mut copy, ..) = open(place.path());
+    let feature = |name: &'static str, feature_level| {
+        let name = name.into();
+        MetadataRecord::FeatureLevel(FeatureLevelRecord {
+            name,
+            feature_level,
+        })
+    };
+    let features = [feature(METADATA_VERSION, 30), feature("group.version", 1)];
+    copy.append(fetched(0, 1, &features)).unwrap();
+    let mut batch = BatchBuilder::new(BatchOptions {
+        base_offset: Offset(2),
+        ..batches::in_epoch(LeaderEpoch(1))
+    });
+    batch.append(&NewRecord {
+        // ClearElrRecord in version 0, for all topics.
+        value: Some(&[1, 28, 0, 1, 0]),
+        ..NewRecord::default()
+    });
+    copy.append(batch.finish().into()).unwrap();
+    let error = KraftObserverError::from(copy.commit(Offset(3)).err().unwrap()).to_string();
+    for expected in ["metadata.version is 30", "group.version is 1"] {
+        assert!(error.contains(expected), "{error}");
+    }
 }
 
 #[test]

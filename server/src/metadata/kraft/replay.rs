@@ -29,7 +29,12 @@ pub enum MetadataReplayError {
     Batch { offset: Offset, source: BatchError },
     /// The type or version of a record is unknown.
     #[error("the record at offset {offset} cannot be decoded: {reason}")]
-    Record { offset: Offset, reason: String },
+    Record {
+        offset: Offset,
+        reason: String,
+        /// The finalized features before the record, which may be the cause.
+        features: Vec<(String, i16)>,
+    },
     /// A record contradicts those before it.
     #[error("the record at offset {offset} does not apply: {source}")]
     Apply {
@@ -190,8 +195,12 @@ impl ReplayedMetadata {
             }
             let offset = record.offset;
             let record = record_codec::decode(value).map_err(|error| {
-                let reason = error.to_string();
-                MetadataReplayError::Record { offset, reason }
+                let features = self.loader.image().features();
+                MetadataReplayError::Record {
+                    offset,
+                    reason: error.to_string(),
+                    features: features.map(|(name, at)| (name.to_owned(), at)).collect(),
+                }
             })?;
             self.changes += u64::from(!matches!(record, MetadataRecord::NoOp(_)));
             let applied = self.loader.apply(&record);
