@@ -83,6 +83,22 @@ impl ReplicaTopicIdAndLogStatus {
         }
     }
 
+    /// The same for an assignment by a KRaft controller, during a migration. It changes replicas and in-sync
+    /// replicas within a leader epoch.
+    pub fn on_kraft_assignment(
+        &self,
+        assignment: &LeaderAndIsrRoleAssignment,
+    ) -> Result<LeaderAndIsrRoleDecision, ErrorCode> {
+        let is_same_epoch = self.log == ReplicaLogOnlineStatus::Online(assignment.epoch);
+        match self.on_assignment(assignment) {
+            Err(ErrorCode::StaleControllerEpoch) if is_same_epoch => match assignment.is_replica {
+                true => Ok(LeaderAndIsrRoleDecision::Role),
+                false => Err(ErrorCode::UnknownTopicOrPartition),
+            },
+            decision => decision,
+        }
+    }
+
     /// Checks whether StopReplica with this epoch is applied, or returns the error with which it is rejected.
     pub fn on_stop(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         match self.log {

@@ -65,6 +65,22 @@ impl FollowerProgress {
         self.registration = registered.map_or(FollowerLiveness::Gone, FollowerLiveness::Alive);
     }
 
+    /// Lets the next fetch have `epoch`, even if that is lower than the one before. Another epoch may be that of
+    /// another process, which has to catch up again.
+    pub(crate) fn allow_epoch(&mut self, epoch: BrokerEpoch) {
+        if epoch < self.fetched_as {
+            (self.last_fetch, self.caught_up) = (None, None);
+            self.fetched_as = epoch;
+        }
+    }
+
+    /// The broker is as alive as before, but the epoch of its registration says nothing about its fetches.
+    pub(crate) fn forget_registered_epoch(&mut self) {
+        if let FollowerLiveness::Alive(epoch) = &mut self.registration {
+            *epoch = BrokerEpoch::NONE;
+        }
+    }
+
     /// Returns false for a fetch that the broker sent before it was last started: it may have lost its log
     /// since then.
     pub(crate) fn on_fetch(&mut self, fetch: &ValidatedFollowerFetch, leader_end: Offset) -> bool {

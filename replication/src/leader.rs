@@ -55,6 +55,8 @@ pub struct LocalLeaderReplicaState {
     min_insync_replicas: usize,
     /// No other replica can join the in-sync ones.
     is_alone: bool,
+    /// See [`LocalLeaderReplicaState::stop_comparing_broker_epochs`].
+    compares_broker_epochs: bool,
     isr: IsrState,
     followers: Vec<FollowerProgress>,
 }
@@ -76,6 +78,7 @@ impl LocalLeaderReplicaState {
             high_watermark: election.high_watermark.min(election.log_end),
             min_insync_replicas: election.min_insync_replicas,
             is_alone: false,
+            compares_broker_epochs: true,
             isr: IsrState::new(isr, partition_epoch),
             followers: followers
                 .map(|broker| {
@@ -109,6 +112,9 @@ impl LocalLeaderReplicaState {
     ) -> Option<Offset> {
         let mut followers = self.followers.iter_mut();
         let follower = followers.find(|follower| follower.broker == fetch.broker)?;
+        if !self.compares_broker_epochs {
+            follower.allow_epoch(fetch.broker_epoch);
+        }
         if !follower.on_fetch(fetch, self.log_end) {
             return None;
         }
@@ -205,8 +211,20 @@ impl LocalLeaderReplicaState {
     ) -> Option<Offset> {
         for follower in &mut self.followers {
             follower.on_registration(registered(follower.broker));
+            if !self.compares_broker_epochs {
+                follower.forget_registered_epoch();
+            }
         }
         self.advance()
+    }
+
+    /// During a migration to KRaft a follower fetches with its epoch in ZooKeeper or in the quorum, and the two have no
+    /// order. Proposals still name the epoch of its last fetch, which the controller checks (KIP-903).
+    pub fn stop_comparing_broker_epochs(&mut self) {
+        self.compares_broker_epochs = false;
+        for follower in &mut self.followers {
+            follower.forget_registered_epoch();
+        }
     }
 
     /// The topic's `min.insync.replicas` changed. Returns the new high watermark if it changed.
@@ -665,5 +683,30 @@ mod tests {
         assert_eq!(check(ME, -1), Err(ErrorCode::NotLeaderOrFollower));
         partition.check_after(1);
         assert_eq!(partition.proposed(), Some(vec![ME, FIRST]));
+    }
+
+    #[test]
+    fn a_migrating_follower_may_fetch_with_a_lower_epoch() {
+        let mut partition = Partition::new(&[ME, FIRST], 1, 0, 10);
+        partition.leader.stop_comparing_broker_epochs();
+        partition.leader.on_brokers_change(|_| Some(BrokerEpoch(7)));
+        assert_eq!(partition.fetch(FIRST, 5), Some(Offset(5)));
+        let of_quorum = |broker| ValidatedFollowerFetch {
+            broker,
+            broker_epoch: BrokerEpoch(3),
+            log_start: Offset::ZERO,
+            log_end: Offset(10),
+            at: partition.now,
+        };
+        let (first, second) = (of_quorum(FIRST), of_quorum(SECOND));
+        let leader = &mut partition.leader;
+        let committed = leader.on_follower_fetch(&first, Offset::ZERO);
+        assert_eq!(committed, Some(Offset(10)));
+        leader.on_follower_fetch(&second, Offset::ZERO);
+        let proposed = &leader.isr_change().unwrap().isr;
+        assert_eq!(
+            proposed[1..],
+            [(FIRST, BrokerEpoch(3)), (SECOND, BrokerEpoch(3))]
+        );
     }
 }

@@ -4,6 +4,7 @@
 //! `acl_store` reads, follows and writes ACLs. `notifications` finds out what other brokers have changed.
 //! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
+//! `migration` takes part in a migration to KRaft.
 //!
 //! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
 //! [`live_image`] is for clients and for settings.
@@ -24,6 +25,7 @@ pub(crate) mod live_image;
 pub(crate) mod lost_topic_ids;
 mod metadata_reader;
 mod metadata_store;
+pub(crate) mod migration;
 mod notifications;
 pub(crate) mod offline_recovery;
 mod offline_replicas;
@@ -32,7 +34,6 @@ mod registration;
 pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
 mod unreadable_settings;
-pub(crate) mod unwritable_partitions;
 pub(crate) mod update_endpoints;
 mod zookeeper;
 

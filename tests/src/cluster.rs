@@ -239,11 +239,14 @@ impl Cluster {
 
     /// Creates a topic with three replicas, and waits until all brokers know it.
     pub fn create_topic(&self, topic: &str, partitions: i32) {
+        self.create_topic_through(self.controller(), topic, partitions);
+    }
+
+    /// The same with a request to this broker, which must be the controller or forward it.
+    pub fn create_topic_through(&self, id: i32, topic: &str, partitions: i32) {
         let head = Body::new().i32(1).string(topic).i32(partitions).i16(3);
         let body = head.i32(0).i32(0).i32(30_000).i8(0);
-        let mut response = self[self.controller()]
-            .connect()
-            .ask(CREATE_TOPICS, 2, &body);
+        let mut response = self[id].connect().ask(CREATE_TOPICS, 2, &body);
         response.i32(); // throttle time
         assert_eq!(
             (response.i32(), response.string().as_deref()),

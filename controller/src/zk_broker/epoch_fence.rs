@@ -15,23 +15,34 @@ pub struct ControlRequestEpochs {
     pub controller: ControllerEpoch,
     /// The registration of the broker that the request is for; [`BrokerEpoch::NONE`] in old versions.
     pub broker: BrokerEpoch,
+    /// Whether a KRaft controller sent it, during a migration. `broker` is then an epoch of the quorum.
+    pub is_kraft_controller: bool,
 }
 
 impl From<&LeaderAndIsrRequest<'_>> for ControlRequestEpochs {
     fn from(request: &LeaderAndIsrRequest<'_>) -> Self {
-        Self::new(request.controller_epoch, request.broker_epoch)
+        Self {
+            is_kraft_controller: request.is_kraft_controller,
+            ..Self::new(request.controller_epoch, request.broker_epoch)
+        }
     }
 }
 
 impl From<&StopReplicaRequest<'_>> for ControlRequestEpochs {
     fn from(request: &StopReplicaRequest<'_>) -> Self {
-        Self::new(request.controller_epoch, request.broker_epoch)
+        Self {
+            is_kraft_controller: request.is_kraft_controller,
+            ..Self::new(request.controller_epoch, request.broker_epoch)
+        }
     }
 }
 
 impl From<&UpdateMetadataRequest<'_>> for ControlRequestEpochs {
     fn from(request: &UpdateMetadataRequest<'_>) -> Self {
-        Self::new(request.controller_epoch, request.broker_epoch)
+        Self {
+            is_kraft_controller: request.is_kraft_controller,
+            ..Self::new(request.controller_epoch, request.broker_epoch)
+        }
     }
 }
 
@@ -40,7 +51,15 @@ impl ControlRequestEpochs {
         Self {
             controller: ControllerEpoch(controller),
             broker: BrokerEpoch(broker),
+            is_kraft_controller: false,
         }
+    }
+
+    /// Whether a LeaderAndIsr or UpdateMetadata request with this `Type` names every partition that concerns the
+    /// broker. The first requests of a KRaft controller do, in place of deletions that were not sent.
+    pub fn is_full_request(&self, request_type: i8) -> bool {
+        const FULL: i8 = 2;
+        self.is_kraft_controller && request_type == FULL
     }
 }
 
@@ -68,16 +87,22 @@ impl ControlRequestEpochFence {
         self.revoked = Some(registered);
     }
 
-    /// Rejects an obsolete request to a broker that is registered with the epoch `registered`.
+    /// Rejects an obsolete request to a broker that is registered with the epoch `registered`: in the quorum if a KRaft
+    /// controller sent it, otherwise in ZooKeeper.
     ///
-    /// A later broker epoch is accepted: the controller may learn it before the broker does.
+    /// A later broker epoch is accepted: the controller may learn it before the broker does. A KRaft controller
+    /// sends nothing before a heartbeat, so a request that precedes the registration is for an earlier process.
     pub fn admit(
         &mut self,
         request: ControlRequestEpochs,
         registered: BrokerEpoch,
     ) -> Result<(), ErrorCode> {
         let is_earlier = request.broker != BrokerEpoch::NONE && request.broker < registered;
-        if is_earlier || self.revoked >= Some(request.broker.max(registered)) {
+        let is_unregistered = match request.is_kraft_controller {
+            true => registered == BrokerEpoch::NONE,
+            false => self.revoked >= Some(request.broker.max(registered)),
+        };
+        if is_earlier || is_unregistered {
             return Err(ErrorCode::StaleBrokerEpoch);
         }
         if request.controller < self.newest {
@@ -104,6 +129,22 @@ mod tests {
         assert!(!admits(-1, 70));
         assert!(admits(80, 70), "the controller knows the new epoch first");
         assert!(admits(-1, 80));
+    }
+
+    #[test]
+    fn requests_of_a_kraft_controller_need_the_registration_in_the_quorum() {
+        let mut fence = ControlRequestEpochFence::default();
+        fence.revoke(BrokerEpoch(70));
+        let mut admits = |broker, registered| {
+            let request = ControlRequestEpochs {
+                is_kraft_controller: true,
+                ..ControlRequestEpochs::new(3, broker)
+            };
+            fence.admit(request, BrokerEpoch(registered)).is_ok()
+        };
+        assert!(!admits(5, -1));
+        assert!(!admits(5, 9));
+        assert!(admits(9, 9), "a revoked epoch is one of ZooKeeper");
     }
 
     #[test]

@@ -11,6 +11,7 @@ use protocol::messages::update_metadata::{
 };
 
 use super::assigned_partitions::ReceivedLeaderAndIsrTopic;
+use super::epoch_fence::ControlRequestEpochs;
 use super::substitute_topic_id::{substitute_id, wire_topic_id};
 use crate::image::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, LeaderRecoveryState, MetadataImage,
@@ -29,7 +30,7 @@ const DELETED: i32 = -2;
 type PublishedPartitions = BTreeMap<PartitionIndex, Option<PartitionImage>>;
 
 /// The records of an UpdateMetadata request of any version to the broker `me`. It names all live
-/// brokers, and the partitions that changed.
+/// brokers, and the partitions that changed; a full one names all that exist.
 pub fn published_records(
     image: &MetadataImage,
     me: BrokerId,
@@ -47,6 +48,11 @@ pub fn published_records(
         *id = topic.topic_id;
         let states = topic.partition_states.iter();
         partitions.extend(states.map(|it| (PartitionIndex(it.partition_index), published(it))));
+    }
+    if ControlRequestEpochs::from(request).is_full_request(request.r#type) {
+        let deleted = image.topics().filter(|it| !topics.contains_key(&*it.name));
+        let deleted = deleted.map(|topic| RemoveTopicRecord { topic_id: topic.id });
+        records.extend(deleted.map(MetadataRecord::RemoveTopic));
     }
     for (name, (id, partitions)) in topics {
         let id = (!id.is_zero()).then_some(id);

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use controller::metadata_version::MetadataVersion;
 use protocol::ids::BrokerId;
 
-use super::load::{configured_id, reject};
+use super::load::{configured_id, log_dirs, reject};
 use super::{
-    ConfigError, ReplicaFetcherRequestVersions, ValidatedConfigValues, ZooKeeperTlsSettings,
+    ConfigError, KraftBrokerSettings, ReplicaFetcherRequestVersions, ValidatedConfigValues,
+    ZooKeeperTlsSettings,
 };
 
 /// How a broker connects to ZooKeeper, and under which id it registers there.
@@ -30,6 +32,49 @@ pub struct ZooKeeperSettings {
     pub tls: Option<ZooKeeperTlsSettings>,
     /// `zookeeper.set.acl`: whether only the user of this broker may change what it creates.
     pub protects_znodes: bool,
+    /// `Some` with `zookeeper.metadata.migration.enable`.
+    pub migration: Option<ZkMigrationSettings>,
+}
+
+/// How a broker in ZooKeeper mode takes part in a migration to KRaft (KIP-866).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ZkMigrationSettings {
+    /// Where the controllers are.
+    pub quorum: KraftBrokerSettings,
+    /// `inter.broker.protocol.version` as a level of `metadata.version`. The quorum must have this level.
+    pub level: i16,
+}
+
+impl ZkMigrationSettings {
+    fn of(values: &ValidatedConfigValues) -> Result<Option<Self>, ConfigError> {
+        const ENABLE: &str = "zookeeper.metadata.migration.enable";
+        const PROTOCOL: &str = "inter.broker.protocol.version";
+        if !values.flag(ENABLE) {
+            return Ok(None);
+        }
+        if configured_id(values).is_none() {
+            return reject(format!(
+                "{ENABLE}=true needs broker.id: set it to the id in meta.properties, and set \
+                 broker.id.generation.enable=false if that id was generated"
+            ));
+        }
+        let (needed, reason) = match log_dirs(values)?.len() {
+            1 => ("3.4-IV0", ""),
+            _ => ("3.7-IV2", " with several log directories"),
+        };
+        let protocol = match values.text(PROTOCOL) {
+            Some(text) => MetadataVersion::parse(&text),
+            None => MetadataVersion::with_levels().last(),
+        };
+        let protocol = protocol.filter(|it| Some(*it) >= MetadataVersion::parse(needed));
+        let Some(level) = protocol.and_then(MetadataVersion::level) else {
+            return reject(format!(
+                "{ENABLE}=true{reason} needs {PROTOCOL}={needed} or later: raise it on all brokers first"
+            ));
+        };
+        let quorum = KraftBrokerSettings::read(values)?;
+        Ok(Some(Self { quorum, level }))
+    }
 }
 
 impl ZooKeeperSettings {
@@ -56,6 +101,7 @@ impl ZooKeeperSettings {
                 .then_some(values.whole("reserved.broker.max.id") as i32),
             tls: ZooKeeperTlsSettings::of(values)?,
             protects_znodes: values.flag("zookeeper.set.acl"),
+            migration: ZkMigrationSettings::of(values)?,
         }))
     }
 
@@ -89,12 +135,6 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
              later on all brokers of the cluster before this one joins it"
         ));
     }
-    if values.flag("zookeeper.metadata.migration.enable") {
-        return reject(
-            "zookeeper.metadata.migration.enable=true: a migration to KRaft is not supported; finish it \
-             with Kafka brokers",
-        );
-    }
     Ok(())
 }
 
@@ -124,6 +164,7 @@ mod tests {
             generated_ids_above: Some(1000),
             tls: None,
             protects_znodes: false,
+            migration: None,
         };
         assert_eq!(zk_broker(&[]), Ok(expected));
         assert_eq!(ServerConfig::local([]).unwrap().zookeeper, None);
@@ -143,7 +184,7 @@ mod tests {
             ),
             (
                 &[("zookeeper.metadata.migration.enable", "true")],
-                "finish it with Kafka brokers",
+                "needs broker.id",
             ),
             (&[("broker.id", "1001")], "1001 is greater than 1000"),
             (
@@ -162,6 +203,30 @@ mod tests {
             zk_broker(&generated).unwrap().broker_id,
             Some(BrokerId(1001))
         );
+    }
+
+    #[test]
+    fn a_migration_needs_controllers_and_a_recent_protocol() {
+        const PROTOCOL: &str = "inter.broker.protocol.version";
+        let level = |more: &[(&str, &str)]| {
+            let enabled = [
+                ("broker.id", "1"),
+                ("zookeeper.metadata.migration.enable", "true"),
+                ("controller.listener.names", "CONTROLLER"),
+            ];
+            zk_broker(&[&enabled[..], more].concat()).map(|it| it.migration.unwrap().level)
+        };
+        let (voters, two) = (("controller.quorum.voters", "9@a:1"), ("log.dirs", "/a,/b"));
+        assert_eq!(level(&[voters, two]), Ok(21));
+        assert_eq!(level(&[voters, (PROTOCOL, "3.4")]), Ok(8));
+        for (more, expected) in [
+            (&[][..], "must name the controllers"),
+            (&[voters, (PROTOCOL, "3.3")], "3.4-IV0 or later"),
+            (&[voters, two, (PROTOCOL, "3.6")], "3.7-IV2 or later"),
+        ] {
+            let rejection = level(more).unwrap_err();
+            assert!(rejection.contains(expected), "{rejection}");
+        }
     }
 
     #[test]

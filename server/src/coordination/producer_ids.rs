@@ -41,6 +41,10 @@ impl ProducerIdManager {
             });
             let block = shard.send_request(METADATA_SHARD, change).await;
             let block = block.map_err(|rejection| {
+                // A KRaft controller is taking over in a migration. The producer tries again.
+                if rejection.code == ErrorCode::NotController {
+                    return ErrorCode::CoordinatorLoadInProgress;
+                }
                 tracing::warn!(
                     error = rejection.code.name(),
                     "could not allocate producer ids in the cluster's metadata: new idempotent and \

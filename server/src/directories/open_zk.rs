@@ -25,6 +25,10 @@ pub struct ZkModeLogDirOpener {
     found: Option<BrokerId>,
     /// The directories once they are locked.
     locked: Vec<Result<LogDirectory, LogDirectoryError>>,
+    /// Whether the broker registers with a KRaft quorum, which knows directories by their ids.
+    is_migrating: bool,
+    /// The indexes of the directories with a copy of such a quorum's metadata log.
+    quorum_copies: Vec<usize>,
 }
 
 impl ZkModeLogDirOpener {
@@ -34,14 +38,29 @@ impl ZkModeLogDirOpener {
         config: &ServerConfig,
         cluster_id: Option<&str>,
     ) -> Result<Self, LogDirectoriesError> {
-        let survey = survey(config);
-        let configured = config.zookeeper.as_ref().and_then(|it| it.broker_id);
-        let found = survey.identity_in(cluster_id, configured)?;
+        let mut survey = survey(config);
+        let settings = config.zookeeper.as_ref();
+        let is_migrating = settings.is_some_and(|it| it.migration.is_some());
+        let quorum_copies = survey.take_quorum_copies(is_migrating);
+        let found = survey.identity_in(cluster_id, settings.and_then(|it| it.broker_id))?;
+        // Otherwise a `metadata.log.dir` of its own is not used.
+        if is_migrating || !quorum_copies.is_empty() {
+            for directory in &survey.directories[survey.log_dirs..] {
+                directory.check_owner(cluster_id, found)?;
+            }
+        }
         Ok(ZkModeLogDirOpener {
             survey,
             found,
             locked: Vec::new(),
+            is_migrating,
+            quorum_copies,
         })
+    }
+
+    /// Whether the broker has followed a KRaft quorum since its last start with ZooKeeper alone.
+    pub fn has_quorum_copy(&self) -> bool {
+        !self.quorum_copies.is_empty()
     }
 
     /// The cluster that the configured directories name, if one does.
@@ -92,7 +111,7 @@ impl ZkModeLogDirOpener {
     }
 
     /// Writes `meta.properties` where it is missing in the locked directories. One that cannot be
-    /// used is skipped, unless it is the only one.
+    /// used is skipped, unless it is the only one. Deletes the copy of a quorum's metadata log.
     pub fn finish(
         self,
         cluster_id: &str,
@@ -103,8 +122,9 @@ impl ZkModeLogDirOpener {
         for (found, opened) in self.survey.directories.iter().zip(self.locked) {
             let opened = opened.map_err(LogDirectoriesError::from);
             let claimed = opened.and_then(|directory| {
-                // The id of the directory is only written if the file has one.
+                // The id of the directory is only written if the file has one, or for a migration.
                 let own = directory.identity().and_then(|found| found.directory_id);
+                let own = own.or_else(|| self.is_migrating.then(random_uuid));
                 claim(&directory, MetaPropertiesVersion::V0, id, cluster_id, own)?;
                 Ok((directory, own.unwrap_or_else(random_uuid)))
             });
@@ -127,7 +147,7 @@ impl ZkModeLogDirOpener {
         if all.is_empty() {
             return Err(LogDirLayoutError::NoneUsable(self.survey.describe()).into());
         }
-        Ok(LogDirectories {
+        let directories = LogDirectories {
             ids,
             loads: Mutex::new(vec![0; all.len()]),
             metadata: None,
@@ -139,7 +159,11 @@ impl ZkModeLogDirOpener {
             replicas: Default::default(),
             requested: Mutex::default(),
             all,
-        })
+        };
+        for n in self.quorum_copies {
+            directories.delete_quorum_copy(&self.survey.directories[n].path)?;
+        }
+        Ok(directories)
     }
 }
 
@@ -165,23 +189,33 @@ impl LogDirsScanResult {
             if is_standalone && !was_member {
                 return Err(LogDirLayoutError::StandaloneNode(directory.name()));
             }
-            let Some(identity) = identity else {
-                continue;
-            };
-            check_cluster(directory, identity, cluster_id)?;
-            match (identity.node_id, known) {
-                (Some(found), Some(node)) if found != node => {
-                    return Err(LogDirLayoutError::OtherNode {
-                        path: directory.name(),
-                        found,
-                        cluster: cluster_id.unwrap_or("(new)").to_owned(),
-                        node,
-                    });
-                }
-                (found, _) => known = known.or(found),
-            }
+            known = directory.check_owner(cluster_id, known)?;
         }
         Ok(known)
+    }
+}
+
+impl ScannedLogDir {
+    /// Checks that the directory belongs to no other cluster, and to no other broker than `known`. Returns the id of
+    /// the broker.
+    fn check_owner(
+        &self,
+        cluster_id: Option<&str>,
+        known: Option<BrokerId>,
+    ) -> Result<Option<BrokerId>, LogDirLayoutError> {
+        let Some(identity) = self.checked_identity()? else {
+            return Ok(known);
+        };
+        check_cluster(self, identity, cluster_id)?;
+        match (identity.node_id, known) {
+            (Some(found), Some(node)) if found != node => Err(LogDirLayoutError::OtherNode {
+                path: self.name(),
+                found,
+                cluster: cluster_id.unwrap_or("(new)").to_owned(),
+                node,
+            }),
+            (found, _) => Ok(known.or(found)),
+        }
     }
 }
 

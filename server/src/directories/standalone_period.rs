@@ -91,7 +91,7 @@ impl LogDirectories {
     }
 
     /// `metadata.log.dir` may be none of the log directories.
-    fn in_directory<T>(
+    pub(super) fn in_directory<T>(
         &self,
         path: &Path,
         call: impl FnOnce(&LogDirectory) -> std::io::Result<T>,

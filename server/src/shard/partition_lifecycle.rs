@@ -77,7 +77,7 @@ impl Shard {
         );
         let partition = Partition::open(opening, self.node.broker_id, metadata);
         partition.set_live_brokers(&self.live_brokers.borrow());
-        self.let_lead_alone(&partition);
+        self.adapt_leader_to_mode(&partition);
         let mut partitions = self.partitions.borrow_mut();
         if partitions
             .insert(partition.key, partition.clone())
@@ -111,7 +111,7 @@ impl Shard {
         if partition.leader_epoch() == epoch {
             return;
         }
-        self.let_lead_alone(partition);
+        self.adapt_leader_to_mode(partition);
         self.count_leadership(partition, before);
         self.notify(partition, before.changes_to(partition.role_kind()));
     }
@@ -174,8 +174,15 @@ impl Shard {
         Ok(())
     }
 
-    /// The metadata of a former cluster may name other replicas, which a standalone node never has.
-    fn let_lead_alone(&self, partition: &Partition) {
+    fn adapt_leader_to_mode(&self, partition: &Partition) {
+        if self
+            .node
+            .zk_broker()
+            .is_some_and(|it| it.migration().is_some())
+        {
+            partition.on_replica_progress(|leader| leader.stop_comparing_broker_epochs());
+        }
+        // The metadata of a former cluster may name other replicas, which a standalone node never has.
         if !self.node.metadata_mode.has_other_brokers() {
             partition.on_replica_progress(|leader| {
                 leader.lead_alone();

@@ -8,6 +8,7 @@
 //! 4. `zk/lost_topic_ids` restores the ids of topics from the logs, and `load_logs` loads them.
 //! 5. If the broker ran alone meanwhile, `reconcile_standalone_logs` handles what it wrote.
 //! 6. `log_loss_check` finds the logs that may have lost records, and the broker registers with that result.
+//!    During a migration to KRaft, `zk_migration` registers it with the quorum too.
 //! 7. The broker takes part in the election of the controller; then `start` starts the shards.
 
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use super::load_logs::{self, is_kept_by_zk_broker};
 use super::reconcile_standalone_logs::BrokerRejoiningAfterStandalone;
 use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, log_loss_check,
+    zk_migration,
 };
 use crate::clock;
 use crate::config::{ServerConfig, ZooKeeperSettings};
@@ -35,6 +37,7 @@ use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::encode_passwords::outdated_passwords;
 use crate::zk::join_cluster::StartupZkSession;
 use crate::zk::lost_topic_ids::with_other_id;
+use crate::zk::migration;
 
 /// Joins the cluster, and opens everything that the shards need.
 pub fn prepare(
@@ -47,6 +50,9 @@ pub fn prepare(
     let mut session = StartupZkSession::begin(settings, interface)?;
     let mut opener = ZkModeLogDirOpener::begin(config, session.cluster_id())?;
     session.verify(session.cluster_id().and_then(|id| opener.last_seen(id)))?;
+    if opener.has_quorum_copy() && settings.migration.is_none() {
+        session.reject_kraft_controller()?;
+    }
     opener.lock()?;
     if session.cluster_id().is_none() {
         // A start that cannot listen creates no cluster.
@@ -107,11 +113,17 @@ pub fn prepare(
         adoptable_logs: found.adoptable(&image),
         ..registration
     };
+    let kraft = settings.migration.as_ref().map(|settings| {
+        let (of_broker, endpoints) = ((&*cluster_id, &directories), registration.endpoints.clone());
+        zk_migration::start(&config, settings, interface, of_broker, endpoints)
+    });
+    let kraft = kraft.transpose()?;
     let (mut joined, epoch, controller) = session.register(&config, registration, live)?;
-    let status = ZkBrokerStatus::new(epoch);
+    let status =
+        ZkBrokerStatus::new(epoch).with_migration(kraft.as_ref().map(|it| it.status.clone()));
     status.on_logs_assessed(joined.registration.logs.clone());
     if let Some(controller) = controller {
-        status.follow_controller(controller);
+        migration::follow_controller(&status, controller.broker, controller.kraft_epoch.is_some());
     }
     let node = SharedNodeState::new(config, MetadataMode::ZooKeeper(status), directories, &image);
     node.listener_security.set_all(security);
@@ -123,7 +135,7 @@ pub fn prepare(
         node,
         store: Some(Box::new(joined.store())),
         joined: Some(joined),
-        kraft: None,
+        kraft,
         listeners,
     })
 }

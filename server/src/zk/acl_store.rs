@@ -26,6 +26,7 @@ use protocol::error::ErrorCode;
 use super::ZkModeBrokerComponents;
 use super::live_image::LiveMetadataImage;
 use super::metadata_store::with_retries;
+use super::migration::write_fence::write_metadata;
 use super::notifications::ZkChangeNotificationCursor;
 use super::zookeeper::{
     VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient,
@@ -216,14 +217,14 @@ impl ZkAclStore {
             });
             let bytes = bytes_of(&steps);
             if write_bytes + bytes > WRITE_BYTES_MAX {
-                self.zookeeper.write(std::mem::take(&mut write)).await?;
+                write_metadata(&*self.zookeeper, std::mem::take(&mut write)).await?;
                 write_bytes = 0;
             }
             write.extend(steps);
             write_bytes += bytes;
         }
         if !write.is_empty() {
-            self.zookeeper.write(write).await?;
+            write_metadata(&*self.zookeeper, write).await?;
         }
         self.apply(&stored).await;
         Ok(rejected)

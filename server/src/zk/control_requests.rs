@@ -38,6 +38,7 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_queue::SerialTaskQueue;
 use crate::zk::detect_wrong_zookeeper::WrongOrStaleZkDetector;
 use crate::zk::live_image::LiveMetadataImage;
+use crate::zk::migration;
 use crate::zk::zookeeper::ZooKeeperClient;
 use hosted_topics::HostedTopics;
 
@@ -60,6 +61,8 @@ pub struct ControlRequestQueue {
 /// order of the request, or with one for the whole request.
 pub struct QueueLeaderAndIsrShardRequest {
     pub epochs: ControlRequestEpochs,
+    /// See [`ControlRequestEpochs::is_full_request`].
+    pub is_full: bool,
     pub topics: Arc<[ReceivedLeaderAndIsrTopic]>,
 }
 
@@ -81,7 +84,10 @@ impl ShardRequest for QueueLeaderAndIsrShardRequest {
             if let Some(member) = shard.node.zk_broker() {
                 member.on_roles();
             }
-            Ok(queue.assign(&shard, &self.topics).await)
+            if self.is_full {
+                queue.set_aside_all_but(&shard, &self.topics).await;
+            }
+            Ok(queue.assign(&shard, self.epochs, &self.topics).await)
         });
     }
 }
@@ -106,7 +112,8 @@ impl ShardRequest for QueueUpdateMetadataShardRequest {
             queue.admit(&shard, ControlRequestEpochs::from(&request))?;
             let (controller, me) = (request.controller_id, shard.node.broker_id);
             if let Some(member) = shard.node.zk_broker() {
-                member.follow_controller(BrokerId(controller.max(BrokerId::NONE.0)));
+                let controller = BrokerId(controller.max(BrokerId::NONE.0));
+                migration::follow_controller(member, controller, request.is_kraft_controller);
             }
             let is_known = request.live_brokers.iter().any(|it| it.id == me.0);
             let decide = move |image: &MetadataImage| published_records(image, me, &request);
@@ -172,9 +179,14 @@ impl ControlRequestQueue {
     }
 
     fn admit(&self, shard: &Shard, request: ControlRequestEpochs) -> Result<(), ErrorCode> {
-        let registered = shard.node.broker_epoch(&shard.image());
-        // The request may come from a controller that uses the same ZooKeeper.
-        if self.verifier.has_mismatch() {
+        let member = shard.node.zk_broker();
+        let member = member.expect("only brokers in ZooKeeper mode have the queue");
+        let registered = match request.is_kraft_controller {
+            true => migration::quorum_epoch(member)?,
+            false => member.epoch(),
+        };
+        // The request may come from a controller that uses the same ZooKeeper. A KRaft controller only writes there.
+        if !request.is_kraft_controller && self.verifier.has_mismatch() {
             self.fence.borrow_mut().revoke(registered);
             self.revoked.notify();
             tracing::info!(

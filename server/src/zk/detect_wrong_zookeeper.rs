@@ -28,6 +28,8 @@ pub const ADVICE: &str = "Check zookeeper.connect with its path, and that ZooKee
 /// Checks that each connection leads to this broker's cluster, and not to an older state of it.
 pub struct WrongOrStaleZkDetector {
     live: Arc<LiveMetadataImage>,
+    /// Whether the epoch of each partition is the version of its znode. A KRaft controller does not keep them equal.
+    pub compares_partition_epochs: bool,
     state: Mutex<WrongOrStaleZkDetectorState>,
 }
 
@@ -52,6 +54,7 @@ impl WrongOrStaleZkDetector {
         };
         WrongOrStaleZkDetector {
             live,
+            compares_partition_epochs: true,
             state: Mutex::new(state),
         }
     }
@@ -77,8 +80,13 @@ impl WrongOrStaleZkDetector {
         if let Err(mismatch) = check(zookeeper, &self.last_seen()).await? {
             return Ok(Err(mismatch));
         }
-        let counted = self.lock().counted.clone();
-        check_uncounted(zookeeper, &counted, &self.live.newest()).await
+        let (counted, newest) = (self.lock().counted.clone(), self.live.newest());
+        match check_uncounted_ids(zookeeper, &counted, &newest).await? {
+            Ok(()) if self.compares_partition_epochs => {
+                check_uncounted_partitions(zookeeper, &counted, &newest).await
+            }
+            checked => Ok(checked),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, WrongOrStaleZkDetectorState> {
@@ -145,9 +153,9 @@ pub async fn read_count(
     Ok(count.unwrap_or_default())
 }
 
-/// The connection may have been lost between a change and its count: checks the changes from `counted` to `newest`.
-/// A topic that is missing proves nothing, since it may have been deleted.
-async fn check_uncounted(
+/// The connection may have been lost between a change and its count: checks the producer ids that were allocated
+/// from `counted` to `newest`.
+async fn check_uncounted_ids(
     zookeeper: &dyn ZooKeeperClient,
     counted: &MetadataImage,
     newest: &MetadataImage,
@@ -162,6 +170,15 @@ async fn check_uncounted(
             return Ok(Err(mismatch));
         }
     }
+    Ok(Ok(()))
+}
+
+/// The same for partitions. A topic that is missing proves nothing, since it may have been deleted.
+async fn check_uncounted_partitions(
+    zookeeper: &dyn ZooKeeperClient,
+    counted: &MetadataImage,
+    newest: &MetadataImage,
+) -> ZkVerificationResult {
     for changed in newest.differences(counted).topics {
         let (Some(before), Some(topic)) = (changed.before, changed.after) else {
             continue;

@@ -63,8 +63,8 @@ pub enum JoinClusterError {
     Registration(#[from] BrokerRegistrationError),
     #[error("--add-scram: the credentials cannot be written to ZooKeeper: {0}")]
     BootstrapScramCredentials(String),
-    #[error(transparent)]
-    Migration(#[from] super::migration::ZkMigrationStartError),
+    #[error("{}. Nothing was changed", super::migration::NOT_ENABLED)]
+    Migrated,
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.

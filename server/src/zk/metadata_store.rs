@@ -21,8 +21,10 @@ use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
+use super::migration::write_fence::write_metadata;
 use super::zookeeper::{
-    RETRY_AFTER, ZkWriteOp, ZooKeeperClient, ZooKeeperError, retry_until_response,
+    RETRY_AFTER, ZkRejectionReason, ZkWriteOp, ZooKeeperClient, ZooKeeperError,
+    retry_until_response,
 };
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
 use plan::plan_writes;
@@ -76,8 +78,8 @@ impl ZkMetadataStore {
         };
         let mut result = Ok(MetadataWriteOutcome::Stored);
         for steps in plan.writes {
-            match self.zookeeper.write(steps.clone()).await {
-                Ok(_) => continue,
+            match write_metadata(&*self.zookeeper, steps.clone()).await {
+                Ok(()) => continue,
                 Err(ZooKeeperError::Unknown(_)) if self.is_written(&steps).await => continue,
                 Err(error) if error.rejected().is_some() && !error.is_conflict() => {
                     result = Err(error.into());
@@ -247,6 +249,9 @@ impl From<ZooKeeperError> for ApiError {
     fn from(error: ZooKeeperError) -> ApiError {
         if let ZooKeeperError::Unknown(_) = error {
             return ApiError::standard(ErrorCode::RequestTimedOut);
+        }
+        if error.rejected() == Some(&ZkRejectionReason::Migrated) {
+            return ApiError::standard(ErrorCode::NotController);
         }
         tracing::error!(%error, "could not write to ZooKeeper; the change is refused");
         ApiError::standard(ErrorCode::UnknownServerError)

@@ -33,8 +33,7 @@ impl ReconfiguredAdvertisedEndpoints {
     /// Writes the endpoints unless the newest registration has them. The caller repeats this, since
     /// ZooKeeper may be unavailable, and a new session registers the endpoints of the start.
     pub async fn register(&mut self, shard: &Shard) {
-        let epoch = shard.node.broker_epoch(&shard.image());
-        if self.registered_in == Some(epoch) {
+        if self.registered_in == shard.node.zk_broker().map(|member| member.epoch()) {
             return;
         }
         let Some(broker) = ZkModeBrokerComponents::of(shard) else {

@@ -10,6 +10,7 @@ mod faults;
 mod first_batches;
 mod frozen_disk;
 mod handover;
+mod kraft_migration;
 mod kraft_tools;
 mod load_tools;
 mod losses;

@@ -23,7 +23,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("zookeeper.clientCnxnSocket", Text, None, Any, READ_ONLY,
         "The Java socket class. TLS to ZooKeeper needs `org.apache.zookeeper.ClientCnxnSocketNetty`, as in Kafka."),
     row("zookeeper.metadata.migration.enable", Boolean, Some("false"), Any, READ_ONLY,
-        "Whether the node takes part in a migration from ZooKeeper to KRaft. Must be false."),
+        "Whether a broker in ZooKeeper mode takes part in a migration to KRaft."),
     row("zookeeper.metadata.migration.min.batch.size", Int, Some("200"), AtLeast(1), READ_ONLY,
         "Accepted without effect. How many records a batch of that migration has at least."),
     row("zookeeper.ssl.client.enable", Boolean, Some("false"), Any, READ_ONLY,

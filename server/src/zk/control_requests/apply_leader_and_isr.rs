@@ -1,26 +1,20 @@
 //! LeaderAndIsr: partitions take the roles that the controller assigns, and get a log if they are new.
 
 use std::collections::HashSet;
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use controller::image::{self, MetadataImage};
 use controller::zk_broker::{
-    ReceivedLeaderAndIsrPartition, ReceivedLeaderAndIsrTopic, assigned_records, substitute_id,
-    wire_topic_id,
+    ControlRequestEpochs, ReceivedLeaderAndIsrPartition, ReceivedLeaderAndIsrTopic,
+    assigned_records, substitute_id, wire_topic_id,
 };
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use replication::control_request::{LeaderAndIsrRoleAssignment, LeaderAndIsrRoleDecision};
-use ring::timer::timeout;
 
 use super::{ControlRequestQueue, replica};
-use crate::directories::disk_stalls::STALL;
-use crate::logging::repeated;
-use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
@@ -34,6 +28,7 @@ impl ControlRequestQueue {
     pub(super) async fn assign(
         &self,
         shard: &Rc<Shard>,
+        epochs: ControlRequestEpochs,
         topics: &Arc<[ReceivedLeaderAndIsrTopic]>,
     ) -> Vec<ErrorCode> {
         self.topics.load(shard).await;
@@ -71,6 +66,7 @@ impl ControlRequestQueue {
         let shard_request = |roles| ApplyLeaderAndIsrShardRequest {
             topics: topics.clone(),
             image: image.clone(),
+            is_kraft_controller: epochs.is_kraft_controller,
             roles,
         };
         let results = scatter.gather(shard, shard_request).await;
@@ -134,6 +130,7 @@ impl ControlRequestQueue {
 struct ApplyLeaderAndIsrShardRequest {
     topics: Arc<[ReceivedLeaderAndIsrTopic]>,
     image: Arc<MetadataImage>,
+    is_kraft_controller: bool,
     roles: Vec<PartitionIndexInLeaderAndIsr>,
 }
 
@@ -161,7 +158,16 @@ impl ShardRequest for ApplyLeaderAndIsrShardRequest {
                     is_replica: assigned.state.replicas.contains(&shard.node.broker_id),
                     is_leader: assigned.state.leader == Some(shard.node.broker_id),
                 };
-                let result = match replica(&shard, &role.key).on_assignment(&assignment) {
+                let decision = match self.is_kraft_controller {
+                    true => replica(&shard, &role.key).on_kraft_assignment(&assignment),
+                    false => replica(&shard, &role.key).on_assignment(&assignment),
+                };
+                // A KRaft controller calls every replica new, also one whose log is in a missing directory.
+                let is_new = || {
+                    assigned.is_new
+                        && (!self.is_kraft_controller || shard.node.directories.are_complete())
+                };
+                let result = match decision {
                     Err(error) => {
                         if error == ErrorCode::InconsistentTopicId {
                             report_other_id(topic, assigned, &role.key);
@@ -180,11 +186,13 @@ impl ShardRequest for ApplyLeaderAndIsrShardRequest {
                             let state = assigned.state.clone();
                             ring::spawn(async move {
                                 let respond = |error| gather.put(slot, error);
-                                take_role_or_go_offline(&shard, &partition, &state, respond).await;
+                                shard
+                                    .take_role_or_go_offline(&partition, &state, respond)
+                                    .await;
                             });
                             continue;
                         }
-                        None if assigned.is_new => self.create(&shard, role, NewReplica).await,
+                        None if is_new() => self.create(&shard, role, NewReplica).await,
                         None => self.create(&shard, role, Missing).await,
                     },
                 };
@@ -233,79 +241,10 @@ impl ApplyLeaderAndIsrShardRequest {
     }
 }
 
-/// A role is taken when the write in progress has ended. If that hangs, the replica is offline until then, since
-/// all further requests of the controller wait for this response.
-async fn take_role_or_go_offline(
-    shard: &Rc<Shard>,
-    partition: &Rc<Partition>,
-    state: &image::PartitionImage,
-    respond: impl FnOnce(ErrorCode),
-) {
-    const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-    let was_leading = partition.leader().is_ok();
-    let mut taking = pin!(take_role(shard, partition, state));
-    loop {
-        if timeout(CHECK_INTERVAL, &mut taking).await.is_ok() {
-            return respond(ErrorCode::None);
-        }
-        if partition.hanging_for(ring::timer::now()) >= STALL {
-            break;
-        }
-    }
-    tracing::error!(
-        partition = %partition.name(),
-        "the replica cannot take its role while its write hangs, and is offline until that ends: check the disk"
-    );
-    shard.node.offline.add(partition.key);
-    // The controller elects another leader, which will not have the records that wait here.
-    if partition.leader().is_ok() {
-        shard.step_down(partition);
-    }
-    if was_leading {
-        partition.reject_unwritten();
-    }
-    respond(ErrorCode::KafkaStorageError);
-    partition.decline_leadership(taking).await;
-    if !partition.is_offline() {
-        shard.node.offline.remove(&partition.key);
-    }
-}
-
-/// A broker that is about to stop does not catch up: the leader's high watermark would wait for it while it
-/// closes its logs.
-async fn take_role(shard: &Rc<Shard>, partition: &Rc<Partition>, state: &image::PartitionImage) {
-    let is_behind = is_behind_log(partition, state);
-    shard.update_role(partition, state).await;
-    let is_leaving = shard
-        .node
-        .zk_broker()
-        .is_some_and(ZkBrokerStatus::is_leaving);
-    if is_behind || (is_leaving && !state.isr.contains(&shard.node.broker_id)) {
-        shard.stop_following(partition);
-    }
-}
-
-/// Whether the log has a later leader epoch than the controller. It would be cut to the leader's length.
-fn is_behind_log(partition: &Partition, state: &image::PartitionImage) -> bool {
-    let latest = partition.log().ok().and_then(|log| log.latest_epoch());
-    let Some(latest) = latest.filter(|latest| *latest > state.leader_epoch) else {
-        return false;
-    };
-    if let Some(more) = repeated::due(format!("earlier epoch {}", partition.topic)) {
-        tracing::error!(
-            partition = %partition.name(),
-            assigned_epoch = state.leader_epoch.0,
-            log_epoch = latest.0,
-            "ZooKeeper has lost the state of a partition: its log has a later leader epoch. This broker may lead it, \
-             but does not follow. Stop all brokers and run `chiplog recover-zookeeper` for each{more}"
-        );
-    }
-    true
-}
-
 fn is_stale(shard: &Shard, partition: &Partition, state: &image::PartitionImage) -> bool {
     let (directories, me) = (&shard.node.directories, shard.node.broker_id);
-    !is_behind_log(partition, state) && directories.on_role(&partition.name(), me, state)
+    !shard.is_state_behind_log(partition, state)
+        && directories.on_role(&partition.name(), me, state)
 }
 
 async fn delete_stale(shard: &Rc<Shard>, partition: &Partition) {

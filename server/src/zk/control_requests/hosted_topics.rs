@@ -89,6 +89,18 @@ impl HostedTopics {
         })
     }
 
+    /// All partitions that the node has, with the names of their topics.
+    pub fn all(&self) -> Vec<(Arc<str>, TopicIdAndPartitionIndex)> {
+        let mut all = Vec::new();
+        self.with(|topics| {
+            for (name, topic) in topics.iter() {
+                let keys = topic.partitions.iter().map(|it| topic.key(*it));
+                all.extend(keys.map(|key| (name.clone(), key)));
+            }
+        });
+        all
+    }
+
     /// The node has this partition.
     pub fn add(&self, topic: &Arc<str>, key: TopicIdAndPartitionIndex) {
         self.with(|topics| {

@@ -3,10 +3,13 @@
 //!
 //! They are renamed to `-stray` and never deleted. Logs whose partitions have got a role since the node
 //! started are kept: tools that write to ZooKeeper can change the id of a topic that is in use (KAFKA-14190).
+//! Only the full request of a KRaft controller overrules that.
 
+use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use controller::zk_broker::{ReceivedLeaderAndIsrTopic, wire_topic_id};
 use protocol::ids::LeaderEpoch;
 use replication::control_request::ReplicaLogOnlineStatus;
 
@@ -33,6 +36,35 @@ impl ControlRequestQueue {
         }
         shard.release_replicas(partitions).await;
         true
+    }
+
+    /// Sets the logs aside that are not among `assigned`, which are all replicas of this broker.
+    pub(super) async fn set_aside_all_but(
+        &self,
+        shard: &Rc<Shard>,
+        assigned: &[ReceivedLeaderAndIsrTopic],
+    ) {
+        self.topics.load(shard).await;
+        let mut ids = HashMap::new();
+        for topic in assigned {
+            let partitions = topic.partitions.iter();
+            ids.extend(partitions.map(|it| ((&*topic.name, it.index), topic.id)));
+        }
+        let mut strays = Vec::new();
+        for (topic, key) in self.topics.all() {
+            // A log without an id gets that of the request.
+            let own = wire_topic_id(key.topic_id);
+            let assigned_id = ids.get(&(&*topic, key.partition)).copied();
+            if assigned_id.is_some_and(|id| own.is_zero() || id.is_none_or(|id| id == own)) {
+                continue;
+            }
+            let shard_request = MarkLogStrayShardRequest(key);
+            shard.send_request(shard.owner(&key), shard_request).await;
+            shard.node.offline.remove(&key);
+            self.topics.remove(&topic, key.partition);
+            strays.push(key);
+        }
+        shard.release_replicas(strays).await;
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests the control queue on a node with one shard, without sockets.
 
 mod deletion_tests;
+mod migration_tests;
 mod stale_tests;
 
 use std::path::Path;
@@ -32,10 +33,9 @@ use crate::partition::{Acks, OpenPartitionArgs, Partition};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 use crate::shard::services::PerShardServiceRegistry;
-use crate::shard::{METADATA_SHARD, ShardId};
+use crate::shard::{METADATA_SHARD, ShardId, unwritable_partitions};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::zk::metadata_store::ZkMetadataStore;
-use crate::zk::unwritable_partitions;
 use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 use crate::zk::zookeeper::{ZkWriteOp, ZnodeCreateMode};
 
@@ -95,6 +95,10 @@ pub(crate) fn with_broker(test: impl AsyncFnOnce(Broker, &Path)) {
 
 /// Runs a broker whose first log directory is empty.
 fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
+    with_status(ZkBrokerStatus::new(REGISTERED), log_dirs, test);
+}
+
+fn with_status(status: ZkBrokerStatus, log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
     let paths: Vec<_> = log_dirs.iter().map(|path| path.to_str().unwrap()).collect();
     let settings = [("log.dirs", &*paths.join(",")), ("num.shards", "1")];
     let config = ServerConfig::local(settings).unwrap();
@@ -102,7 +106,7 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
     let mut opening = ZkModeLogDirOpener::begin(&config, None).unwrap();
     opening.lock().unwrap();
     let directories = opening.finish(image.cluster_id(), config.node_id).unwrap();
-    let metadata_mode = MetadataMode::ZooKeeper(ZkBrokerStatus::new(REGISTERED));
+    let metadata_mode = MetadataMode::ZooKeeper(status);
     let node = Arc::new(SharedNodeState::new(
         config,
         metadata_mode,
@@ -199,8 +203,10 @@ impl Broker {
     }
 
     async fn send(&self, request: &LeaderAndIsrRequest<'_>) -> Result<Vec<i16>, ErrorCode> {
+        let epochs = ControlRequestEpochs::from(request);
         let assignment = QueueLeaderAndIsrShardRequest {
-            epochs: ControlRequestEpochs::from(request),
+            epochs,
+            is_full: epochs.is_full_request(request.r#type),
             topics: assigned_topics(request).into(),
         };
         let responses = self.shard.send_request(METADATA_SHARD, assignment).await?;

@@ -10,6 +10,7 @@ use controller::{ApiError, MetadataImage, MetadataRecord};
 use super::ZkMetadataStore;
 use crate::metadata::store::MetadataWriteOutcome;
 use crate::zk::delegation_tokens::{read, read_stored};
+use crate::zk::migration::write_fence::write_metadata;
 use crate::zk::zookeeper::ZkWriteOp;
 
 /// A token's id, and what it becomes; `None` removes it.
@@ -73,8 +74,8 @@ impl ZkMetadataStore {
         if steps.is_empty() {
             return Ok(MetadataWriteOutcome::Stored);
         }
-        match self.zookeeper.write(steps).await {
-            Ok(_) => Ok(MetadataWriteOutcome::Stored),
+        match write_metadata(&*self.zookeeper, steps).await {
+            Ok(()) => Ok(MetadataWriteOutcome::Stored),
             Err(error) if error.is_conflict() => Ok(MetadataWriteOutcome::Outdated),
             Err(error) => Err(error.into()),
         }

@@ -395,6 +395,10 @@ impl ZooKeeperClient for ZkSession {
         self.current.away_for()
     }
 
+    fn is_migrating(&self) -> bool {
+        self.settings.migration.is_some()
+    }
+
     fn read(&self, znode: &ZnodePath) -> ZkResponseFuture<Option<VersionedZnode>> {
         self.send_request(znode, ZkRequestSender::read)
     }
