@@ -28,7 +28,7 @@ use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
 use raft::{
     RaftEndpoint, RaftLeader, RaftObserver, RaftObserverAction, RaftObserverReport,
     RaftObserverRequest, RaftObserverRequestBody, RaftObserverSettings, RaftOffsetAndEpoch,
-    RaftVoter,
+    RaftQuorumState, RaftVoter,
 };
 use ring::{DiskCallKind, MountedFileSystem};
 
@@ -267,7 +267,9 @@ impl KraftMetadataObserverTask {
                     self.download.extend_from_slice(bytes);
                 }
                 RaftObserverAction::DiscardSnapshot(_) => self.download = Vec::new(),
-                RaftObserverAction::InstallSnapshot(id) => self.install(endpoint, id).await?,
+                RaftObserverAction::InstallSnapshot(id, state) => {
+                    self.install(endpoint, id, state).await?;
+                }
                 RaftObserverAction::RefuseLeader(_, conflict) => {
                     self.refuse(endpoint, conflict.to_string())?;
                 }
@@ -281,6 +283,7 @@ impl KraftMetadataObserverTask {
         &mut self,
         endpoint: &RaftEndpoint,
         id: RaftOffsetAndEpoch,
+        state: RaftQuorumState,
     ) -> Result<(), KraftObserverError> {
         let (content, cluster_id) = (
             std::mem::take(&mut self.download),
@@ -308,16 +311,18 @@ impl KraftMetadataObserverTask {
             .with_copy(DiskCallKind::Write, |it| Ok(it.image()));
         let (before, me) = (image.await?, (self.status.broker_id, self.status.epoch()));
         if let Err(conflict) = snapshot_history::check(&before, snapshot.image(), me) {
-            // `raft` has accepted this leader, so the broker cannot wait for the right one.
+            // A registered broker ends too: it would fetch this snapshot again and again.
             return Err(self.other_history(endpoint, conflict.to_string()));
         }
         // After a snapshot of this broker that is being written.
-        let installed = self
-            .copy
-            .with_copy(DiskCallKind::Change, |it| it.install(snapshot));
+        let stored = state.clone();
+        let installed = self.copy.with_copy(DiskCallKind::Change, |it| {
+            it.store_quorum_state(stored)?;
+            it.install(snapshot)
+        });
         let progress = installed.await?;
         tracing::info!(%endpoint, offset = id.offset.0, "loaded the controller's snapshot of the metadata log");
-        self.raft.on_snapshot_installed(summary);
+        self.raft.on_snapshot_installed(summary, state);
         let statistics = &self.status.observer_statistics;
         statistics.update(|it| it.snapshots_loaded += 1);
         self.publish(progress);
