@@ -176,7 +176,7 @@ mod long {
             })
         }
 
-        /// Creates, configures, moves and deletes topics under the KRaft controller.
+        /// Creates, configures, reassigns and deletes topics under the KRaft controller.
         fn change_topics(&self) {
             let cluster = &self.cluster;
             cluster.create_topic_through(3, "forwarded", 1);
@@ -186,15 +186,14 @@ mod long {
             cluster.run(3, alter).succeeded();
             // The leader learns of the new replica within its leader epoch.
             let plan = cluster[3].log_directory().with_file_name("plan.json");
-            let json =
-                r#"{"version":1,"partitions":[{"topic":"moved","partition":0,"replicas":[3,1]}]}"#;
+            let json = r#"{"version":1,"partitions":[{"topic":"moved","partition":0,"replicas":[3,2,1]}]}"#;
             fs::write(&plan, json).expect("the directory is writable");
             let execute = format!(
                 "reassign-partitions --execute --reassignment-json-file {}",
                 plan.display()
             );
             cluster.run(3, &execute).succeeded();
-            cluster.wait_for_isr(&[1, 2, 3], "moved", 3, &[3, 1]);
+            cluster.wait_for_isr(&[1, 2, 3], "moved", 3, &[1, 2, 3]);
             cluster
                 .run(3, "topics --delete --topic deleted")
                 .succeeded();
