@@ -151,6 +151,15 @@ impl RaftObserver {
         self.leader.as_ref()
     }
 
+    /// The address of [`Self::leader`] for other connections. It may have responded at a bootstrap server's, which
+    /// can stand for all controllers; its own is then taken from the voters.
+    pub fn leader_address(&self) -> Option<RaftEndpoint> {
+        let leader = self.leader.as_ref()?;
+        let is_bootstrap_server = self.settings.bootstrap_servers.contains(&leader.endpoint);
+        let own = self.address_of(leader.id).filter(|_| is_bootstrap_server);
+        Some(own.unwrap_or_else(|| leader.endpoint.clone()))
+    }
+
     /// Whether there is a leader, and no request has failed since it last served the log or a whole snapshot.
     pub fn is_served_by_leader(&self) -> bool {
         self.leader.is_some() && self.failures == 0

@@ -117,6 +117,24 @@ fn a_failed_leader_is_left_and_followed_again_when_another_voter_names_it() {
 }
 
 #[test]
+fn a_leader_that_responds_as_a_bootstrap_server_keeps_its_own_address() {
+    let mut cluster = following(ModelQuorumKind::Dynamic);
+    let observer = &mut cluster.broker.observer;
+    let own = observer.voters().swap_remove(0).endpoint;
+    let bootstrap_server = loop {
+        observer.on_request_failed();
+        let destination = observer.next_request().destination;
+        if destination.port == own.port && destination != own {
+            break destination;
+        }
+    };
+    cluster.exchange();
+    let observer = &cluster.broker.observer;
+    assert_eq!(observer.leader().unwrap().endpoint, bootstrap_server);
+    assert_eq!(observer.leader_address(), Some(own));
+}
+
+#[test]
 fn the_back_off_doubles_up_to_a_limit_and_ends_with_a_success() {
     let mut cluster = following(ModelQuorumKind::Static);
     for delay_ms in [20, 40, 80, 160].into_iter().chain([200; 40]) {

@@ -26,9 +26,8 @@ use protocol::ids::{BrokerEpoch, Uuid};
 use protocol::messages::fetch::FetchResponse;
 use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
 use raft::{
-    RaftEndpoint, RaftLeader, RaftObserver, RaftObserverAction, RaftObserverReport,
-    RaftObserverRequest, RaftObserverRequestBody, RaftObserverSettings, RaftOffsetAndEpoch,
-    RaftQuorumState, RaftVoter,
+    RaftEndpoint, RaftObserver, RaftObserverAction, RaftObserverReport, RaftObserverRequest,
+    RaftObserverRequestBody, RaftObserverSettings, RaftOffsetAndEpoch, RaftQuorumState, RaftVoter,
 };
 use ring::{DiskCallKind, MountedFileSystem};
 
@@ -376,15 +375,13 @@ impl KraftMetadataObserverTask {
     }
 
     fn report_state(&self) {
-        let controller = |leader: &RaftLeader| KraftActiveController {
-            id: leader.id,
-            endpoint: self
-                .status
-                .controller_endpoint(&leader.endpoint.host, leader.endpoint.port),
-        };
         let raft = &self.raft;
-        self.status
-            .set_active_controller(raft.leader().map(controller));
+        let leader = raft.leader().zip(raft.leader_address());
+        let controller = leader.map(|(leader, address)| KraftActiveController {
+            id: leader.id,
+            endpoint: self.status.controller_endpoint(&address.host, address.port),
+        });
+        self.status.set_active_controller(controller);
         if raft.is_served_by_leader() {
             self.status.set_quorum_problem(None);
         }
