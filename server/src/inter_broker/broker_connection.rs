@@ -330,9 +330,12 @@ impl BrokerConnectionWithApiVersions {
         &self.versions.api_keys
     }
 
-    /// The features of a KRaft cluster with their finalized levels, when the connection was opened.
+    /// The features of a KRaft cluster with their finalized levels, when the connection was opened. There are none
+    /// from a controller that has not loaded its metadata yet, which reports its lowest metadata.version.
     pub fn finalized_features(&self) -> impl Iterator<Item = (&str, i16)> {
+        let are_known = self.versions.finalized_features_epoch >= 0;
         let features = self.versions.finalized_features.iter();
+        let features = features.filter(move |_| are_known);
         features.map(|it| (&*it.name, it.max_version_level))
     }
 }

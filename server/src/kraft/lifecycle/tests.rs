@@ -32,6 +32,8 @@ const APIS: [ApiKey; 3] = [
 #[derive(Default)]
 struct ScriptedKraftController {
     features: Vec<(&'static str, i16)>,
+    /// It has not loaded its metadata, so its features have no epoch.
+    is_starting: bool,
     registration_errors: Vec<ErrorCode>,
     heartbeat_errors: Vec<ErrorCode>,
     registrations: Vec<BrokerRegistrationRequest<'static>>,
@@ -98,7 +100,7 @@ impl ScriptedKraftController {
             });
         ApiVersionsResponse {
             api_keys: apis.to_vec(),
-            finalized_features_epoch: 1,
+            finalized_features_epoch: if self.is_starting { -1 } else { 1 },
             finalized_features: features.collect(),
             ..Default::default()
         }
@@ -227,6 +229,22 @@ fn each_feature_in_the_way_is_named() {
     let expected = "features: group.version is 1, and the broker supports only 0; metadata.version is \
                     30, and the broker supports 7 (3.3-IV3) to 21 (3.9-IV0).";
     assert!(error.contains(expected), "{error}");
+}
+
+#[test]
+fn the_features_of_a_starting_controller_do_not_end_the_start() {
+    let controller = ScriptedKraftController {
+        features: vec![("metadata.version", 1)],
+        is_starting: true,
+        registration_errors: vec![ErrorCode::UnsupportedVersion],
+        ..Default::default()
+    };
+    let controller = with_session(controller, None, async |status, _| {
+        let failed = status.wait_until(KraftBrokerStatus::fatal_error);
+        first_of(unfenced(status), failed).await;
+        assert_eq!(status.fatal_error(), None);
+    });
+    assert_eq!(controller.registrations.len(), 2);
 }
 
 #[test]
