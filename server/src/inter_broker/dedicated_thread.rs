@@ -10,7 +10,7 @@ use ring::mailbox::{MailboxSender, channel};
 type DedicatedThreadJob = Box<dyn FnOnce() + Send>;
 
 const JOBS_MAX: usize = 16;
-/// Little is read and written here.
+/// Limits the unused buffers. Nothing here waits for memory, so a larger response is received all the same.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// The thread. It ends with the process.
