@@ -34,6 +34,10 @@ pub async fn write_markers(
     for partition in &markers.partitions {
         match leader_of(shard, &partition.topic, partition.partition) {
             Ok(leader) => by_leader.entry(leader).or_default().push(partition.clone()),
+            // A coordinator begins before the image that elects it is current. That image may have the partition.
+            Err(ErrorCode::UnknownTopicOrPartition) if shard.is_image_pending.get() => {
+                results.push((partition.clone(), ErrorCode::NotLeaderOrFollower));
+            }
             Err(error) => results.push((partition.clone(), error)),
         }
     }

@@ -10,6 +10,7 @@ use coordinator::group::request::{
     OffsetCommitWithSizeLimit, SingleGroupOffsetFetchRequest, TxnOffsetCommitWithSizeLimit,
 };
 use coordinator::state_machine::ProducerIdAndEpoch;
+use coordinator::transaction::{TxnMarkerWriteAttemptId, TxnMarkersToWrite, TxnTopicPartition};
 use engine::TopicPartition;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Uuid};
@@ -335,6 +336,30 @@ fn a_slow_partition_does_not_delay_the_markers_of_others() {
         });
         while broker.committed().await != Ok(Some(5)) {
             ring::yield_now().await;
+        }
+    });
+}
+
+#[test]
+fn a_marker_waits_for_a_pending_image_that_may_have_its_partition() {
+    with_broker(async |broker| {
+        let markers = TxnMarkersToWrite {
+            id: TxnMarkerWriteAttemptId(0),
+            producer: PRODUCER,
+            result: TransactionResult::Commit,
+            coordinator_epoch: LeaderEpoch(0),
+            partitions: vec![TxnTopicPartition {
+                topic: "new".into(),
+                partition: PartitionIndex(0),
+            }],
+        };
+        for (is_pending, expected) in [
+            (true, ErrorCode::NotLeaderOrFollower),
+            (false, ErrorCode::UnknownTopicOrPartition),
+        ] {
+            broker.shard.is_image_pending.set(is_pending);
+            let results = send_markers::write_markers(&broker.shard, &markers).await;
+            assert_eq!(results[0].1, expected);
         }
     });
 }
