@@ -58,6 +58,7 @@ pub struct LogDirectory {
     identity: Mutex<Option<MetaProperties>>,
     clean: bool,
     clean_shutdown_epoch: Option<BrokerEpoch>,
+    keeps_strays_restorable: bool,
     /// Read when the first log is opened, which also removes the marker.
     opened: OnceLock<LogDirectoryCheckpoints>,
     health: Arc<LogDirectoryHealth>,
@@ -158,6 +159,7 @@ impl LogDirectory {
             identity: Mutex::new(identity),
             clean,
             clean_shutdown_epoch,
+            keeps_strays_restorable: false,
             opened: OnceLock::new(),
             health: Arc::default(),
             disk: ring::MountedFileSystem::holding(&path),

@@ -32,6 +32,7 @@ mod open_zk;
 mod quorum_copy;
 mod reject_standalone_start;
 mod replica_conditions;
+mod restore_strays;
 mod standalone_period;
 mod state_by_path;
 mod vanished_directories;

@@ -2,19 +2,76 @@
 //! unavailable, or deleted and created again since.
 //!
 //! Blocking. The new name is Kafka's (`<topic>-<partition>.<32 hex>-stray`). Stray directories are
-//! never removed: only an operator can decide that their records are not needed.
+//! never removed: only an operator can decide that their records are not needed. One whose digits
+//! are its topic id is a whole log, and can be restored.
 
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::scan_partitions::partition_of;
-use crate::directory::{LogDirectory, partition_files};
+use crate::directory::{
+    CLEANED, HIGH_WATERMARKS, LOG_STARTS, LogDirectory, RECOVERY_POINTS, checkpoint,
+    partition_files,
+};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
-use protocol::ids::Uuid;
+use protocol::ids::{PartitionIndex, Uuid};
 use std::ffi::OsString;
 use std::fs::DirEntry;
 use std::io;
+use std::path::PathBuf;
 
 impl LogDirectory {
+    /// From now on the logs that [`LogDirectory::rename_strays`] renames can be restored.
+    pub fn keep_strays_restorable(&mut self) {
+        self.keeps_strays_restorable = true;
+    }
+
+    /// Gives these [`LogDirectory::restorable_strays`] the names of their partitions, which must be
+    /// free. Must run before the logs are loaded.
+    ///
+    /// The checkpoints and the marker of a clean shutdown say nothing about them, and may be of
+    /// another topic with that name. So they are recovered from their beginning.
+    pub fn restore_strays(&mut self, strays: &[(TopicPartition, Uuid)]) -> io::Result<()> {
+        self.begin_use()?;
+        self.clean = false;
+        let known = self.opened.get_mut().expect("the checkpoints are read");
+        known.in_doubt = true;
+        for (file, offsets) in [
+            (RECOVERY_POINTS, &mut known.recovery_points),
+            (LOG_STARTS, &mut known.log_starts),
+            (HIGH_WATERMARKS, &mut known.high_watermarks),
+            (CLEANED, &mut known.cleaned),
+        ] {
+            for (partition, _) in strays {
+                offsets.remove(partition);
+            }
+            let kept: Vec<_> = offsets.clone().into_iter().collect();
+            checkpoint::write_offsets(&self.path.join(file), &kept)?;
+        }
+        for (partition, topic_id) in strays {
+            let from = self.restorable_stray(partition, *topic_id);
+            disk::rename(&from, &self.directory_of(partition))?;
+            tracing::warn!(
+                %partition, from = %from.display(),
+                "restored a stray log: the metadata assigns its replica to this broker again"
+            );
+        }
+        sync_directory(self.path())
+    }
+
+    /// The stray logs that can be restored, by topic id: a long name of a topic is cut.
+    pub fn restorable_strays(&self) -> io::Result<Vec<(Uuid, PartitionIndex)>> {
+        let mut found = Vec::new();
+        for entry in disk::list(self.path())? {
+            if let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Stray)?
+                && let Ok(Some(topic_id)) = partition_files::read_topic_id(&entry.path())
+                && entry.path() == self.restorable_stray(&partition, topic_id)
+            {
+                found.push((topic_id, partition.partition));
+            }
+        }
+        Ok(found)
+    }
+
     /// Renames every partition directory for which `is_stray` returns true; it gets the topic id
     /// found in the directory. Directories that cannot be read or renamed are left as they are.
     /// Must run before the logs are loaded.
@@ -29,8 +86,9 @@ impl LogDirectory {
             let Ok(topic_id) = partition_files::read_topic_id(&entry.path()) else {
                 continue; // Reported when the log is opened.
             };
+            let restorable_as = topic_id.filter(|_| self.keeps_strays_restorable);
             if is_stray(&partition, topic_id)
-                && let Err(error) = self.rename_stray(&partition)
+                && let Err(error) = self.rename_stray_as(&partition, restorable_as)
             {
                 let path = entry.path();
                 tracing::error!(path = %path.display(), %error, "cannot rename a stray log");
@@ -41,8 +99,17 @@ impl LogDirectory {
 
     /// Renames an existing directory with the name of a partition's log.
     pub fn rename_stray(&self, partition: &TopicPartition) -> io::Result<()> {
+        self.rename_stray_as(partition, None)
+    }
+
+    /// With a topic id the log can be restored, instead of an earlier stray log of the partition.
+    fn rename_stray_as(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Option<Uuid>,
+    ) -> io::Result<()> {
         let name = partition.new_directory_name(PartitionDirectoryKind::Stray);
-        let (from, to) = (self.directory_of(partition), self.path().join(name));
+        let (from, mut to) = (self.directory_of(partition), self.path().join(name));
         match disk::target_of_link(&from) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             found => drop(found?),
@@ -55,12 +122,24 @@ impl LogDirectory {
             );
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, what));
         }
+        if let Some(topic_id) = topic_id {
+            let restorable = self.restorable_stray(partition, topic_id);
+            if disk::is_directory(&restorable)? {
+                disk::rename(&restorable, &to)?;
+            }
+            to = restorable;
+        }
         disk::rename(&from, &to)?;
         tracing::warn!(
             %partition, to = %to.display(),
             "renamed a log that does not belong to the current topic"
         );
         sync_directory(self.path())
+    }
+
+    fn restorable_stray(&self, partition: &TopicPartition, topic_id: Uuid) -> PathBuf {
+        let name = partition.directory_name_as(PartitionDirectoryKind::Stray, topic_id.0);
+        self.path().join(name)
     }
 }
 

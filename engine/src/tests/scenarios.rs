@@ -111,6 +111,16 @@ pub(super) const ALL: &[Scenario] = &[
         before: |_| Ok(()),
         steps: metadata_files,
     },
+    Scenario {
+        name: "format",
+        before: |_| Ok(()),
+        steps: super::kraft_directory::format_and_remove_the_metadata_log,
+    },
+    Scenario {
+        name: "restored stray",
+        before: filled,
+        steps: super::kraft_directory::restore_a_stray,
+    },
 ];
 
 fn write_and_come_back(world: &mut World) -> Result<(), Stop> {

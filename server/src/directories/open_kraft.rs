@@ -185,7 +185,8 @@ fn open(
         let (path, source) = (found.path.clone(), io::Error::other(found.describe()));
         return Err(LogDirectoriesError::Io { path, source });
     };
-    let directory = LogDirectory::open(&found.path)?;
+    let mut directory = LogDirectory::open(&found.path)?;
+    directory.keep_strays_restorable();
     let id = identity.directory_id.unwrap_or_else(random_uuid);
     claim(
         &directory,

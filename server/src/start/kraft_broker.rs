@@ -133,10 +133,11 @@ pub fn prepare(
             return Err(error);
         }
     };
-    let directories = opener.finish();
+    let mut directories = opener.finish();
     let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
         is_kept_by_kraft_broker(&image, config.node_id, partition, topic_id)
     };
+    directories.restore_strays(&image, config.node_id, &is_own)?;
     let found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
     let mode = MetadataMode::Kraft(kraft.status.clone());
     let node = SharedNodeState::new(config, mode, directories, &image);

@@ -11,7 +11,9 @@ mod long {
     use std::process::Command;
     use std::time::{Duration, Instant};
 
-    use chiplog_tests::cluster::{BrokerKind, Cluster, KraftQuorum, KraftQuorumOptions, POLL};
+    use chiplog_tests::cluster::{
+        BrokerKind, Cluster, KraftQuorum, KraftQuorumOptions, METADATA_LOG, POLL,
+    };
     use chiplog_tests::node::Node;
     use chiplog_tests::raw::end_offset;
     use chiplog_tests::records::{count_missing, write};
@@ -136,6 +138,30 @@ mod long {
         let right = move_aside(&directory);
         put_back(&backup, &directory);
         trial.run_under_wrong_quorum("a quorum that was restored from a backup", &right);
+    }
+
+    #[test]
+    fn logs_return_with_their_quorum_after_another_one_was_joined() {
+        let mut trial = ClusterWithStoppedBroker::start();
+        let copy = trial.directory().join(METADATA_LOG);
+        trial.cluster[1].stop();
+        trial.cluster.quorum_mut().kill();
+        let right = move_aside(&trial.controller_directory());
+        trial.cluster.quorum()[CONTROLLER].format_again();
+        trial.cluster.quorum_mut().start_again();
+        fs::remove_dir_all(&copy).expect("it exists");
+        let outcome = trial.attempt_start("joined a quorum that was formatted again");
+        assert_eq!(outcome, BrokerStartOutcome::Serves);
+        let create = format!("topics --create --topic {UNREPLICATED}");
+        trial.cluster.run(BROKER, &create).succeeded();
+        write(&trial.cluster[BROKER], UNREPLICATED, 100..103);
+        trial.cluster[BROKER].stop();
+
+        trial.cluster.quorum_mut().kill();
+        put_back(&right, &trial.controller_directory());
+        trial.cluster.quorum_mut().start_again();
+        fs::remove_dir_all(&copy).expect("it exists");
+        trial.assert_nothing_is_lost();
     }
 
     #[test]

@@ -1,0 +1,58 @@
+//! Scenarios of a KRaft broker's log directory: it is formatted, loses its metadata log, and restores a stray log.
+//!
+//! These operations are not repeated after a failure, since a node does not start then.
+
+use super::world::{ID, Stop, World, partition};
+use super::*;
+use crate::directory::LogDirectory;
+use crate::directory::format::FormattedLogDirectoryFiles;
+use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::partition_name::PartitionDirectoryKind;
+use protocol::ids::BrokerId;
+
+pub(super) fn format_and_remove_the_metadata_log(world: &mut World) -> Result<(), Stop> {
+    let (path, batches) = (world.root.path().join("formatted"), batch(3, 1));
+    let files = FormattedLogDirectoryFiles {
+        identity: MetaProperties {
+            version: MetaPropertiesVersion::V1,
+            node_id: Some(BrokerId(1)),
+            cluster_id: Some("c".to_owned()),
+            directory_id: Some(ID),
+            others: Default::default(),
+        },
+        bootstrap_checkpoint: &batches[..],
+        voters_snapshot: Some(&batches[..]),
+    };
+    if let Err(error) = files.write(&path) {
+        return world.record_error(&error);
+    }
+    let directory = world.step(|_| LogDirectory::open(&path))?;
+    if let Err(error) = directory.remove_metadata_log() {
+        return world.record_error(&error);
+    }
+    assert!(!path.join("__cluster_metadata-0").exists());
+    Ok(())
+}
+
+/// The world has the log `t`.
+pub(super) fn restore_a_stray(world: &mut World) -> Result<(), Stop> {
+    let name = partition("t");
+    let earlier = name.directory_name_as(PartitionDirectoryKind::Stray, ID.0);
+    std::fs::create_dir(world.root.path().join(earlier)).unwrap();
+    world.open()?;
+    world.directory.as_mut().unwrap().keep_strays_restorable();
+    world.state.get_mut(&name).unwrap().may_be_deleted = true;
+    world.step(|world| world.directory().rename_strays(&|_, _| true))?;
+    let found = world.step(|world| world.directory().restorable_strays())?;
+    // A log that cannot be read or renamed is left as it is.
+    if found.is_empty() {
+        return Ok(());
+    }
+    assert_eq!(found, [(ID, name.partition)]);
+    let directory = world.directory.as_mut().unwrap();
+    if let Err(error) = directory.restore_strays(&[(name.clone(), ID)]) {
+        return world.record_error(&error);
+    }
+    world.state.get_mut(&name).unwrap().may_be_deleted = false;
+    Ok(())
+}
