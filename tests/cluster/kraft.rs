@@ -4,6 +4,7 @@
 mod controller_failover;
 mod features;
 mod forwarding;
+mod log_directories;
 mod metadata_log;
 mod operator_errors;
 mod replication;

@@ -48,6 +48,8 @@ mod long {
                 ("log.dirs", "{directory}/data,{directory}/more-data"),
                 // The failure of that directory would end the broker.
                 ("metadata.log.dir", "{directory}/metadata"),
+                // A directory that was renamed goes offline after some of these intervals.
+                ("replica.high.watermark.checkpoint.interval.ms", "500"),
             ],
             ..crate::kraft::under(KraftQuorumOptions::default(), brokers)
         });
