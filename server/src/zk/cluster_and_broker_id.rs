@@ -1,6 +1,7 @@
 //! The ids of the cluster and of this broker, which ZooKeeper has or generates.
 
-use controller::zookeeper::{ClusterId, ZnodeContent, ZnodePath, read};
+use controller::producer_ids::BLOCK_SIZE;
+use controller::zookeeper::{ClusterId, ProducerIdBlock, ZnodeContent, ZnodePath, read};
 use protocol::ids::BrokerId;
 
 use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
@@ -12,7 +13,21 @@ pub async fn create_znodes(zookeeper: &dyn ZooKeeperClient) -> ZkResult<()> {
     for znode in ZnodePath::persistent().filter(|znode| *znode != ZnodePath::ProducerIds) {
         create_if_missing(zookeeper, znode, Vec::new()).await?;
     }
+    if zookeeper.is_migrating() {
+        create_producer_id_block(zookeeper).await?;
+    }
     Ok(())
+}
+
+/// Stores a first block of producer ids, which nobody uses, unless the znode exists. A KRaft controller only replaces
+/// that znode, so without it the ids that it allocates would be allocated again after the way back to ZooKeeper.
+async fn create_producer_id_block(zookeeper: &dyn ZooKeeperClient) -> ZkResult<()> {
+    let block = ProducerIdBlock {
+        broker: BrokerId::NONE,
+        ids: 0..BLOCK_SIZE,
+    };
+    let created = create_if_missing(zookeeper, ZnodePath::ProducerIds, block.to_bytes());
+    created.await.map(drop)
 }
 
 /// Creates a znode with its parents. Returns false if it exists.
@@ -64,7 +79,29 @@ pub async fn generate_broker_id(
 #[cfg(test)]
 mod tests {
     use super::super::zookeeper::in_memory::InMemoryZooKeeper;
+    use super::super::zookeeper::read_valid;
     use super::*;
+
+    #[test]
+    fn a_migration_gets_a_block_of_producer_ids_and_keeps_a_later_one() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let (zookeeper, znode) = (InMemoryZooKeeper::new(), ZnodePath::ProducerIds);
+            create_producer_id_block(&zookeeper).await.unwrap();
+            let first = read_valid::<ProducerIdBlock>(&zookeeper, &znode).await;
+            assert_eq!(first.unwrap().unwrap().ids, 0..BLOCK_SIZE);
+
+            let later = ProducerIdBlock {
+                broker: BrokerId(1),
+                ids: BLOCK_SIZE..2 * BLOCK_SIZE,
+            };
+            let replace = ZkWriteOp::overwrite(znode.clone(), later.to_bytes());
+            zookeeper.write(vec![replace]).await.unwrap();
+            create_producer_id_block(&zookeeper).await.unwrap();
+            let kept = read_valid::<ProducerIdBlock>(&zookeeper, &znode).await;
+            assert_eq!(kept.unwrap(), Some(later));
+        });
+    }
 
     #[test]
     fn ids_are_generated_once() {
