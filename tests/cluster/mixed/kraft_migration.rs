@@ -77,7 +77,8 @@ mod long {
         for znode in ["/migration", "/controller"] {
             migrated.cluster.zookeeper.delete(znode);
         }
-        migrated.cluster.zookeeper.wait_until_created("/controller");
+        // Until then a broker that stops would wait for the quorum's controlled shutdown.
+        migrated.cluster.brokers().for_each(wait_for_zk_controller);
         // Until its restart, Kafka ignores a state with a lower partition epoch than the quorum's.
         for id in [KAFKA, 1, 3] {
             migrated.restart(id, |broker| {
@@ -104,6 +105,18 @@ mod long {
         }
         cluster.create_topic("afterwards", 1);
         migrated.finish();
+    }
+
+    /// Waits until the broker no longer names a random broker as the controller.
+    fn wait_for_zk_controller(broker: &Node) {
+        const SAMPLES: usize = 20;
+        let controller = || Some(broker.describe()?.controller).filter(|id| *id >= 0);
+        reach_in_steps(POLL, "a broker controls the cluster again", SOON, || {
+            let first = controller()?;
+            (0..SAMPLES)
+                .all(|_| controller() == Some(first))
+                .then_some(())
+        });
     }
 
     impl MigratedCluster {

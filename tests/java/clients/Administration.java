@@ -28,7 +28,7 @@ import org.apache.kafka.common.errors.UnknownTopicIdException;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 
 /**
- * The Java Admin client: topics, partitions, configs, the cluster. Arguments: the controller's address, and the
+ * The Java Admin client: topics, partitions, configs, the cluster. Arguments: a broker's address, and the
  * number of brokers if there are several.
  */
 public final class Administration {
@@ -49,9 +49,11 @@ public final class Administration {
 
     private static void cluster(Admin admin, String bootstrap, int brokers) throws Exception {
         DescribeClusterResult cluster = admin.describeCluster();
-        Check.equal(brokers, Check.await(cluster.nodes()).size(), "brokers");
-        String address = Check.await(cluster.controller()).host() + ":" + Check.await(cluster.controller()).port();
-        Check.equal(bootstrap, address, "the controller's address");
+        var nodes = Check.await(cluster.nodes());
+        Check.equal(brokers, nodes.size(), "brokers");
+        Check.holds(nodes.stream().anyMatch(node -> bootstrap.equals(node.host() + ":" + node.port())), "the address is listed");
+        // Under KRaft controllers it is a random one.
+        Check.holds(nodes.contains(Check.await(cluster.controller())), "the controller is one of the brokers");
         Check.equal(22, Check.await(cluster.clusterId()).length(), "length of the cluster's id");
     }
 

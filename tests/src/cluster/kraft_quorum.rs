@@ -287,7 +287,9 @@ impl KraftQuorum {
             address.host, address.advertised, options.properties
         );
         let voters = self.list(|id, address| format!("{id}@{address}:controller{id:011}A"));
-        let mut format = vec!["--cluster-id", &self.cluster_id];
+        // An id that Kafka has created in ZooKeeper may begin with a dash.
+        let cluster_id = format!("--cluster-id={}", self.cluster_id);
+        let mut format = vec![cluster_id.as_str()];
         format.extend(["--release-version", options.release_version]);
         if options.voters == KraftVoterSource::Dynamic {
             format.extend(["--initial-controllers", &voters]);
