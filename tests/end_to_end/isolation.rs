@@ -165,9 +165,8 @@ impl History {
         self.ended[transaction] = Some(commits);
         self.log.push((Part::Marker, 0));
         let end = i64::try_from(self.log.len()).expect("small");
-        reach("the marker is written", SOON, || {
-            (end_offset(client, self.topic) == end).then_some(())
-        });
+        self.writers[at].producer.wait_until_complete(client);
+        assert_eq!(end_offset(client, self.topic), end, "one marker");
     }
 
     /// Returns the last stable offset: the start of the first open transaction, or the log end

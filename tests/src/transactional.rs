@@ -110,6 +110,26 @@ impl TransactionalProducer {
         assert_eq!(error, 0, "the transaction ends");
     }
 
+    /// Waits until the coordinator has recorded that all markers of the transaction are written. Until
+    /// then a restart writes them again.
+    pub fn wait_until_complete(&self, client: &mut Connection) {
+        const DESCRIBE_TRANSACTIONS: i16 = 65;
+        let length = u32::try_from(self.id.len()).expect("a short id");
+        // The header's tagged fields, one id, the request's tagged fields.
+        let body = Body::new().raw(&[0, 2]).varint_unsigned(length + 1);
+        let body = body.raw(self.id.as_bytes()).raw(&[0]);
+        reach("the transaction is complete", SOON, || {
+            let mut response = client.ask(DESCRIBE_TRANSACTIONS, 0, &body);
+            response.i8(); // the header's tagged fields
+            response.i32(); // throttle time
+            assert_eq!(response.varint_unsigned(), 2, "one transaction");
+            assert_eq!(response.i16(), 0, "no error");
+            response.compact_string(); // transactional id
+            let state = response.compact_string()?;
+            state.starts_with("Complete").then_some(())
+        });
+    }
+
     fn named(&self) -> Body {
         Body::new()
             .string(&self.id)
