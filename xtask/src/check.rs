@@ -53,8 +53,8 @@ const QUICK_TESTS: &[&str] = &[
     "--bins",
 ];
 
-/// Builds everything once, and runs the test programs and the lints. A failing program does not
-/// stop the others.
+/// Builds and lints everything once, and runs the test programs. Neither a warning nor a failing program
+/// stops the others.
 pub fn run(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
     let begin = Instant::now();
     format()?;
@@ -62,12 +62,22 @@ pub fn run(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
         // A missing package is reported without waiting for the build.
         let download = || download(coverage).inspect_err(|failure| eprintln!("{failure}"));
         let downloads = scope.spawn(download);
-        let built = build::test_programs(coverage);
+        let built = build::build_and_lint();
         (downloads.join().expect("downloads do not panic"), built)
     });
-    let programs = built?;
+    let built = built?;
     downloaded?;
-    jobs::run(plan::schedule(&programs, coverage)?)?;
+    let tested = jobs::run(plan::schedule(&built.programs, coverage)?);
+    if !built.diagnostics.is_empty() {
+        let tests = tested.err().map(|failure| format!("\n{failure}"));
+        return Err(XtaskError::new(format!(
+            "the lints failed:\n{}    repeat with: cargo {}{}",
+            built.diagnostics.concat(),
+            LINTS.join(" "),
+            tests.unwrap_or_default()
+        )));
+    }
+    tested?;
     println!("check passed in {:.0} s", begin.elapsed().as_secs_f64());
     Ok(())
 }

@@ -1,13 +1,38 @@
-//! Builds the commands and all test programs with one call of Cargo. A second call with other
-//! packages would select other features, and build many dependencies again.
+//! Builds and lints all targets with one call of Cargo. A second call with other packages would select
+//! other features, and build many dependencies again; one of `cargo clippy` would check all code again.
 
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
 use serde_json::Value;
 
-use super::StandardOrFullTestSuite;
 use crate::step::{XtaskError, cargo_command, timed, workspace_root};
+
+const BUILD: &[&str] = &["build", "--workspace", "--all-targets", "--locked"];
+
+/// What the build has produced.
+#[derive(Debug, Default)]
+pub struct LintedWorkspaceBuild {
+    /// The test programs.
+    pub programs: Vec<CargoTestExecutable>,
+    /// The compiler's and clippy's messages, each once, although a library is compiled twice.
+    pub diagnostics: Vec<String>,
+}
+
+impl LintedWorkspaceBuild {
+    /// Takes one of Cargo's messages, and prints it if it is a new diagnostic.
+    fn add(&mut self, message: &Value) {
+        self.programs
+            .extend(CargoTestExecutable::from_message(message));
+        if let Some(text) = message["message"]["rendered"].as_str()
+            && !self.diagnostics.iter().any(|known| known == text)
+        {
+            eprint!("{text}");
+            self.diagnostics.push(text.to_owned());
+        }
+    }
+}
 
 /// A test program that Cargo has built.
 #[derive(Debug)]
@@ -41,6 +66,7 @@ impl CargoTestExecutable {
         Some(CargoTestExecutable {
             directory: directory.display().to_string(),
             selection: match target["kind"][0].as_str()? {
+                "bench" => return None,
                 "lib" => "--lib".to_owned(),
                 kind => format!("--{kind}={}", target["name"].as_str()?),
             },
@@ -50,12 +76,15 @@ impl CargoTestExecutable {
     }
 }
 
-/// Cargo with the profile of the check. Incremental state and line tables only slow down a build
-/// that is used once. Dependencies have neither, so other builds share them.
+/// Cargo with the profile of the check, and with clippy as the compiler of the workspace's crates.
+/// Incremental state and line tables only slow down a build that is used once. Dependencies have neither,
+/// so other builds share them.
 pub fn cargo_for_check(arguments: &[&str]) -> Command {
     let mut command = cargo_command();
+    let clippy = Path::new(command.get_program()).with_file_name("clippy-driver");
     command
         .args(arguments)
+        .env("RUSTC_WORKSPACE_WRAPPER", clippy)
         .env("CARGO_INCREMENTAL", "0")
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         // Only librdkafka is built by make. It ignores the profile, and its own flags are `-g -O2`.
@@ -63,30 +92,53 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
     command
 }
 
-/// Builds the commands, and builds and returns the test programs.
-pub fn test_programs(
-    coverage: StandardOrFullTestSuite,
-) -> Result<Vec<CargoTestExecutable>, XtaskError> {
-    let mut arguments = vec!["build", "--workspace", "--bins", "--tests", "--locked"];
-    if coverage == StandardOrFullTestSuite::Standard {
-        arguments.push("--exclude=chiplog-client-tests");
-    }
-    timed("build", &format!("cargo {}", arguments.join(" ")), || {
-        let built = cargo_for_check(&arguments)
-            .arg("--message-format=json-render-diagnostics")
-            .stderr(Stdio::inherit())
-            .output()
-            .map_err(|error| XtaskError::new(format!("cannot start cargo: {error}")))?;
-        if !built.status.success() {
-            return Err(XtaskError::new(format!(
-                "cargo ended with {}",
-                built.status
-            )));
-        }
-        let lines = built.stdout.split(|byte| *byte == b'\n');
-        let messages = lines.filter_map(|line| serde_json::from_slice(line).ok());
-        Ok(messages
-            .filter_map(|message| CargoTestExecutable::from_message(&message))
-            .collect())
+/// Builds all targets. Warnings are part of the result, so that the tests can run despite them.
+pub fn build_and_lint() -> Result<LintedWorkspaceBuild, XtaskError> {
+    let repeat_with = format!("cargo {}", super::LINTS.join(" "));
+    timed("build and lints", &repeat_with, || match run_cargo() {
+        Ok((status, built)) if status.success() => Ok(built),
+        Ok((status, _)) => Err(XtaskError::new(format!("cargo ended with {status}"))),
+        Err(error) => Err(XtaskError::new(format!("cannot run cargo: {error}"))),
     })
+}
+
+fn run_cargo() -> io::Result<(ExitStatus, LintedWorkspaceBuild)> {
+    let mut cargo = cargo_for_check(BUILD)
+        .arg("--message-format=json")
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let mut built = LintedWorkspaceBuild::default();
+    for line in BufReader::new(cargo.stdout.take().expect("it is piped")).split(b'\n') {
+        if let Ok(message) = serde_json::from_slice(&line?) {
+            built.add(&message);
+        }
+    }
+    Ok((cargo.wait()?, built))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn diagnostics_are_kept_once_and_benchmarks_are_not_tests() {
+        let program = |kind: &str| {
+            json!({
+                "manifest_path": workspace_root().join("engine/Cargo.toml"),
+                "target": { "kind": [kind], "name": "disk" },
+                "profile": { "test": true },
+                "executable": "/disk",
+            })
+        };
+        let warning = json!({ "message": { "rendered": "warning: unused\n" } });
+        let mut built = LintedWorkspaceBuild::default();
+        for message in [&warning, &program("bench"), &program("test"), &warning] {
+            built.add(message);
+        }
+        assert_eq!(built.diagnostics, ["warning: unused\n"]);
+        let names: Vec<_> = built.programs.iter().map(|it| it.name()).collect();
+        assert_eq!(names, ["engine:disk"]);
+    }
 }

@@ -18,7 +18,8 @@ use crate::step::{TEST_THREADS, XtaskError, target_directory};
 /// servers. With more at a time, sessions expire, and cleaners, which use only idle time, starve.
 const PROGRAMS_AT_A_TIME: usize = 2;
 
-const LOWEST_PRIORITY: i32 = 19;
+/// A tenth of the usual share of a CPU.
+const BACKGROUND_NICENESS: i32 = 10;
 
 /// The unit of the times in /proc.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -41,8 +42,8 @@ pub struct XtaskCheckJobSchedule {
     pub exclusive: Vec<XtaskCheckJob>,
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
     pub queued: Vec<XtaskCheckJob>,
-    /// This runs beside the queued jobs with the lowest priority, mostly while they wait for servers.
-    pub background: XtaskCheckJob,
+    /// These run one by one beside the queued jobs with a low priority, mostly while those wait for servers.
+    pub background: Vec<XtaskCheckJob>,
 }
 
 /// Runs all jobs. The failure lists those that failed.
@@ -52,7 +53,7 @@ pub fn run(schedule: XtaskCheckJobSchedule) -> Result<(), XtaskError> {
 
 fn run_in(outputs: &Path, schedule: XtaskCheckJobSchedule) -> Result<(), XtaskError> {
     fs::create_dir_all(outputs).map_err(XtaskError::at(outputs))?;
-    println!("==> tests and lints, with output in {}", outputs.display());
+    println!("==> tests, with output in {}", outputs.display());
     let failures = Mutex::new(Vec::new());
     let run_job = |job| {
         if let Err(failure) = run_and_report(job, outputs) {
@@ -66,9 +67,9 @@ fn run_in(outputs: &Path, schedule: XtaskCheckJobSchedule) -> Result<(), XtaskEr
     thread::scope(|scope| {
         scope.spawn(|| {
             // On Linux the priority belongs to this thread, and the processes that it starts inherit it.
-            // If it cannot be lowered, the job only competes with the tests.
-            let _ = nice(LOWEST_PRIORITY);
-            run_job(schedule.background);
+            // If it cannot be lowered, the jobs only compete with the others.
+            let _ = nice(BACKGROUND_NICENESS);
+            schedule.background.into_iter().for_each(run_job);
         });
         for _ in 0..PROGRAMS_AT_A_TIME {
             scope.spawn(|| std::iter::from_fn(next).for_each(run_job));
@@ -154,7 +155,7 @@ mod tests {
                 job("c", "kill -9 $$"),
                 job("d/e", "echo out; echo error >&2"),
             ],
-            background: job("f", "nice; exit 3"),
+            background: vec![job("f", "nice; exit 3")],
         };
         let failure = run_in(outputs.path(), schedule).expect_err("jobs fail");
         let failure = failure.to_string();
@@ -166,6 +167,7 @@ mod tests {
         assert_eq!(failed, ["a", "b", "c", "f"]);
         let output = |name| fs::read_to_string(outputs.path().join(name)).expect("it is kept");
         assert_eq!(output("d-e.log"), "out\nerror\n");
-        assert_eq!(output("f.log"), "19\n");
+        let niceness: i32 = output("f.log").trim().parse().expect("a number");
+        assert!(niceness >= BACKGROUND_NICENESS, "{niceness}");
     }
 }

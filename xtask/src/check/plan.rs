@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
+use super::StandardOrFullTestSuite;
 use super::build::{CargoTestExecutable, cargo_for_check};
 use super::jobs::{XtaskCheckJob, XtaskCheckJobSchedule};
-use super::{LINTS, StandardOrFullTestSuite};
 use crate::step::{XtaskError, workspace_root};
 
 /// It reads the source tree, in which tests of `ring` create and delete files.
@@ -28,6 +28,15 @@ const LONGEST_FIRST: &[&str] = &[
     "tests/crowd:crowd",
     CHAOS,
     "engine",
+];
+
+/// The directories whose tests only compute or use files, and pass however little CPU time they get.
+const WITHOUT_DEADLINES: &[&str] = &[
+    "controller",
+    "coordinator",
+    "engine",
+    "protocol",
+    "replication",
 ];
 
 /// The end-to-end tests that every check repeats with epoll, one group for each use of the ring:
@@ -89,20 +98,27 @@ pub fn schedule(
         }
     }
     let mut programs: Vec<_> = programs.iter().collect();
+    if coverage == StandardOrFullTestSuite::Standard {
+        programs.retain(|program| program.name() != CLIENTS);
+    }
     programs.sort_by_cached_key(|program| {
         let name = program.name();
         let rank = LONGEST_FIRST.iter().position(|long| *long == name);
         (rank.unwrap_or(LONGEST_FIRST.len()), name)
     });
-    let (mut runs, mut with_cleaner) = (Vec::new(), Vec::new());
+    let (mut runs, mut background, mut with_cleaner) = (Vec::new(), Vec::new(), Vec::new());
     for program in &programs {
         let mut run = first_run(program, coverage);
         for (name, tests) in WITH_CLEANER.iter().filter(|(of, _)| *of == program.name()) {
             run.command.arg(format!("--skip={tests}"));
             with_cleaner.push(test_job(format!("{name} {tests}"), program, &[tests], &[]));
         }
-        runs.push(run);
-        runs.extend(epoll_run(program, coverage));
+        let jobs = match WITHOUT_DEADLINES.contains(&program.directory.as_str()) {
+            true => &mut background,
+            false => &mut runs,
+        };
+        jobs.push(run);
+        jobs.extend(epoll_run(program, coverage));
     }
     let (mut exclusive, mut queued): (_, Vec<_>) =
         runs.into_iter().partition(|job| job.name == TIDY);
@@ -113,7 +129,7 @@ pub fn schedule(
     }
     if coverage == StandardOrFullTestSuite::Full {
         let name = "long simulation of replication";
-        queued.push(cargo_job(
+        background.push(cargo_job(
             name,
             REPLICATION_SIMULATION,
             &[REPLICATION_SEEDS],
@@ -122,7 +138,7 @@ pub fn schedule(
     Ok(XtaskCheckJobSchedule {
         exclusive,
         queued,
-        background: cargo_job("lints", LINTS, &[]),
+        background,
     })
 }
 
