@@ -130,6 +130,7 @@ mod tests {
         let topic = MetadataRecord::Topic(TopicRecord { name, topic_id });
         let partition = MetadataRecord::Partition(PartitionRecord {
             topic_id,
+            partition_id: 0,
             replicas: vec![1],
             directories: vec![directory],
             ..Default::default()

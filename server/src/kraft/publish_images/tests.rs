@@ -103,6 +103,7 @@ fn topic(topic_id: Uuid) -> MetadataRecord {
 fn led_by(leader: i32, leader_epoch: i32, directory: Uuid) -> PartitionRecord {
     PartitionRecord {
         topic_id: TOPIC,
+        partition_id: 0,
         replicas: vec![ME, OTHER],
         directories: vec![directory, DIRECTORY_UNASSIGNED],
         isr: vec![ME, OTHER],
