@@ -111,7 +111,10 @@ impl RaftObserver {
         };
         let leaders = RaftBatchIdentity::of(&first.header);
         if leaders == own {
-            return records.get(first.bytes.len()..);
+            let rest = records.get(first.bytes.len()..)?;
+            // Only the first batch of a response is sent whole whatever its size.
+            let is_cut = matches!(BatchView::first_of(rest), Err(BatchError::Truncated { .. }));
+            return Some(if is_cut { &[] } else { rest });
         }
         // The leader has confirmed the batch's epoch up to this offset, except at 0, where it checks nothing.
         let is_divergence = leaders.base_offset == own.base_offset

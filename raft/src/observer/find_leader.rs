@@ -191,6 +191,13 @@ impl RaftObserver {
 
     fn on_earlier_epoch(&mut self, epoch: LeaderEpoch, out: &mut Vec<RaftObserverAction<'_>>) {
         let local_epoch = self.stored.epoch;
+        if (local_epoch..self.epoch).contains(&epoch) {
+            // The request's epoch was only heard of, perhaps from a candidate that cannot win. This controller may
+            // lead, so it is asked again in its own epoch, before the candidate's next turn.
+            self.epoch = epoch;
+            self.step = RaftReplicationStep::CompareLastBatch;
+            return self.back_off();
+        }
         if epoch < local_epoch {
             // A node's epoch never falls, so the process at this address is not the one that has led.
             let endpoint = self.destination();

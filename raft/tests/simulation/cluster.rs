@@ -13,6 +13,8 @@ pub struct SimulatedKraftCluster {
     pub quorum: ModelQuorum,
     pub broker: SimulatedObserverBroker,
     pub rng: Rng,
+    /// The voter at which each `exchange` fails.
+    pub unreachable: Option<usize>,
     prints_requests: bool,
 }
 
@@ -31,6 +33,7 @@ impl SimulatedKraftCluster {
             quorum: ModelQuorum::new(kind),
             broker: SimulatedObserverBroker::new(kind),
             rng: Rng::new(0),
+            unreachable: None,
             prints_requests: crate::number("CHIPLOG_RAFT_SEED").is_some(),
         }
     }
@@ -62,6 +65,11 @@ impl SimulatedKraftCluster {
     /// Ends all faults, and checks that the broker applies the whole log of the leader.
     pub fn converge(&mut self) {
         let leader = self.quorum.settle();
+        self.catch_up_with(leader);
+    }
+
+    /// Checks that the broker applies the whole log of `leader` while the voters stay as they are.
+    pub fn catch_up_with(&mut self, leader: usize) {
         let end = self.quorum.voters[leader].end();
         for _ in 0..REQUESTS_TO_CONVERGE_MAX {
             self.exchange();
@@ -96,6 +104,10 @@ impl SimulatedKraftCluster {
 
     /// One request with its response.
     pub fn exchange(&mut self) {
+        let destination = self.broker.observer.next_request().destination;
+        if self.unreachable == Some(usize::from(destination.port)) {
+            return self.broker.observer.on_request_failed();
+        }
         let response = self.response(usize::MAX);
         self.deliver(&response);
     }

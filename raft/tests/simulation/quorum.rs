@@ -39,7 +39,7 @@ impl ModelVoter {
         (last.end.epoch == self.epoch).then_some(last.end.offset)
     }
 
-    fn enter_epoch(&mut self, epoch: LeaderEpoch, leader: Option<usize>) {
+    pub fn enter_epoch(&mut self, epoch: LeaderEpoch, leader: Option<usize>) {
         (self.epoch, self.leader, self.is_leading) = (epoch, leader, false);
     }
 }

@@ -117,6 +117,43 @@ fn a_failed_leader_is_left_and_followed_again_when_another_voter_names_it() {
 }
 
 #[test]
+fn an_isolated_candidate_and_an_unreachable_voter_do_not_hide_the_leader() {
+    for kind in [ModelQuorumKind::Static, ModelQuorumKind::Dynamic] {
+        // Both orders of the rotation, from each of its places, under the stored epoch and under a later one.
+        for (candidate, unreachable) in [(1, 2), (2, 1)] {
+            for (failures, is_elected_again) in (1..=6).flat_map(|it| [(it, false), (it, true)]) {
+                let mut cluster = following(kind);
+                if is_elected_again {
+                    cluster.quorum.elect(0, unreachable);
+                }
+                cluster.quorum.append(0, 1);
+                cluster.quorum.replicate(0, unreachable, usize::MAX);
+                cluster.quorum.voters[candidate].enter_epoch(LeaderEpoch(9), None);
+                cluster.unreachable = Some(unreachable);
+                (0..failures).for_each(|_| cluster.broker.observer.on_request_failed());
+                cluster.catch_up_with(0);
+                assert_eq!(cluster.broker.events, []);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_does_not_fit_after_the_compared_one_is_fetched_next() {
+    let mut cluster = following(ModelQuorumKind::Static);
+    cluster.quorum.append(0, 1);
+    cluster.quorum.settle();
+    cluster.broker.restart(0);
+    let bytes_max = cluster.broker.disk.log[2].bytes.len() + 30;
+    for end in [Offset(3), Offset(4)] {
+        let response = cluster.response(bytes_max);
+        cluster.deliver(&response);
+        assert_eq!(cluster.broker.applied, Some(end));
+    }
+    assert_eq!(cluster.broker.last_warning, None);
+}
+
+#[test]
 fn a_leader_that_responds_as_a_bootstrap_server_keeps_its_own_address() {
     let mut cluster = following(ModelQuorumKind::Dynamic);
     let observer = &mut cluster.broker.observer;
@@ -318,4 +355,26 @@ fn a_new_quorum_in_the_same_epoch_is_refused_without_a_stored_high_watermark() {
         );
         assert_eq!(cluster.broker.observer.leader(), None);
     }
+}
+
+#[test]
+fn the_batch_before_a_truncation_is_compared_too() {
+    let mut cluster = following(ModelQuorumKind::Static);
+    let committed = cluster.broker.disk.log.clone();
+    cluster.quorum.elect(0, 1);
+    (0..5).for_each(|_| cluster.exchange());
+    assert_eq!(cluster.broker.disk.end().epoch, LeaderEpoch(2));
+    // Its epoch 1 ends at the same offset, and it has no records of epoch 2.
+    let mut formatted = ModelQuorum::new(ModelQuorumKind::Static);
+    formatted.clock_ms = 1_000;
+    formatted.elect(0, 1);
+    formatted.append(0, 2);
+    formatted.voters[1].enter_epoch(LeaderEpoch(2), None);
+    formatted.elect(0, 1);
+    formatted.settle();
+    cluster.replace_quorum(formatted);
+    (0..10).for_each(|_| cluster.exchange());
+    let conflict = RaftLogConflict::DifferentRecords(Offset(2));
+    assert_eq!(cluster.broker.last_conflict, Some(conflict));
+    assert_eq!(cluster.broker.disk.log, committed);
 }
