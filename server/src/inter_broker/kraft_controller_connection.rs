@@ -35,7 +35,7 @@ impl KraftControllerConnection {
     }
 
     /// Sends a request in the newest version up to `version_max` that the controller supports, and waits for
-    /// the response while this controller is the active one.
+    /// the response until another controller is active.
     pub async fn send_request(
         &self,
         status: &KraftBrokerStatus,
@@ -53,7 +53,8 @@ impl KraftControllerConnection {
     /// Whether it is open, and its controller is still the active one. The observer gives a controller up only
     /// when a later epoch has begun, or when its log is not that of this broker's quorum.
     pub fn is_current(&self, status: &KraftBrokerStatus) -> bool {
-        !self.peer.connection.is_closed() && !is_replaced(status, &self.controller)
+        !self.peer.connection.is_closed()
+            && status.active_controller().as_ref() == Some(&self.controller)
     }
 
     /// The APIs and features of the controller.
@@ -74,6 +75,9 @@ async fn unless_replaced<T>(
     }
 }
 
+/// Between two epochs no controller is known, and the same one may lead again. It may then have carried the
+/// request out, and a repeat would meet the first attempt.
 fn is_replaced(status: &KraftBrokerStatus, controller: &KraftActiveController) -> bool {
-    status.active_controller().as_ref() != Some(controller)
+    let active = status.active_controller();
+    active.is_some_and(|active| active != *controller)
 }
