@@ -121,7 +121,7 @@ fn bans() -> Vec<Ban> {
         Ban {
             allowed_in_tests: true,
             // The main thread starts the shards.
-            except: &["server/src/start.rs"],
+            except: &["server/src/start/shard_threads.rs"],
             ..ban(["thread::", "Builder"], UNPINNED, on_shards)
         },
         Ban {

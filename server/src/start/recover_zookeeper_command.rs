@@ -9,7 +9,8 @@ use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::{kernel_interface, load_logs, raise_file_limit};
+use super::process_setup::raise_file_limit;
+use super::{kernel_interface, load_logs};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkModeLogDirOpener};
 use crate::monitor::NodeHealthAndMetricsSource;

@@ -46,7 +46,8 @@ use protocol::wire::{WireDecoder, WireEncoder};
 use ring::net::{BytesOrFileSliceToSend, TcpListener, TcpStream};
 use tempfile::TempDir;
 
-use super::{ShardAssignedLog, ShardThreadStartArgs, build, drain};
+use super::load_logs::ShardAssignedLog;
+use super::shard_threads::{ShardThreadStartArgs, build, drain};
 use crate::config::ServerConfig;
 use crate::connection::ClientConnection;
 use crate::directories::StandaloneLogDirOpener;

@@ -1,0 +1,65 @@
+//! The errors with which a node does not start, or ends early.
+
+use crate::directories::LogDirectoriesError;
+use crate::listeners::accept::ListenerBindError;
+use crate::metadata::store::MetadataStoreStartupError;
+use crate::zk::join_cluster::JoinClusterError;
+
+const DYNAMIC_SECURITY_HINT: &str =
+    ". Settings of this listener were set at run time, and take precedence over the file";
+
+/// Why the node could not start, or ended early.
+#[derive(Debug, thiserror::Error)]
+pub enum BrokerStartOrRunError {
+    /// The configured kernel interface is not available.
+    #[error(transparent)]
+    Ring(#[from] ring::UringSetupError),
+    /// An address cannot be bound.
+    #[error(transparent)]
+    Bind(#[from] ListenerBindError),
+    /// The stores or logins of a listener cannot be loaded.
+    #[error("{error}{}", if *.is_dynamic { DYNAMIC_SECURITY_HINT } else { "" })]
+    ListenerSecurity {
+        /// The listener, the key and the cause.
+        error: crate::config::ConfigError,
+        /// Whether some of the listener's settings are not those of the file.
+        is_dynamic: bool,
+    },
+    /// The listeners that were set at run time cannot be opened.
+    #[error(
+        "{error}. It was set at run time, and is in ZooKeeper at /config/brokers/{broker}. To use the \
+         listeners of the file, remove it there: kafka-configs.sh --zookeeper SERVERS --entity-type brokers \
+         --entity-name {broker} --alter --delete-config {keys}"
+    )]
+    DynamicListener {
+        /// The id of this broker.
+        broker: protocol::ids::BrokerId,
+        /// The dynamic settings of its listeners, separated by commas.
+        keys: String,
+        /// Why the dynamic listener settings are refused.
+        error: crate::config::ConfigError,
+    },
+    /// A password in ZooKeeper that a listener needs cannot be decrypted.
+    #[error(transparent)]
+    StoredPassword(crate::config::ConfigError),
+    /// A log directory cannot be used.
+    #[error(transparent)]
+    Directories(#[from] LogDirectoriesError),
+    /// The cluster's metadata cannot be read or written.
+    #[error(transparent)]
+    Metadata(#[from] MetadataStoreStartupError),
+    /// The node cannot join its cluster.
+    #[error(transparent)]
+    Join(#[from] JoinClusterError),
+    /// The broker cannot join its KRaft cluster, or cannot stay in it.
+    #[error("{0}")]
+    Kraft(String),
+    /// Signals or threads are not available.
+    #[error("{what}: {source}")]
+    System {
+        /// The operation that failed, as the error message names it.
+        what: &'static str,
+        /// The error of the operating system.
+        source: std::io::Error,
+    },
+}

@@ -1,0 +1,229 @@
+//! Runs a thread for each shard: creates its runtime, opens its partitions and starts its tasks.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::Instant;
+
+use controller::image::MetadataImage;
+use ring::mailbox::MailboxReceiver;
+
+use super::kraft_broker::KraftThreadHandles;
+use super::load_logs::ShardAssignedLog;
+use super::pin_shards::{self, ShardCpuAssignment};
+use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, run_node, shard_service_list};
+use crate::connection::registry;
+use crate::coordination::CoordinatorLeadershipListener;
+use crate::inter_broker;
+use crate::inter_broker::replica_fetcher::ReplicaFetcherLeadershipListener;
+use crate::listeners::accept::BoundListener;
+use crate::log_dir_moves::{self, LogDirMoveCanceller};
+use crate::maintenance::{
+    expire_delayed_operations, producer_expiry, reopen_logs, retention, token_expiry,
+};
+use crate::metadata::store::MetadataStore;
+use crate::monitor::NodeHealthAndMetricsSource;
+use crate::node::SharedNodeState;
+use crate::node::metadata_mode::unassigned_partition;
+use crate::partition::OpenPartitionArgs;
+use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
+use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
+use crate::shard::{METADATA_SHARD, Shard, ShardId};
+use crate::zk::control_requests::ControlRequestQueue;
+use crate::zk::join_cluster::OwnZkSessionAndRegistration;
+use crate::zk::reregister_and_reload;
+
+/// The parts of the server that follow changes to a shard's partitions.
+const OBSERVERS: &[&dyn ReplicaRoleChangeListener] = &[
+    &CoordinatorLeadershipListener,
+    &ReplicaFetcherLeadershipListener,
+    &LogDirMoveCanceller,
+];
+
+/// The initial state of a shard, passed to its thread.
+pub(super) struct ShardThreadStartArgs {
+    pub id: ShardId,
+    pub node: Arc<SharedNodeState>,
+    pub image: Arc<MetadataImage>,
+    pub logs: Vec<ShardAssignedLog>,
+    pub senders: Vec<ring::mailbox::MailboxSender<ShardMessage>>,
+    pub mailbox: MailboxReceiver<ShardMessage>,
+    /// The metadata store, for [`METADATA_SHARD`].
+    pub store: Option<Box<dyn MetadataStore>>,
+    /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
+    pub joined: Option<OwnZkSessionAndRegistration>,
+    /// In KRaft mode and during a migration, for [`METADATA_SHARD`].
+    pub kraft: Option<KraftThreadHandles>,
+    /// For [`METADATA_SHARD`], which accepts all connections.
+    pub listeners: Option<Vec<BoundListener>>,
+}
+
+/// Divides the state of the node among its shards.
+pub(super) fn setups(
+    prepared: BrokerStateBeforeShardsStart,
+    image: Arc<MetadataImage>,
+    monitor: &NodeHealthAndMetricsSource,
+) -> Vec<ShardThreadStartArgs> {
+    let (node, mut store) = (prepared.node, prepared.store);
+    let (senders, mailboxes): (Vec<_>, Vec<_>) = (0..node.shards)
+        .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX))
+        .unzip();
+    // A standalone node has added its registration since `node` was created.
+    node.published
+        .replace(image.clone(), node.published.config());
+    monitor.attach(node.clone(), senders.clone());
+    let mut listeners = Some(prepared.listeners);
+    let (mut joined, mut kraft) = (prepared.joined, prepared.kraft);
+    let setups = mailboxes.into_iter().zip(prepared.logs).enumerate();
+    setups
+        .map(|(n, (mailbox, logs))| ShardThreadStartArgs {
+            id: ShardId(n),
+            node: node.clone(),
+            image: image.clone(),
+            logs,
+            senders: senders.clone(),
+            mailbox,
+            store: store.take_if(|_| ShardId(n) == METADATA_SHARD),
+            joined: joined.take_if(|_| ShardId(n) == METADATA_SHARD),
+            kraft: kraft.take_if(|_| ShardId(n) == METADATA_SHARD),
+            listeners: listeners.take_if(|_| ShardId(n) == METADATA_SHARD),
+        })
+        .collect()
+}
+
+/// Runs a thread for each shard until all have ended, or one has failed.
+pub(super) fn run_shards(
+    setups: Vec<ShardThreadStartArgs>,
+    cpus: Option<ShardCpuAssignment>,
+    interface: ring::KernelIoInterfaceKind,
+    began: Instant,
+    monitor: &Arc<NodeHealthAndMetricsSource>,
+) -> Result<(), BrokerStartOrRunError> {
+    let (ended, ends) = mpsc::channel();
+    let mut threads = Vec::new();
+    for setup in setups {
+        let (ended, cpus, monitor) = (ended.clone(), cpus.clone(), monitor.clone());
+        let thread = thread::Builder::new()
+            .name(format!("shard-{}", setup.id.0))
+            .spawn(move || {
+                let result = run_shard(setup, cpus, interface, began, monitor);
+                let _ = ended.send(result); // The main thread may have returned with an error.
+            })
+            .map_err(|source| BrokerStartOrRunError::System {
+                what: "could not start a thread",
+                source,
+            })?;
+        threads.push(thread);
+    }
+    drop(ended);
+    ends.into_iter()
+        .collect::<Result<(), BrokerStartOrRunError>>()?;
+    for thread in threads {
+        thread.join().expect("a panic ends the process");
+    }
+    Ok(())
+}
+
+fn run_shard(
+    mut setup: ShardThreadStartArgs,
+    cpus: Option<ShardCpuAssignment>,
+    interface: ring::KernelIoInterfaceKind,
+    began: Instant,
+    monitor: Arc<NodeHealthAndMetricsSource>,
+) -> Result<(), BrokerStartOrRunError> {
+    // First, so that the ring and the buffers get memory of the CPU's NUMA node.
+    if let Some(cpus) = &cpus {
+        pin_shards::pin(cpus, setup.id);
+    }
+    let budget = setup.node.memory_budget;
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
+        interface,
+        buffer_bytes_max: budget.requests_bytes / setup.node.shards,
+        buffer_bytes_cached_max: budget.cached_bytes / setup.node.shards,
+        heartbeat: monitor.heartbeat_of(setup.id),
+        on_turn: Some(crate::metrics::record_turn),
+        ..ring::RuntimeOptions::default()
+    })?;
+    runtime.block_on(async move {
+        let (joined, listeners) = (setup.joined.take(), setup.listeners.take());
+        let (kraft, mut result) = (setup.kraft.take(), Ok(()));
+        let (shard, mailbox) = build(setup, joined.as_ref());
+        ring::spawn(drain(shard.clone(), mailbox));
+        ring::spawn(expire_delayed_operations::expire_forever(shard.clone()));
+        ring::spawn(registry::close_forever(shard.clone()));
+        ring::spawn(producer_expiry::expire_producers_forever(shard.clone()));
+        ring::spawn(retention::enforce_forever(shard.clone()));
+        ring::spawn(reopen_logs::reopen_forever(shard.clone()));
+        inter_broker::start(&shard);
+        monitor.start_timers(&shard);
+        if let Some(listeners) = listeners {
+            if let Some(joined) = joined {
+                ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));
+                ring::spawn(await_controller(shard.clone(), monitor.clone()));
+            }
+            if let Some(cpus) = cpus {
+                ring::spawn(pin_shards::follow_cpus_forever(
+                    shard.clone(),
+                    cpus.of_process,
+                ));
+            }
+            ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
+            result = run_node(&shard, listeners, kraft, began, &monitor).await;
+            for to in shard.ids() {
+                shard.post_to(to, |there| there.ended.notify());
+            }
+        }
+        shard.ended.wait().await;
+        result
+    })
+}
+
+/// Creates a shard and opens its partitions.
+pub(super) fn build(
+    setup: ShardThreadStartArgs,
+    joined: Option<&OwnZkSessionAndRegistration>,
+) -> (Rc<Shard>, MailboxReceiver<ShardMessage>) {
+    let outbox = ShardOutbox::new(setup.id, setup.senders);
+    let parts = shard_service_list::of_shard(setup.id, &setup.node, setup.store, joined);
+    let image = setup.image.clone();
+    let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
+    for ShardAssignedLog { key, log, copy } in setup.logs {
+        let topic = log.topic_partition().topic.clone();
+        let settings = shard.node.topic_settings(&image, &topic);
+        let opening = OpenPartitionArgs {
+            topic,
+            key,
+            high_watermark: shard.node.directories.initial_high_watermark(&log),
+            log,
+            settings: &settings,
+        };
+        // In ZooKeeper mode a broker also has the logs of topics whose znodes are missing or not valid.
+        let topic = image.topic_by_id(key.topic_id);
+        let state = match topic.and_then(|topic| topic.partition(key.partition)) {
+            Some(state) => shard.node.metadata_mode.initial_state(state),
+            None => Cow::Owned(unassigned_partition()),
+        };
+        let partition = shard.open_partition(opening, &state);
+        if let Some((copy, to)) = copy {
+            log_dir_moves::resume(&shard, &partition, copy, to);
+        }
+    }
+    (shard, setup.mailbox)
+}
+
+/// Handles the messages of other threads.
+pub(super) async fn drain(shard: Rc<Shard>, mut mailbox: MailboxReceiver<ShardMessage>) {
+    let mut messages = Vec::new();
+    loop {
+        mailbox.recv_batch(&mut messages).await;
+        for message in messages.drain(..) {
+            message(&shard);
+        }
+    }
+}
+
+async fn await_controller(shard: Rc<Shard>, monitor: Arc<NodeHealthAndMetricsSource>) {
+    ControlRequestQueue::first_metadata(&shard).await;
+    monitor.on_controller_metadata();
+}
