@@ -288,7 +288,7 @@ series! {
             "kafka_server_raft_metrics_current_state_info"), [current_state],
         "1, with `observer` while the quorum's leader is known, else `unattached`.";
     RaftCurrentLeader = raft_gauge!("current_leader"), [],
-        "The id of the quorum's leader; -1 if it is not known.";
+        "The id of the leader of the quorum's current epoch, also while it is down; -1 if it is not known.";
     RaftCurrentVote = raft_gauge!("current_vote"), [],
         "Always -1, since a broker does not vote.";
     RaftCurrentEpoch = raft_gauge!("current_epoch"), [],

@@ -99,7 +99,7 @@ impl NodeHealthAndMetricsSource {
             node_id: node.broker_id.0,
             mode: match node.kraft_control() {
                 Some(status) => WebConsoleClusterMode::Kraft {
-                    active_controller: status.active_controller().map(|it| it.id.0),
+                    active_controller: status.responding_controller().map(|it| it.id.0),
                 },
                 None if node.metadata_mode.has_other_brokers() => WebConsoleClusterMode::ZooKeeper,
                 None => WebConsoleClusterMode::Standalone,

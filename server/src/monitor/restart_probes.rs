@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use controller::MetadataImage;
 use controller::image::PartitionImage;
@@ -16,9 +15,6 @@ use super::{NodeHealthAndMetricsSource, NodeNotReadyReason};
 use crate::node::SharedNodeState;
 use crate::shard::Shard;
 use crate::zk;
-
-/// The quorum's leader responds to each fetch within 500 ms. After this time without a response it counts as lost.
-const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Why the node's metadata does not show whether it is in sync, or safe to stop.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -98,15 +94,10 @@ impl NodeHealthAndMetricsSource {
                 return Err(NodeMetadataNotCurrentError::NoZooKeeper);
             }
         }
-        if let Some(status) = node.kraft_control() {
-            let silence = status
-                .observer_statistics
-                .figures()
-                .leader_responded_at
-                .elapsed();
-            if status.active_controller().is_none() || silence > QUORUM_SILENCE_MAX {
-                return Err(NodeMetadataNotCurrentError::NoKraftQuorum);
-            }
+        if let Some(status) = node.kraft_control()
+            && status.responding_controller().is_none()
+        {
+            return Err(NodeMetadataNotCurrentError::NoKraftQuorum);
         }
         let image = self.image().ok_or(NodeNotReadyReason::Starting)?;
         match is_alive(&image, node.broker_id) {

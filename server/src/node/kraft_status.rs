@@ -18,6 +18,9 @@ use protocol::messages::api_versions::ApiVersion;
 use super::kraft_statistics::KraftObserverStatistics;
 use super::listener_security::ListenerSecurity;
 
+/// The quorum's leader responds to each fetch within 500 ms. After this time without a response it counts as lost.
+const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(5);
+
 /// The leader of the metadata quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KraftActiveController {
@@ -123,6 +126,13 @@ impl KraftBrokerStatus {
     /// The leader of the quorum, if it and its address are known.
     pub fn active_controller(&self) -> Option<KraftActiveController> {
         locked(&self.controller).clone()
+    }
+
+    /// The same while it responds to fetches. A leader that has ended stays the active one until the next epoch.
+    pub fn responding_controller(&self) -> Option<KraftActiveController> {
+        let responded_at = self.observer_statistics.figures().leader_responded_at;
+        self.active_controller()
+            .filter(|_| responded_at.elapsed() <= QUORUM_SILENCE_MAX)
     }
 
     /// The observer has found the leader of the quorum, or has lost it.
