@@ -135,6 +135,7 @@ exchanges! {
     remove_raft_voter::RemoveRaftVoterRequest<'_> => RemoveRaftVoterResponse<'static>, RemoveRaftVoter, 0..=0;
     renew_delegation_token::RenewDelegationTokenRequest<'_> => RenewDelegationTokenResponse, RenewDelegationToken, 0..=2;
     sync_group::SyncGroupRequest<'_> => SyncGroupResponse<'static>, SyncGroup, 0..=5;
+    unregister_broker::UnregisterBrokerRequest => UnregisterBrokerResponse<'static>, UnregisterBroker, 0..=0;
     update_features::UpdateFeaturesRequest<'_> => UpdateFeaturesResponse<'static>, UpdateFeatures, 1..=1;
     write_txn_markers::WriteTxnMarkersRequest<'_> => WriteTxnMarkersResponse<'static>, WriteTxnMarkers, 0..=1;
 }

@@ -22,9 +22,9 @@ RUN set -e; \
     install -d -m 1777 /var/lib/kafka/data /bitnami/kafka/data; \
     install -d /etc/kafka/secrets /mnt/shared/config /opt/kafka/bin; \
     echo 'chiplog:x:1000:0:chiplog:/var/lib/kafka:/bin/bash' >> /etc/passwd; \
-    for tool in acls configs console-consumer console-producer consumer-groups delegation-tokens delete-records \
-            dump-log features get-offsets leader-election log-dirs metadata-quorum reassign-partitions storage topics \
-            transactions; do \
+    for tool in acls cluster configs console-consumer console-producer consumer-groups delegation-tokens \
+            delete-records dump-log features get-offsets leader-election log-dirs metadata-quorum \
+            reassign-partitions storage topics transactions; do \
         for link in /usr/local/bin/kafka-$tool /usr/local/bin/kafka-$tool.sh /opt/kafka/bin/kafka-$tool.sh; do \
             ln -s /usr/local/bin/kafka-tool $link; \
         done; \

@@ -1,7 +1,7 @@
 //! `chiplog cluster`. Shows: Kafka and chiplog report the same brokers, leaders and lags, and which replicas are
-//! missing.
+//! missing. With ZooKeeper there is an id, and no broker can be unregistered.
 
-use chiplog_tests::command_line::chiplog;
+use chiplog_tests::command_line::{assert_same, chiplog};
 use chiplog_tests::java::Tool;
 use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
@@ -45,6 +45,15 @@ fn the_cluster_command_finds_late_followers() {
     assert_eq!(balanced["controller"], 1);
     assert_eq!(balanced["followers"].as_array().map(Vec::len), Some(2));
     assert_eq!(balanced["underReplicated"], json!([]));
+    let bootstrap = cluster[CHIPLOG].bootstrap();
+    for (words, expected) in [
+        (&["cluster-id"][..], "Cluster ID: "),
+        (&["unregister", "--id", "2"], "does not support"),
+    ] {
+        let words = [words, &["--bootstrap-server", &bootstrap]].concat();
+        let printed = assert_same(Tool::Cluster, "cluster", &words).succeeded();
+        assert!(printed.contains(expected), "{printed}");
+    }
     cluster[CHIPLOG].stop();
     cluster.wait_for_isr(&[KAFKA], "t", 1, &[1]);
     // It leaves the ISR first.

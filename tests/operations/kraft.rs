@@ -1,5 +1,5 @@
-//! Shows: `storage`, `metadata-quorum` and `features` do and print what Kafka's tools do; metrics, probes and the
-//! console follow the quorum of a KRaft cluster.
+//! Shows: `storage`, `cluster`, `metadata-quorum` and `features` do and print what Kafka's tools do; metrics,
+//! probes and the console follow the quorum of a KRaft cluster.
 
 mod quorum;
 mod storage;

@@ -55,6 +55,8 @@ pub enum Tool {
     DeleteRecords,
     /// `kafka-features`
     Features,
+    /// `kafka-cluster`
+    Cluster,
     /// `kafka-client-metrics`
     ClientMetrics,
     /// `kafka-leader-election`
@@ -97,6 +99,7 @@ impl Tool {
             Tool::DelegationTokens => "org.apache.kafka.tools.DelegationTokenCommand",
             Tool::DeleteRecords => "org.apache.kafka.tools.DeleteRecordsCommand",
             Tool::Features => "org.apache.kafka.tools.FeatureCommand",
+            Tool::Cluster => "org.apache.kafka.tools.ClusterTool",
             Tool::ClientMetrics => "org.apache.kafka.tools.ClientMetricsCommand",
             Tool::LeaderElection => "org.apache.kafka.tools.LeaderElectionCommand",
             Tool::LogDirs => "org.apache.kafka.tools.LogDirsCommand",

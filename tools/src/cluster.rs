@@ -1,10 +1,12 @@
 //! `chiplog cluster`: prints the brokers of a cluster, how its leaders are spread, which partitions lack
-//! replicas, and how far followers are behind. Kafka has no such tool.
+//! replicas, and how far followers are behind. Kafka has no such report; its tool kafka-cluster is in
+//! [`subcommands`].
 //!
 //! A follower's lag is the end of its leader's log less the end of its own. Leaders are queried first, so that a
 //! follower that keeps up has no lag.
 
 mod report;
+mod subcommands;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -17,9 +19,12 @@ use crate::tool_error::{ToolError, ToolResult};
 use client::note;
 use client::{ClientTopicPartition, ToolClusterClient, host_and_port};
 
-/// The options.
+const CLIENT_ID: &str = "chiplog-cluster";
+
+/// The options of the report, or a subcommand.
 #[derive(Args)]
-pub struct ClusterStatusCommandOptions {
+#[command(args_conflicts_with_subcommands = true)]
+pub struct ClusterCommandOptions {
     #[command(flatten)]
     connect: ToolConnectionOptions,
     /// Also print the lag of every follower. JSON always has them.
@@ -27,6 +32,8 @@ pub struct ClusterStatusCommandOptions {
     followers: bool,
     #[command(flatten)]
     output: ToolOutputFormatOptions,
+    #[command(subcommand)]
+    command: Option<subcommands::ClusterToolSubcommand>,
 }
 
 /// A broker that is registered, or has replicas.
@@ -53,9 +60,12 @@ struct ClusterReplicationStatus {
     partitions: Vec<PartitionReplicationStatus>,
 }
 
-/// Prints the state of the cluster.
-pub fn run(options: &ClusterStatusCommandOptions, out: &mut dyn Write) -> ToolResult {
-    let mut client = options.connect.client("chiplog-cluster")?;
+/// Prints the state of the cluster, unless there is a subcommand.
+pub fn run(options: &ClusterCommandOptions, out: &mut dyn Write) -> ToolResult {
+    if let Some(command) = &options.command {
+        return subcommands::run(command, &options.output, out);
+    }
+    let mut client = options.connect.client(CLIENT_ID)?;
     let request = MetadataRequest {
         topics: None,
         ..Default::default()

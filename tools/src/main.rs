@@ -117,8 +117,9 @@ enum TopLevelSubcommand {
     /// Measure a cluster under load, or compare clusters.
     #[command(subcommand)]
     Bench(bench::BenchSubcommand),
-    /// Print brokers, leaders, and how far replicas are behind.
-    Cluster(cluster::ClusterStatusCommandOptions),
+    /// Print brokers, leaders, and how far replicas are behind; or the cluster's id, or unregister a broker, as
+    /// kafka-cluster does.
+    Cluster(cluster::ClusterCommandOptions),
     /// Check whether a broker is live, ready, in sync or safe to stop.
     Health(health::HealthCommandOptions),
     /// Rebuild a lost or restored ZooKeeper from the logs of the stopped brokers.

@@ -117,7 +117,7 @@ fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &L
             partition = %log.topic_partition(),
             directory_id = %recorded,
             "the partition has no leader: its last in-sync replica was in a log directory that this broker no longer \
-             has. Start the broker with that directory, or elect another replica with `kafka-leader-election.sh \
+             has. Start the broker with that directory, or elect another replica with `chiplog leader-election \
              --election-type unclean`{more}"
         );
     }

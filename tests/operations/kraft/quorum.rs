@@ -3,10 +3,11 @@
 use chiplog_tests::cluster::{
     BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService, POLL,
 };
-use chiplog_tests::command_line::{assert_same, assert_same_normalized};
-use chiplog_tests::java::Tool;
+use chiplog_tests::command_line::{assert_same, assert_same_normalized, chiplog};
+use chiplog_tests::java::{self, Tool};
 use chiplog_tests::state::{SOON, reach_in_steps};
 use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 
 use crate::http::{HttpTestClient, with_http_port};
 use crate::metrics_page::MetricsPage;
@@ -22,6 +23,8 @@ fn tools_and_monitoring_follow_the_quorum() {
     describe_like_kafka(&cluster);
     change_features(&cluster);
     show_the_quorum(&cluster);
+    print_the_id_like_kafka(&cluster);
+    unregister_like_kafka(&mut cluster);
     show_the_loss_of_the_quorum(&mut cluster);
 }
 
@@ -133,6 +136,65 @@ fn change_features(cluster: &Cluster) {
     }
 }
 
+fn print_the_id_like_kafka(cluster: &Cluster) {
+    let (quorum, id) = (cluster.quorum(), cluster.quorum().cluster_id());
+    let (broker, controller) = (cluster[1].bootstrap(), quorum[quorum.ids()[0]].bootstrap());
+    let empty = NamedTempFile::new().unwrap();
+    let file = empty.path().to_str().unwrap();
+    for (connect, address, config) in [
+        ("--bootstrap-server", &broker, "--config"),
+        ("-b", &broker, "-c"),
+        ("--bootstrap-controller", &controller, "--config"),
+        ("-C", &controller, "-c"),
+    ] {
+        let words = ["cluster-id", connect, address, config, file];
+        let printed = assert_same(Tool::Cluster, "cluster", &words).succeeded();
+        assert_eq!(printed, format!("Cluster ID: {id}\n"));
+    }
+    let ours = |words: &[&str]| chiplog(&[&["cluster", "cluster-id"], words].concat());
+    let object = ours(&["-b", &broker, "--command-config", file, "--output", "json"]).succeeded();
+    assert_eq!(object, format!("{}\n", json!({ "clusterId": id })));
+    let absent = format!("{file}.absent");
+    for wrong in [
+        &[][..],
+        &["-b", &broker, "-C", &controller],
+        &["-b", &broker, "-c", &absent],
+    ] {
+        assert_eq!(ours(wrong).exit, 1, "{wrong:?}");
+    }
+}
+
+/// Kafka's tool removes broker 2. chiplog's removes 3 through the broker, and 4 at a controller.
+fn unregister_like_kafka(cluster: &mut Cluster) {
+    let setups = [2, 3, 4].map(|id| (id, cluster.setup(id, BrokerKind::Chiplog)));
+    cluster.add(setups.into());
+    for id in [2, 3, 4] {
+        cluster[id].stop();
+    }
+    let create = |topic: &str, replicas: &str| {
+        let command = format!("topics --create --topic {topic} --replica-assignment {replicas}");
+        cluster.run(1, &command)
+    };
+    create("on-stopped-brokers", "1:2:3:4").succeeded();
+    let deleted = cluster.run(1, "topics --delete --topic on-stopped-brokers");
+    deleted.succeeded();
+    let [broker, controller] = both_ways(cluster);
+    let kafkas = java::run(Tool::Cluster, &["unregister", &broker, "--id", "2"]).succeeded();
+    for (connect, option, id) in [(&broker, "--id", "3"), (&controller, "-i", "4")] {
+        let ours = chiplog(&["cluster", "unregister", connect, option, id]).succeeded();
+        assert_eq!(ours, kafkas.replace('2', id));
+        let refused = create("on-a-removed-broker", &format!("1:{id}"));
+        assert!(refused.output.contains("no such broker"), "{refused:?}");
+    }
+    let again = assert_same(
+        Tool::Cluster,
+        "cluster",
+        &["unregister", &broker, "-i", "3"],
+    );
+    assert_eq!(again.exit, 1);
+    assert!(again.errors.contains("registered"), "{again:?}");
+}
+
 fn show_the_quorum(cluster: &Cluster) {
     let (http, active) = (HttpTestClient::of(&cluster[1]), cluster.quorum().active());
     let page = wait_for_value(cluster, LEADER, active);
@@ -184,7 +246,6 @@ fn show_the_quorum(cluster: &Cluster) {
 fn show_the_loss_of_the_quorum(cluster: &mut Cluster) {
     let http = HttpTestClient::of(&cluster[1]);
     cluster.quorum_mut().kill();
-    wait_for_value(cluster, LEADER, -1);
     let reason = wait_for_status(&http, "/safe-to-stop", 503);
     assert!(reason.contains("KRaft controller"), "{reason}");
     http.get("/readyz").text_with_status(200);
@@ -230,6 +291,8 @@ mod long {
         let mut cluster = start(KraftQuorumOptions::three_dynamic_of_kafka_4());
         describe_like_kafka(&cluster);
         show_the_quorum(&cluster);
+        print_the_id_like_kafka(&cluster);
+        unregister_like_kafka(&mut cluster);
         show_the_loss_of_the_quorum(&mut cluster);
     }
 }

@@ -1,0 +1,104 @@
+//! `chiplog cluster cluster-id` and `chiplog cluster unregister`, with kafka-cluster's flags and lines.
+
+use std::io::Write;
+
+use clap::{Args, Subcommand};
+use client::{ClientResult, ToolClientError, ToolClusterClient};
+use protocol::api::ApiKey;
+use protocol::messages::metadata::MetadataRequest;
+use protocol::messages::unregister_broker::UnregisterBrokerRequest;
+use serde_json::json;
+
+use super::CLIENT_ID;
+use crate::connection_options::{BrokerOrControllerConnectionOptions, ToolOutputFormatOptions};
+use crate::tool_error::ToolResult;
+
+/// kafka-cluster's subcommands, under its names.
+#[derive(Subcommand)]
+pub enum ClusterToolSubcommand {
+    /// Print the id of the cluster.
+    ClusterId(ClusterToolConnectionOptions),
+    /// Remove a broker that has been stopped for good from a KRaft cluster, so that it gets no new replicas.
+    Unregister {
+        #[command(flatten)]
+        connection: ClusterToolConnectionOptions,
+        /// The id of the broker.
+        #[arg(long, short)]
+        id: i32,
+    },
+}
+
+/// The connection options of the other tools, under kafka-cluster's names.
+#[derive(Args)]
+#[command(
+    mut_arg("bootstrap_server", |option| option.short('b')),
+    mut_arg("bootstrap_controller", |option| option.short('C')),
+    mut_arg("command_config", |option| option.short('c').long("config").visible_alias("command-config"))
+)]
+pub struct ClusterToolConnectionOptions {
+    #[command(flatten)]
+    connect: BrokerOrControllerConnectionOptions,
+}
+
+pub fn run(
+    command: &ClusterToolSubcommand,
+    output: &ToolOutputFormatOptions,
+    out: &mut dyn Write,
+) -> ToolResult {
+    let (line, object) = match command {
+        ClusterToolSubcommand::ClusterId(connection) => {
+            let id = connection.connect.client(CLIENT_ID)?.retry(cluster_id)?;
+            let line = match &id {
+                Some(id) => format!("Cluster ID: {id}"),
+                None => "No cluster ID found. The Kafka version is probably too old.".to_owned(),
+            };
+            (line, json!({"clusterId": id}))
+        }
+        ClusterToolSubcommand::Unregister { connection, id } => {
+            let is_supported = unregister(&mut connection.connect.client(CLIENT_ID)?, *id)?;
+            let line = match is_supported {
+                true => format!("Broker {id} is no longer registered."),
+                false => {
+                    "The target cluster does not support the broker unregistration API.".to_owned()
+                }
+            };
+            (line, json!({"broker": id, "unregistered": is_supported}))
+        }
+    };
+    match output.is_json() {
+        true => writeln!(out, "{object}")?,
+        false => writeln!(out, "{line}")?,
+    }
+    Ok(())
+}
+
+fn cluster_id(client: &mut ToolClusterClient) -> ClientResult<Option<String>> {
+    let id = match client.describe_cluster() {
+        // Brokers before Kafka 2.8 do not have DescribeCluster.
+        Err(ToolClientError::Unsupported { .. }) => {
+            let request = MetadataRequest {
+                topics: Some(Vec::new()),
+                allow_auto_topic_creation: true,
+                ..Default::default()
+            };
+            client.send_to_any(&request)?.cluster_id
+        }
+        response => Some(response?.cluster_id),
+    };
+    Ok(id.map(String::from))
+}
+
+/// Returns false if the cluster does not have the API, as with ZooKeeper, where a registration ends with its session.
+fn unregister(client: &mut ToolClusterClient, broker_id: i32) -> ClientResult<bool> {
+    let result = client.retry(|client| {
+        let response = client.send_towards_quorum_leader(&UnregisterBrokerRequest { broker_id })?;
+        ToolClientError::check(response.error_code, response.error_message)
+    });
+    match result {
+        Err(ToolClientError::Unsupported {
+            key: ApiKey::UnregisterBroker,
+            ..
+        }) => Ok(false),
+        result => result.map(|()| true),
+    }
+}
