@@ -2,6 +2,7 @@
 //! tools, are in the program `mixed`.
 
 mod controller_failover;
+mod credentials;
 mod features;
 mod forwarding;
 mod log_directories;

@@ -129,7 +129,9 @@ public final class DelegationTokens {
         TokenInformation info = token.tokenInfo();
         Check.equal(List.of(named("dave"), named("carol")), List.of(info.owner(), info.tokenRequester()), "principals");
         Check.equal(DAY_MS / 2, info.expiryTimestamp() - info.issueTimestamp(), "the requested lifetime");
-        Check.equal("DelegationTokenOwnerMismatchException", outcome(renew(carol, token.hmac())), "its renewal");
+        // A KRaft controller finds a token by its HMAC only a moment after it has created it.
+        String mismatch = "DelegationTokenOwnerMismatchException";
+        Check.reaches(mismatch, () -> outcome(renew(carol, token.hmac())), "its renewal");
         Check.equal(List.of(), describe(bob, dave), "without DescribeTokens");
         allow(admin, "bob", AclOperation.DESCRIBE_TOKENS, ResourceType.USER, "User:dave");
         Check.reaches(List.of(token), () -> describe(bob, dave), "with DescribeTokens");
