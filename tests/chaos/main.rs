@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use chiplog_tests::cluster::{
     BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService, Network,
 };
-use chiplog_tests::load::{Load, LoadOptions};
+use chiplog_tests::load::{Load, LoadOptions, LoadPace};
 use chiplog_tests::own_network;
 use chiplog_tests::paths::target_directory;
 
@@ -40,8 +40,8 @@ fn faults_cause_no_anomaly() {
         return;
     }
     println!("{options}");
-    let mut cluster = start_cluster(options.kafka);
-    let mut load = Load::start(
+    let mut cluster = start_cluster(options.kafka, options.pace);
+    let mut load = Load::start_with(
         &cluster,
         LoadOptions {
             acks: options.acks,
@@ -50,6 +50,8 @@ fn faults_cause_no_anomaly() {
             copiers: false,
             streams: false,
         },
+        options.pace,
+        &[],
     );
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         run_rounds(&options, &mut cluster, &load);
@@ -95,7 +97,8 @@ fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
 }
 
 /// The first `kafka` brokers are Kafka.
-fn start_cluster(kafka: usize) -> Cluster {
+fn start_cluster(kafka: usize, pace: LoadPace) -> Cluster {
+    let segment_bytes = (65536 / pace.slowdown()).to_string();
     let timeout_ms = SESSION_TIMEOUT.as_millis().to_string();
     let mut kinds = [BrokerKind::Chiplog; 3];
     kinds[..kafka].fill(BrokerKind::Kafka);
@@ -106,7 +109,7 @@ fn start_cluster(kafka: usize) -> Cluster {
                 .set("replica.lag.time.max.ms", &timeout_ms)
                 .set("auto.create.topics.enable", "false")
                 // Recovery and truncation cross the ends of segments.
-                .set("log.segment.bytes", "65536")
+                .set("log.segment.bytes", &segment_bytes)
                 // Replicas would be compacted at different times, and are compared.
                 .set("log.cleaner.enable", "false")
         },

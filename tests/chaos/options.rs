@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use chiplog_tests::load::Acks;
+use chiplog_tests::load::{Acks, LoadPace};
 
 use crate::schedule::KINDS;
 
@@ -23,6 +23,8 @@ pub struct Options {
     /// The number of brokers that are Kafka.
     pub kafka: usize,
     pub acks: Acks,
+    /// Reduced only in the short run.
+    pub pace: LoadPace,
     rounds: Option<u64>,
     minutes: Option<u64>,
 }
@@ -53,6 +55,7 @@ impl Options {
                 Some(1) => Acks::Leader,
                 Some(other) => panic!("--acks {other}: only 1 can be chosen instead of all"),
             },
+            pace: variable("FAULTS").map_or(LoadPace::Reduced, |_| LoadPace::Full),
             rounds: number("ROUNDS").or(minutes.is_none().then_some(faults.len() as u64)),
             minutes,
             faults,

@@ -6,7 +6,7 @@ use std::fs;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::node::Node;
-use chiplog_tests::state::{SOON, reach, reach_in_steps};
+use chiplog_tests::state::{SOON, reach, reach_in_steps, reach_sparingly};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -54,7 +54,7 @@ const ACTS: [Act; 7] = [
                 .contains_key("/brokers/topics/gone")
         );
         cluster[2].start_again();
-        reach("the deletion ends", SOON, || {
+        reach_sparingly("the deletion ends", SOON, || {
             let znodes = cluster.zookeeper.znodes();
             (!znodes.keys().any(|path| path.contains("/gone"))).then_some(())
         });

@@ -37,29 +37,34 @@ fn settings_are_the_same_on_all_brokers() {
     }
 }
 
-#[test]
-fn topics_are_the_same_on_all_brokers() {
-    let cluster = super::start();
-    let create = ["--create", "--topic", "t", "--config", "retention.ms=5000"];
-    let spread = ["--replica-assignment", "1,2,2,1"];
-    // Through chiplog, whose responses lead the tool to the controller.
-    let create = [&create[..], &spread].concat();
-    ask(Tool::Topics, &cluster[CHIPLOG], &create);
-    let grow = ["--alter", "--topic", "t", "--partitions", "6"];
-    ask(Tool::Topics, &cluster[CHIPLOG], &grow);
-    let expected = ["PartitionCount: 6", "retention.ms=5000", "Leader: 2"];
-    reach_same(&cluster, Tool::Topics, &["--describe"], &expected);
-    ask(
-        Tool::Topics,
-        &cluster[CHIPLOG],
-        &["--delete", "--topic", "t"],
-    );
-    reach("the topic is deleted on all brokers", SOON, || {
-        let topics =
-            [&cluster[KAFKA], &cluster[CHIPLOG]].map(|node| ask(Tool::Topics, node, &["--list"]));
-        topics
-            .iter()
-            .all(|topics| topics.trim().is_empty())
-            .then_some(())
-    });
+/// Every check compares these commands in `tools`.
+mod long {
+    use super::*;
+
+    #[test]
+    fn topics_are_the_same_on_all_brokers() {
+        let cluster = crate::start();
+        let create = ["--create", "--topic", "t", "--config", "retention.ms=5000"];
+        let spread = ["--replica-assignment", "1,2,2,1"];
+        // Through chiplog, whose responses lead the tool to the controller.
+        let create = [&create[..], &spread].concat();
+        ask(Tool::Topics, &cluster[CHIPLOG], &create);
+        let grow = ["--alter", "--topic", "t", "--partitions", "6"];
+        ask(Tool::Topics, &cluster[CHIPLOG], &grow);
+        let expected = ["PartitionCount: 6", "retention.ms=5000", "Leader: 2"];
+        reach_same(&cluster, Tool::Topics, &["--describe"], &expected);
+        ask(
+            Tool::Topics,
+            &cluster[CHIPLOG],
+            &["--delete", "--topic", "t"],
+        );
+        reach("the topic is deleted on all brokers", SOON, || {
+            let topics = [&cluster[KAFKA], &cluster[CHIPLOG]]
+                .map(|node| ask(Tool::Topics, node, &["--list"]));
+            topics
+                .iter()
+                .all(|topics| topics.trim().is_empty())
+                .then_some(())
+        });
+    }
 }

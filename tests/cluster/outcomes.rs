@@ -6,7 +6,7 @@ mod logs;
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::node::Target;
 use chiplog_tests::raw::{Body, CREATE_TOPICS, DELETE_TOPICS, batch, produce_to};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach_sparingly};
 
 const ELECT_LEADERS: i16 = 43;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
@@ -58,7 +58,7 @@ fn a_deletion_does_not_wait_for_a_stuck_reassignment() {
     if cluster[0].target() != Target::Chiplog {
         return; // Kafka keeps the name in use until broker 9 has come.
     }
-    reach("the name is free", SOON, || {
+    reach_sparingly("the name is free", SOON, || {
         (cluster.run(0, "topics --create --topic t").exit == 0).then_some(())
     });
     assert!(

@@ -8,7 +8,7 @@ use chiplog_tests::cluster::Cluster;
 use chiplog_tests::java::{Tool, run, run_with_input};
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::{batch, produce_to};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 
 use super::{CHIPLOG, CONTROLLER, KAFKA, ask, kafka_in_full_check, pair, reach_same};
 
@@ -72,7 +72,7 @@ fn a_topic_is_created_written_read_and_deleted() {
     );
     let log = cluster[CHIPLOG].log_directory().join("t-0");
     reach("the log is deleted", SOON, || (!log.exists()).then_some(()));
-    reach("the controller forgets the topic", SOON, || {
+    reach_sparingly("the controller forgets the topic", SOON, || {
         let znodes = cluster.zookeeper.znodes();
         (!znodes.contains_key("/admin/delete_topics/t")).then_some(())
     });
@@ -108,11 +108,11 @@ fn partitions_are_led_again_after_a_crash() {
 
 #[test]
 fn partitions_are_served_while_there_is_no_controller() {
-    let mut cluster = super::start();
+    let mut cluster = Cluster::start(pair(kafka_in_full_check()));
     create(&cluster, "t", &["--replica-assignment", "2,2"]);
-    cluster[KAFKA].kill();
+    cluster[CONTROLLER].kill();
     produce(&cluster[CHIPLOG], "t", "a\nb\n");
-    cluster[KAFKA].start_again();
+    cluster[CONTROLLER].start_again();
     // The tool may ask either broker, and Kafka knows no topic until there is a controller.
     cluster.wait_until_all_say("the topic is known", |described| {
         described.partitions.len() == 2
@@ -136,9 +136,9 @@ fn partitions_are_served_while_there_is_no_controller() {
 
 #[test]
 fn a_partition_is_led_again_once_its_log_can_be_opened() {
-    let mut cluster = super::start();
+    let mut cluster = Cluster::start(pair(kafka_in_full_check()));
     create(&cluster, "t", &["--replica-assignment", "2"]);
-    produce(&cluster[KAFKA], "t", "a\n");
+    produce(&cluster[CONTROLLER], "t", "a\n");
     cluster[CHIPLOG].stop();
     let log = cluster[CHIPLOG].log_directory().join("t-0");
     let index = log.join("00000000000000000000.index");
@@ -161,9 +161,9 @@ fn a_partition_is_led_again_once_its_log_can_be_opened() {
     ];
     let bootstrap = cluster[CHIPLOG].bootstrap();
     let elect = [&["--bootstrap-server", &*bootstrap], &elect[..]].concat();
-    reach("the replica can lead", SOON, || {
+    reach_sparingly("the replica can lead", SOON, || {
         (run(Tool::LeaderElection, &elect).exit == 0).then_some(())
     });
     reach_same(&cluster, Tool::Topics, &describe, &["Leader: 2"]);
-    assert_eq!(consume(&cluster[KAFKA], "t", "g", 1), "a\n");
+    assert_eq!(consume(&cluster[CONTROLLER], "t", "g", 1), "a\n");
 }

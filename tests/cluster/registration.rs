@@ -5,13 +5,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
+use chiplog_tests::cluster::{Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{Body, METADATA};
 use chiplog_tests::state::{SOON, reach};
 
-use super::{CHIPLOG, KAFKA, kafka_in_full_check, member, pair, registration};
+use super::{CHIPLOG, CONTROLLER, kafka_in_full_check, member, pair, registration};
 
 #[test]
 fn a_broker_that_was_killed_can_be_started_again_at_once() {
@@ -119,7 +119,7 @@ fn a_broker_without_an_id_gets_one_from_the_cluster() {
         cluster.zookeeper.connect()
     );
     let start = |setup: Setup| Node::start_with(setup.set("zookeeper.connect", &servers));
-    let _kafka = start(cluster.setup(KAFKA, BrokerKind::Kafka));
+    let _controller = start(cluster.setup(CONTROLLER, kafka_in_full_check()));
     let mut chiplog = start(Setup::new().of(Target::Chiplog));
     let is_registered = || {
         let znodes = cluster.zookeeper.znodes();

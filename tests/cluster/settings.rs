@@ -10,7 +10,7 @@ use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, stored_batches
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{Body, Connection, METADATA, try_end_offset};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 
 const KEY: &str = "zookeeper.connect=";
 /// With it a node without `zookeeper.connect` starts, as it did without it in earlier versions.
@@ -73,7 +73,7 @@ fn stray_values(node: &Node, topic: &str) -> Vec<String> {
 /// Waits until these brokers are in sync with equal batches, and returns their values.
 fn replicated(cluster: &Cluster, ids: &[i32], topic: &str) -> Vec<String> {
     let log = |id: i32| cluster[id].log_directory().join(format!("{topic}-0"));
-    reach(&format!("all replicas of {topic} are equal"), SOON, || {
+    reach_sparingly(&format!("all replicas of {topic} are equal"), SOON, || {
         let in_sync = cluster[0].describe()?.first_of(topic)?.in_sync.len();
         let first = stored_batches(&log(0));
         let are_equal = ids.iter().all(|id| stored_batches(&log(*id)) == first);

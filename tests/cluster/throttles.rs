@@ -1,4 +1,4 @@
-//! Throttled reassignments between Kafka and chiplog. Shows: a replica is copied no faster than
+//! Throttled reassignments between the controller and chiplog. Shows: a replica is copied no faster than
 //! `leader.replication.throttled.rate` and `follower.replication.throttled.rate` of chiplog allow; replicas that
 //! are in sync are never held back.
 
@@ -9,7 +9,7 @@ use chiplog_tests::java::Tool;
 
 use super::replication::produce;
 use super::tools::reassignment;
-use super::{CHIPLOG, KAFKA, ask};
+use super::{CHIPLOG, CONTROLLER, ask, kafka_in_full_check, pair};
 
 /// The size of a topic: 3,000 records of 1,000 bytes.
 const BYTES: u64 = 3_000_000;
@@ -28,7 +28,7 @@ fn set_rate(cluster: &Cluster, rate: u64) {
 
 #[test]
 fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
-    let cluster = super::start();
+    let cluster = Cluster::start(pair(kafka_in_full_check()));
     let rate = 400_000;
     set_rate(&cluster, rate);
     let topics = [
@@ -40,8 +40,8 @@ fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
         let throttled = format!("{role}.replication.throttled.replicas=*");
         let create = ["--create", "--topic", topic, "--replica-assignment"];
         let create = [&create[..], &[&leader, "--config", &throttled]].concat();
-        ask(Tool::Topics, &cluster[KAFKA], &create);
-        produce(&cluster[KAFKA], topic, "none");
+        ask(Tool::Topics, &cluster[CONTROLLER], &create);
+        produce(&cluster[CONTROLLER], topic, "none");
     }
     let begin = Instant::now();
     for (topic, _, replicas, _) in topics {
@@ -52,7 +52,7 @@ fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
         ask(Tool::ReassignPartitions, &cluster[CHIPLOG], &execute);
     }
     for (topic, leader, ..) in topics {
-        cluster.wait_for_isr(&[KAFKA, CHIPLOG], topic, leader, &[1, 2]);
+        cluster.wait_for_isr(&[CONTROLLER, CHIPLOG], topic, leader, &[1, 2]);
         let least = Duration::from_secs((BYTES - AHEAD) / rate);
         let taken = begin.elapsed();
         assert!(taken >= least, "{topic} took {taken:?}");
@@ -60,7 +60,7 @@ fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
     // At this rate, a replica that is held back would not be in sync again for an hour.
     set_rate(&cluster, 1000);
     for (topic, leader, ..) in topics {
-        produce(&cluster[KAFKA], topic, "none");
-        cluster.wait_for_isr(&[KAFKA, CHIPLOG], topic, leader, &[1, 2]);
+        produce(&cluster[CONTROLLER], topic, "none");
+        cluster.wait_for_isr(&[CONTROLLER, CHIPLOG], topic, leader, &[1, 2]);
     }
 }

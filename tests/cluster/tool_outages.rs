@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::ToolOutput;
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 
 /// The coordinator of the first group leads partition 0 of `__consumer_offsets`, that of the second one
 /// partition 1.
@@ -70,7 +70,7 @@ fn tools_report_what_they_have_and_name_what_they_lack() {
     };
 
     three.stop();
-    reach("partition 1 has no leader", SOON, || {
+    reach_sparingly("partition 1 has no leader", SOON, || {
         let described = cluster[1].describe()?;
         (described.brokers.len() == 2 && described.leader("t", 1).is_none()).then_some(())
     });

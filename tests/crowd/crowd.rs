@@ -6,9 +6,10 @@ use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::Node;
 use chiplog_tests::rng::Rng;
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_in_steps};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -283,7 +284,8 @@ impl<'a> Crowd<'a> {
 
     /// Waits until `wanted` records are committed.
     fn reach_committed(&mut self, wanted: i64) {
-        reach("the group commits records", COMMIT_PAUSE_MAX, || {
+        let pause = Duration::from_millis(if is_full_check() { 5 } else { 40 });
+        reach_in_steps(pause, "the group commits records", COMMIT_PAUSE_MAX, || {
             self.observe();
             (self.committed.iter().sum::<i64>() >= wanted).then_some(())
         });

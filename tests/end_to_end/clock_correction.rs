@@ -5,7 +5,7 @@ use std::io;
 
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::{Body, Connection, FIND_COORDINATOR, Response, batch, produce_to};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 use chiplog_tests::wall_clock::WallClock;
 use rdkafka::producer::Producer;
 
@@ -123,7 +123,7 @@ fn transactions_time_out_after_a_clock_correction() -> io::Result<()> {
         (stored.0 == 0).then_some(stored)
     });
     assert_eq!(stored, (0, 1));
-    reach("the transaction is aborted", SOON, || {
+    reach_sparingly("the transaction is aborted", SOON, || {
         let reader = consumer(&node, &[("isolation.level", "read_committed")]);
         (transactions::seen(&reader, "t", 1) == [["plain"]]).then_some(())
     });

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::{Tool, run};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::chiplog_command;
@@ -23,20 +24,29 @@ const RECORDS: usize = 3_000;
 /// entries.
 const SMALL: [(&str, &str); 2] = [("segment.bytes", "20000"), ("index.interval.bytes", "1024")];
 
-/// Creates a topic for each codec, with several segments and all kinds of records.
-fn fill(node: &Node) {
-    for codec in CODECS {
-        let topic = format!("dump-{codec}");
-        node.create_topic_with(&topic, 1, &SMALL);
-        write(node, &topic, codec);
+/// The records of each topic where the two tools are compared, which print all of them several times.
+fn compared_records() -> usize {
+    if is_full_check() {
+        RECORDS
+    } else {
+        RECORDS / 4
     }
 }
 
-fn write(node: &Node, topic: &str, codec: &str) {
+/// Creates a topic for each codec, with several segments and all kinds of records.
+fn fill(node: &Node, records: usize) {
+    for codec in CODECS {
+        let topic = format!("dump-{codec}");
+        node.create_topic_with(&topic, 1, &SMALL);
+        write(node, &topic, codec, records);
+    }
+}
+
+fn write(node: &Node, topic: &str, codec: &str, records: usize) {
     let settings = [("compression.codec", codec), ("batch.num.messages", "50")];
     let idempotent = [("enable.idempotence", "true")];
     let sender = Sender::to(node, &[&settings[..], &idempotent].concat());
-    for number in 0..RECORDS {
+    for number in 0..records {
         let value = format!(
             "{{\"number\":{number},\"text\":\"Δ {}\"}}",
             "x".repeat(number % 97)
@@ -62,7 +72,7 @@ fn write(node: &Node, topic: &str, codec: &str) {
         }
         sender.send(record);
     }
-    assert_all_delivered(&sender.finish(), RECORDS);
+    assert_all_delivered(&sender.finish(), records);
 }
 
 /// Returns the files with `extension`, without those of the metadata log.
@@ -174,15 +184,15 @@ fn assert_all_files_are_clean(node: &Node, records: usize) {
 #[test]
 fn kafka_dump_log_reports_no_damage() {
     let mut node = Node::start();
-    fill(&node);
+    fill(&node, RECORDS);
     node.stop();
     assert_all_files_are_clean(&node, CODECS.len() * RECORDS);
 
     node.start_again();
-    write(&node, "dump-none", "none");
+    write(&node, "dump-none", "none", RECORDS);
     node.kill();
     node.start_again();
-    write(&node, "dump-zstd", "zstd");
+    write(&node, "dump-zstd", "zstd", RECORDS);
     node.stop();
     assert_all_files_are_clean(&node, (CODECS.len() + 2) * RECORDS);
 }
@@ -241,13 +251,13 @@ fn assert_same_dumps(node: &Node) {
 #[test]
 fn output_for_chiplog_files_matches_kafka() {
     let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
-    fill(&node);
+    fill(&node, compared_records());
     node.stop();
     assert_same_dumps(&node);
 
     // After a crash, indexes are not trimmed and snapshots may be missing.
     node.start_again();
-    write(&node, "dump-none", "none");
+    write(&node, "dump-none", "none", compared_records());
     node.kill();
     let logs = data_files(&node, "log");
     assert_same_dump(&logs, &["--deep-iteration"]);
@@ -290,7 +300,7 @@ fn output_for_kafka_files_matches_kafka() {
         .set("transaction.state.log.min.isr", "1")
         .set("transaction.state.log.num.partitions", "1");
     let mut node = Node::start_with(setup);
-    fill(&node);
+    fill(&node, compared_records());
     write_transactions(&node);
     node.stop();
     assert_same_dumps(&node);

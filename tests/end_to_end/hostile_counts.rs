@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::{API_VERSIONS, Body, FIND_COORDINATOR};
 use chiplog_tests::state::{SOON, reach};
@@ -134,13 +135,14 @@ fn with_concurrent_client<T>(
     let mut witness = node.connect();
     let worked = thread::scope(|scope| {
         scope.spawn(|| {
-            while !over.load(Ordering::Relaxed) {
+            reach("the work is over", Duration::MAX, || {
                 let (asked, worked) = (Instant::now(), node.processor_time());
                 assert_eq!(witness.ask(API_VERSIONS, 0, &Body::new()).i16(), 0);
                 let worked = node.processor_time() - worked;
                 let waited = asked.elapsed().min(worked);
                 longest_us.fetch_max(waited.as_micros() as u64, Ordering::Relaxed);
-            }
+                over.load(Ordering::Relaxed).then_some(())
+            });
         });
         let worked = work();
         over.store(true, Ordering::Relaxed);
@@ -256,11 +258,12 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
     if node.target() == Target::Kafka {
         return Ok(());
     }
-    let frame = fetch(0, "unknown");
-    let count = FRAME_BYTES / 16 / 4;
-    let head = frame.body.0.len() - 16 * (frame_bytes() / 16);
-    let mut body = Body(frame.body.0[..head + 16 * count].to_vec());
-    body.0[head - 4..head].copy_from_slice(&(count as i32).to_be_bytes());
+    // Frames of 4 MiB. With long names they have a sixteenth of the partitions.
+    let frame = match is_full_check() {
+        true => fetch_within(FRAME_BYTES / 4, 0, "unknown"),
+        false => fetch_of_long_names(FRAME_BYTES / 4),
+    };
+    let body = &frame.body;
     let before = node.reset_peak_bytes();
     let (responded, waited) = with_concurrent_client(&node, || {
         thread::scope(|scope| {
@@ -269,7 +272,7 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
                     scope.spawn(|| {
                         let mut client = node.connect();
                         client.set_timeout(Duration::from_secs(300))?;
-                        client.send(frame.api_key, frame.version, &body)?;
+                        client.send(frame.api_key, frame.version, body)?;
                         Ok::<_, io::Error>(client.receive()?.map(|response| response.len()))
                     })
                 })
@@ -280,7 +283,7 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
             responses.collect::<io::Result<Vec<_>>>()
         })
     })?;
-    let whole = fixed(4 + 2 + 7 + 4, 18, count);
+    let whole = frame.response_bytes;
     assert!(
         responded.iter().all(|bytes| *bytes == whole),
         "{responded:?}"

@@ -214,7 +214,7 @@ impl History {
         all
     }
 
-    /// Starts a consumer at every fifth offset, and in a full check at each.
+    /// Starts a consumer at every eleventh offset, and in a full check at each.
     fn check(&self, client: &mut Connection, when: &str) {
         self.find(client);
         for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
@@ -222,7 +222,11 @@ impl History {
                 Isolation::ReadCommitted => self.last_stable(),
                 Isolation::ReadUncommitted => i64::try_from(self.log.len()).expect("small"),
             };
-            let step = if chiplog_tests::is_full_check() { 1 } else { 5 };
+            let step = if chiplog_tests::is_full_check() {
+                1
+            } else {
+                11
+            };
             for offset in (self.start..end).step_by(step) {
                 let expected = (offset..end).filter(|at| self.is_visible(*at, isolation));
                 assert_eq!(

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::{Tool, run, run_client};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::chiplog_command;
@@ -205,7 +206,10 @@ fn a_kraft_node_migrates_to_chiplog_and_back() {
     node.stop();
     assert_producer_continued(&node);
 
-    // Repeats this without clean stops.
+    // Repeats this without clean stops, which every check has in `prepared_transactions` and `zero_padding`.
+    if !is_full_check() {
+        return;
+    }
     node.start_again_as(Target::Chiplog);
     assert_holds_all_of(&visible(&node), &by_chiplog);
     let before_crash = visible(&node);

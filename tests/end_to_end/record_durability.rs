@@ -1,11 +1,11 @@
 //! Shows: a data set of 336,776 rows, written with an idempotent librdkafka producer to 12
 //! partitions, survives `kill -9` and SIGTERM while writing and afterwards. It is read back
-//! completely, in order per key and without duplicates.
+//! completely, in order per key and without duplicates. Outside a full check it is a tenth of the rows.
 
 use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use chiplog_tests::flights::{self, Flights};
+use chiplog_tests::flights::Flights;
 use chiplog_tests::node::Node;
 use rdkafka::Offset;
 use rdkafka::message::Message;
@@ -19,12 +19,15 @@ const PARTITIONS: i32 = 12;
 fn records_survive_kill_9_in_order_without_duplicates() {
     let mut node = Node::start();
     node.create_topic("flights", PARTITIONS);
-    let flights = Flights::read();
-    let kill_after = any_number_below(flights::COUNT);
-    let stop_after = any_number_below(flights::COUNT);
+    let flights = Flights::of_this_check();
+    let kill_after = any_number_below(flights.count());
+    let stop_after = any_number_below(flights.count());
     println!("kill -9 after {kill_after} acknowledged flights, SIGTERM after {stop_after}");
 
+    // Most flights are sent only after earlier ones are acknowledged.
+    let queued = (flights.count() * 3 / 10).to_string();
     let patient = [
+        ("queue.buffering.max.messages", queued.as_str()),
         ("message.timeout.ms", "300000"),
         ("reconnect.backoff.max.ms", "100"),
     ];
@@ -55,7 +58,7 @@ fn records_survive_kill_9_in_order_without_duplicates() {
         node.kill();
         node.start_again();
     }
-    assert_all_delivered(&sender.finish(), flights::COUNT);
+    assert_all_delivered(&sender.finish(), flights.count());
     assert_complete_and_in_order(&node, &flights);
 
     node.kill();

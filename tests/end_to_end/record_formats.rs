@@ -1,6 +1,7 @@
 //! Shows: record sets of all formats are accepted or refused as by Kafka, and clients of all
 //! versions get the same records as from Kafka.
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::{Tool, run};
 use chiplog_tests::messages::{GZIP, LOG_APPEND_TIME, Message, at_time, changed, gzip};
 use chiplog_tests::node::{Node, Setup, Target};
@@ -426,6 +427,7 @@ fn old_clients_write_and_read() {
 #[test]
 fn records_are_stored_with_the_topics_compression() {
     let node = Node::start();
+    let step = if is_full_check() { 1 } else { 5 };
     for target in ["uncompressed", "gzip", "snappy", "lz4", "zstd"] {
         node.create_topic_with(target, 1, &[("compression.type", target)]);
         let mut expected = Vec::new();
@@ -433,7 +435,7 @@ fn records_are_stored_with_the_topics_compression() {
             let settings = [("compression.codec", codec), ("linger.ms", "20")];
             let idempotent = [("enable.idempotence", "true")];
             let sender = Sender::to(&node, &[&settings[..], &idempotent].concat());
-            for number in 0..300 {
+            for number in (0..300).step_by(step) {
                 // Large batches are compressed on another thread, and keep their order.
                 let value = format!("{codec} {number} {}", "y".repeat(number * 40));
                 sender.send(
@@ -443,7 +445,7 @@ fn records_are_stored_with_the_topics_compression() {
                 );
                 expected.push(value);
             }
-            assert_all_delivered(&sender.finish(), 300);
+            assert_all_delivered(&sender.finish(), 300 / step);
         }
         let mut found = Vec::new();
         let consumer = consumer(&node, &[]);

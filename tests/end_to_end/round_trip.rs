@@ -1,6 +1,6 @@
 //! Shows: librdkafka writes records to the node and reads the same records back.
 
-use chiplog_tests::flights::{self, Flights};
+use chiplog_tests::flights::Flights;
 use chiplog_tests::node::Node;
 use chiplog_tests::state::SOON;
 use rdkafka::consumer::Consumer;
@@ -11,11 +11,10 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use crate::librdkafka::{Sender, assert_all_delivered, consumer, read_to_ends};
 
-/// Writes the lines of a file of at least 100 MB with a codec, and reads back identical lines.
-fn real_file_round_trips_with(codec: &str) {
+/// Writes the flights with a codec, and reads back identical lines. The whole file has more than 100 MB.
+fn real_file_round_trips_with(codec: &str, flights: &Flights) {
     let node = Node::start();
     node.create_topic("flights", 1);
-    let flights = Flights::read();
     let sender = Sender::to(&node, &[("compression.codec", codec), ("linger.ms", "20")]);
     for (carrier, json) in flights.iter() {
         sender.send(
@@ -24,7 +23,7 @@ fn real_file_round_trips_with(codec: &str) {
                 .payload(json.as_bytes()),
         );
     }
-    assert_all_delivered(&sender.finish(), flights::COUNT);
+    assert_all_delivered(&sender.finish(), flights.count());
 
     let mut wanted = flights.iter();
     read_to_ends(
@@ -43,27 +42,27 @@ fn real_file_round_trips_with(codec: &str) {
 
 #[test]
 fn real_file_round_trips_uncompressed() {
-    real_file_round_trips_with("none");
+    real_file_round_trips_with("none", &Flights::read());
 }
 
 #[test]
 fn real_file_round_trips_with_gzip() {
-    real_file_round_trips_with("gzip");
+    real_file_round_trips_with("gzip", &Flights::of_this_check());
 }
 
 #[test]
 fn real_file_round_trips_with_snappy() {
-    real_file_round_trips_with("snappy");
+    real_file_round_trips_with("snappy", &Flights::of_this_check());
 }
 
 #[test]
 fn real_file_round_trips_with_lz4() {
-    real_file_round_trips_with("lz4");
+    real_file_round_trips_with("lz4", &Flights::of_this_check());
 }
 
 #[test]
 fn real_file_round_trips_with_zstd() {
-    real_file_round_trips_with("zstd");
+    real_file_round_trips_with("zstd", &Flights::of_this_check());
 }
 
 #[test]

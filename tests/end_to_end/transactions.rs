@@ -5,9 +5,10 @@
 use std::time::Duration;
 use std::{fs, io, thread};
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::raw::{Body, Connection, INIT_PRODUCER_ID};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -184,7 +185,7 @@ fn expired_transactions_are_aborted_and_fenced() {
         send_plain(&plain, "late", partition);
     }
     plain.finish();
-    reach("the transaction is aborted", SOON, || {
+    reach_sparingly("the transaction is aborted", SOON, || {
         let seen = seen(&reader(&node, "read_committed"), "late", 3);
         (seen == vec![vec!["plain".to_owned()]; 3]).then_some(())
     });
@@ -243,7 +244,8 @@ fn transactions_survive_a_restart() {
     let mut node = Node::start_with(setup());
     node.create_topic("survives", 3);
     let mut expected: Vec<String> = Vec::new();
-    for round in 0..8u64 {
+    let rounds: u64 = if is_full_check() { 8 } else { 5 };
+    for round in 0..rounds {
         let producer = producer(&node, "survivor", 2_000);
         producer.init_transactions(SOON).expect("it is initialised");
         let values = values_of(&format!("round {round}"), 20);
@@ -297,7 +299,7 @@ fn abandoned_transactions_are_aborted_after_a_crash() {
         send_plain(&plain, "orphan", partition);
     }
     plain.finish();
-    reach("the transaction is aborted", SOON, || {
+    reach_sparingly("the transaction is aborted", SOON, || {
         let seen = seen(&reader(&node, "read_committed"), "orphan", 3);
         (seen == vec![vec!["plain".to_owned()]; 3]).then_some(())
     });

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::chiplog_command;
 use rdkafka::producer::BaseRecord;
@@ -62,7 +63,11 @@ fn zero_padding_is_harmless_after_a_kill() {
     assert!(zeroes > 500, "{zeroes} zeroes at the end");
     assert_eq!(offsets(&dumped(file)), RECORDS, "{}", dumped(file));
 
-    node.start_again_as(Target::Kafka);
+    // The check's second run, with epoll, leaves the same bytes for Kafka.
+    match is_full_check() || std::env::var_os("CHIPLOG_IO").is_none() {
+        true => node.start_again_as(Target::Kafka),
+        false => node.start_again(),
+    }
     node.stop();
     let by_kafka = kafka_dump_log(&files, &["--print-data-log"]);
     assert_clean(&by_kafka);

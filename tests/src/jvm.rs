@@ -9,8 +9,16 @@ use std::sync::OnceLock;
 
 use crate::paths::{kafka_class_path, target_directory, tests_directory};
 
-/// The optimising compiler and a concurrent collector do not pay off in seconds.
-const SHORT_LIVED: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+const SHORT_LIVED: [&str; 5] = [
+    // The optimising compiler and a concurrent collector do not pay off in seconds.
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+UseSerialGC",
+    // Collections of a small young generation cost less than the page faults of a large one.
+    "-Xmn16m",
+    // Loading classes causes no full collection.
+    "-XX:MetaspaceSize=128m",
+    "-XX:-UsePerfData",
+];
 
 /// The options of a JVM whose class path begins with Kafka's jars.
 pub fn options() -> Vec<String> {

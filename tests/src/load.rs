@@ -78,6 +78,33 @@ pub struct LoadOptions {
     pub streams: bool,
 }
 
+/// How often the clients write and commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoadPace {
+    /// Often enough to measure how long they wait.
+    Full,
+    /// A third as often, which saves processor time while a test waits for brokers.
+    Reduced,
+}
+
+impl LoadPace {
+    /// The pace of a test that every check runs.
+    pub fn of_this_check() -> LoadPace {
+        match crate::is_full_check() {
+            true => LoadPace::Full,
+            false => LoadPace::Reduced,
+        }
+    }
+
+    /// How many times longer the clients pause than at the full pace.
+    pub fn slowdown(self) -> u32 {
+        match self {
+            LoadPace::Full => 1,
+            LoadPace::Reduced => 3,
+        }
+    }
+}
+
 /// The running clients.
 pub struct Load {
     context: Arc<LoadContext>,
@@ -92,6 +119,7 @@ pub struct Load {
 struct LoadContext {
     bootstrap: String,
     options: LoadOptions,
+    pace: LoadPace,
     history: Mutex<History>,
     progress: LoadProgress,
     is_stopped: Mutex<bool>,
@@ -103,13 +131,14 @@ struct LoadContext {
 impl Load {
     /// Creates the topics, starts the clients, and waits until each has succeeded. The cluster has three brokers.
     pub fn start(cluster: &Cluster, options: LoadOptions) -> Load {
-        Load::start_with_copier_settings(cluster, options, &[])
+        Load::start_with(cluster, options, LoadPace::Full, &[])
     }
 
-    /// Like [`Load::start`], with properties of the copiers' clients that replace their own.
-    pub fn start_with_copier_settings(
+    /// Like [`Load::start`], with a pace, and with properties of the copiers' clients that replace their own.
+    pub fn start_with(
         cluster: &Cluster,
         options: LoadOptions,
+        pace: LoadPace,
         settings: &[(String, String)],
     ) -> Load {
         for topic in TOPICS {
@@ -136,6 +165,7 @@ impl Load {
         let context = Arc::new(LoadContext {
             bootstrap: cluster.bootstrap(),
             options,
+            pace,
             history: Mutex::default(),
             progress: LoadProgress::new(work),
             is_stopped: Mutex::new(false),
@@ -275,6 +305,7 @@ impl LoadContext {
 
     /// Paces a writer. Returns false once the writers are stopped.
     fn goes_on_after(&self, pause: Duration) -> bool {
+        let pause = pause * self.pace.slowdown();
         let is_stopped = self.is_stopped.lock().expect("lock poisoned");
         let waited = self.stop.wait_timeout_while(is_stopped, pause, |it| !*it);
         !*waited.expect("lock poisoned").0

@@ -80,6 +80,7 @@ impl Node {
         };
         target.prepare(&place, &setup);
         storage::format(target, &place, &setup);
+        storage::format_ahead(target, &place, &setup);
         let begin = Instant::now();
         let child = spawn(target, &place, &setup);
         let first_response_after = Duration::ZERO;

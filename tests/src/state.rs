@@ -13,6 +13,11 @@ pub fn reach<T>(what: &str, deadline: Duration, probe: impl FnMut() -> Option<T>
     reach_in_steps(Duration::from_millis(5), what, deadline, probe)
 }
 
+/// Like [`reach`], for a `probe` that runs a tool or starts a client.
+pub fn reach_sparingly<T>(what: &str, deadline: Duration, probe: impl FnMut() -> Option<T>) -> T {
+    reach_in_steps(Duration::from_millis(150), what, deadline, probe)
+}
+
 /// Like [`reach`], with this pause between two calls of a `probe` that costs processor time.
 pub fn reach_in_steps<T>(
     pause: Duration,

@@ -272,8 +272,9 @@ fn spawn(command: &str) -> Child {
 
 /// Waits until the server on `port` has the ephemeral znode `path`, or has deleted it.
 pub(crate) fn wait_for_ephemeral(port: u16, path: &str, exists: bool) {
+    // ZooKeeper spends milliseconds on each list of its sessions.
     reach_in_steps(
-        SOON / 3000,
+        SOON / 600,
         &format!("{path} exists: {exists}"),
         SOON,
         || (has_ephemeral(port, path) == exists).then_some(()),

@@ -5,7 +5,7 @@ use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataServic
 use chiplog_tests::java::{Tool, run, run_with_input};
 use chiplog_tests::node::Node;
 use chiplog_tests::paths::free_port;
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 use controller::image::{AdvertisedEndpoint, LeaderRecoveryState};
 use controller::scram;
 use controller::zookeeper::{
@@ -72,7 +72,7 @@ fn use_tool(tool: Tool, node: &Node, arguments: &[&str], input: &[u8]) {
 fn reach_output(tool: Tool, node: &Node, arguments: &[&str], expected: &[&str]) {
     let bootstrap = node.bootstrap();
     let arguments = [&["--bootstrap-server", &*bootstrap], arguments].concat();
-    reach(&format!("{expected:?} of {arguments:?}"), SOON, || {
+    reach_sparingly(&format!("{expected:?} of {arguments:?}"), SOON, || {
         let output = run(tool, &arguments).output;
         expected.iter().all(|it| output.contains(it)).then_some(())
     });

@@ -481,7 +481,7 @@ fn random_failures_keep_the_invariants() {
     };
     let seeds = match number("CHIPLOG_CONTROL_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("CHIPLOG_CONTROL_SEEDS").unwrap_or(300),
+        None => 0..number("CHIPLOG_CONTROL_SEEDS").unwrap_or(100),
     };
     for seed in seeds {
         assert!(

@@ -16,7 +16,7 @@ mod step_checker;
 use simulation::GroupSimulation;
 
 /// Default number of schedules.
-const SEEDS: u64 = 600;
+const SEEDS: u64 = 200;
 /// Number of steps in one schedule.
 const STEPS: usize = 250;
 

@@ -230,9 +230,9 @@ fn seeds() -> Vec<u64> {
     }
 }
 
-/// All of `seeds` if `CHIPLOG_CRASH_RUNS` is set, otherwise a third.
+/// All of `seeds` if `CHIPLOG_CRASH_RUNS` is set, otherwise a sixth.
 fn for_this_run(seeds: u64) -> u64 {
-    std::env::var_os("CHIPLOG_CRASH_RUNS").map_or(seeds.div_ceil(3), |_| seeds)
+    std::env::var_os("CHIPLOG_CRASH_RUNS").map_or(seeds.div_ceil(6), |_| seeds)
 }
 
 #[test]

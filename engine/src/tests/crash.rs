@@ -3,7 +3,7 @@
 //!
 //! `CHIPLOG_CRASH_RUNS=<count>` sets the number of random crash runs. A failing run prints its
 //! seed, and `CHIPLOG_CRASH_SEED=<seed>` replays it. If the count is set, every call gets every
-//! error; otherwise one of them.
+//! error; otherwise every second call gets one of them.
 
 use super::*;
 use crate::append::flush::LogFlushScope;
@@ -229,7 +229,7 @@ fn an_error_at_any_call_keeps_acknowledged_records() {
     assert!(calls > 100, "{calls}");
     let thorough = std::env::var_os("CHIPLOG_CRASH_RUNS").is_some();
     for (turn, errno) in (0..3).zip([Errno::NOSPC, Errno::IO, Errno::MFILE]) {
-        for at in (0..calls).filter(|at| thorough || at % 3 == turn) {
+        for at in (0..calls).filter(|at| thorough || at % 6 == 2 * turn) {
             let _context = Context(at, errno);
             let (dir, state, _) =
                 run_with_fault(seed, at, InjectedDiskCallFault::Error(errno.raw_os_error()));

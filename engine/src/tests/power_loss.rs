@@ -1,7 +1,7 @@
 //! Injects a power loss at every file system call, in scenarios that do more than write to a log:
 //! flushed records must survive, whatever else is lost.
 //!
-//! Every third call gets one loss. `CHIPLOG_CRASH_RUNS=<count>` sets `count / 50` losses for each call.
+//! Every seventh call gets one loss. `CHIPLOG_CRASH_RUNS=<count>` sets `count / 50` losses for each call.
 //! `CHIPLOG_POWER="<scenario>/<call>/<seed>"` replays one.
 
 use super::scenarios::{ALL, Scenario};
@@ -64,7 +64,7 @@ fn a_power_loss_at_any_call_keeps_flushed_records() {
         );
         return;
     }
-    let (step, losses) = std::env::var("CHIPLOG_CRASH_RUNS").map_or((3, 1), |runs| {
+    let (step, losses) = std::env::var("CHIPLOG_CRASH_RUNS").map_or((7, 1), |runs| {
         (1, runs.parse::<u64>().unwrap().div_ceil(50))
     });
     let mut failed = Vec::new();

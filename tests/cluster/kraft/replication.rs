@@ -2,7 +2,7 @@
 //! stopped and another is killed, and a failed log directory gives up its leaderships.
 
 use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions};
-use chiplog_tests::load::{Acks, Load, LoadOptions};
+use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
 
 #[test]
 fn stops_and_kills_lose_no_record() {
@@ -15,7 +15,7 @@ fn stops_and_kills_lose_no_record() {
         copiers: false,
         streams: false,
     };
-    let mut load = Load::start(&cluster, options);
+    let mut load = Load::start_with(&cluster, options, LoadPace::of_this_check(), &[]);
     let stopped = load.measure(|| {
         cluster[1].stop();
         cluster.wait_until_gone(1);

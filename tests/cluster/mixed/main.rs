@@ -21,7 +21,7 @@ mod rolling;
 mod secured_rolling;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network};
-use chiplog_tests::load::{Acks, Load, LoadOptions};
+use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
 use chiplog_tests::node::Setup;
 use chiplog_tests::records;
 
@@ -46,6 +46,10 @@ fn start_with_proxies(kinds: [BrokerKind; 3], adapt: impl Fn(i32, Setup) -> Setu
 
 /// Starts all kinds of clients; Kafka Streams only with `CHIPLOG_STREAMS=1`.
 fn start_load(cluster: &Cluster) -> Load {
+    start_load_at(cluster, LoadPace::Full)
+}
+
+fn start_load_at(cluster: &Cluster, pace: LoadPace) -> Load {
     let options = LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
@@ -53,7 +57,7 @@ fn start_load(cluster: &Cluster) -> Load {
         copiers: true,
         streams: std::env::var_os("CHIPLOG_STREAMS").is_some(),
     };
-    Load::start(cluster, options)
+    Load::start_with(cluster, options, pace, &[])
 }
 
 /// Applies each fault to a broker under a controller. Brokers 1 and 2 are Kafka.

@@ -4,13 +4,14 @@
 //!
 //! Prints how long clients waited, and their errors. With
 //! `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with whole rolling restarts of both kinds, by stops and by
-//! kills, and a summary.
+//! kills, and a summary. Without it and outside a full check, the load is reduced and the last broker stays chiplog.
 
 use std::collections::BTreeMap;
 
 use chiplog_tests::cluster::BrokerKind::{self, Chiplog, Kafka};
 use chiplog_tests::cluster::{Cluster, ClusterOptions, MetadataService};
-use chiplog_tests::load::{IntervalStatistics, Load};
+use chiplog_tests::is_full_check;
+use chiplog_tests::load::{IntervalStatistics, Load, LoadPace};
 
 /// How a broker ends.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +21,8 @@ enum End {
     /// With SIGKILL. Its session expires, and the next broker finds logs that were not closed.
     Killed,
 }
+
+const MIXED_ENDS: [End; 3] = [End::Stopped, End::Killed, End::Stopped];
 
 /// A cluster whose brokers are replaced, with the figures of each kind of roll.
 struct Rolling {
@@ -31,49 +34,64 @@ struct Rolling {
 
 #[test]
 fn kafka_brokers_become_chiplog_and_return() {
-    assert_brokers_become_chiplog_and_return(ClusterOptions::default().metadata);
+    let metadata = ClusterOptions::default().metadata;
+    if is_full_check() || rounds().is_some() {
+        return assert_brokers_become_chiplog_and_return(metadata);
+    }
+    let mut rolling = Rolling::start(metadata, LoadPace::Reduced);
+    rolling.roll(&MIXED_ENDS, Chiplog);
+    rolling.roll(&[End::Stopped, End::Killed], Kafka);
+    rolling.finish();
+}
+
+fn rounds() -> Option<usize> {
+    let rounds = std::env::var("CHIPLOG_ROLLING_ROUNDS").ok();
+    rounds.map(|rounds| rounds.parse().expect("a number of rounds"))
 }
 
 fn assert_brokers_become_chiplog_and_return(metadata: MetadataService) {
-    let rounds = std::env::var("CHIPLOG_ROLLING_ROUNDS").ok();
-    let rounds = rounds.map(|rounds| rounds.parse().expect("a number of rounds"));
-    let mut properties = include_str!("server.properties").to_owned();
-    if rounds.is_none() {
-        // Beside other tests Kafka's session could expire while it starts.
-        properties += "zookeeper.session.timeout.ms=10000\n";
-    }
-    let cluster = Cluster::start(ClusterOptions {
-        brokers: Kafka.with_ids(1..=3),
-        properties: Some(&properties),
-        metadata,
-        ..ClusterOptions::default()
-    });
-    let mut rolling = Rolling {
-        load: super::start_load(&cluster),
-        cluster,
-        measured: BTreeMap::new(),
-    };
-    if let Some(rounds) = rounds {
+    let mut rolling = Rolling::start(metadata, LoadPace::Full);
+    if let Some(rounds) = rounds() {
         for end in [End::Stopped, End::Killed].repeat(rounds) {
             for next in [Kafka, Chiplog, Chiplog, Kafka] {
-                rolling.roll([end; 3], next);
+                rolling.roll(&[end; 3], next);
             }
         }
     } else {
         for next in [Chiplog, Kafka] {
-            rolling.roll([End::Stopped, End::Killed, End::Stopped], next);
+            rolling.roll(&MIXED_ENDS, next);
         }
     }
     rolling.finish();
 }
 
 impl Rolling {
-    /// Replaces all brokers. The controller is next whenever it is one of the rest, so that it moves most often.
-    fn roll(&mut self, ends: [End; 3], next: BrokerKind) {
+    /// Starts three Kafka brokers and their clients.
+    fn start(metadata: MetadataService, pace: LoadPace) -> Rolling {
+        let mut properties = include_str!("server.properties").to_owned();
+        if rounds().is_none() {
+            // Beside other tests Kafka's session could expire while it starts.
+            properties += "zookeeper.session.timeout.ms=10000\n";
+        }
+        let cluster = Cluster::start(ClusterOptions {
+            brokers: Kafka.with_ids(1..=3),
+            properties: Some(&properties),
+            metadata,
+            ..ClusterOptions::default()
+        });
+        Rolling {
+            load: super::start_load_at(&cluster, pace),
+            cluster,
+            measured: BTreeMap::new(),
+        }
+    }
+
+    /// Replaces a broker for each end. The controller is next whenever it is one of the rest, so that it moves most often.
+    fn roll(&mut self, ends: &[End], next: BrokerKind) {
         let before = self.cluster.kind(1);
         let mut rest = vec![1, 2, 3];
         let mut figures = IntervalStatistics::default();
-        for end in ends {
+        for &end in ends {
             let controller = self.cluster.controller();
             let id = rest.remove(rest.iter().position(|id| *id == controller).unwrap_or(0));
             figures.include(&self.replace(id, end, next));

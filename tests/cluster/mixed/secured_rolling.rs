@@ -17,7 +17,7 @@ use chiplog_tests::cluster::{
 };
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool, ToolOutput};
-use chiplog_tests::load::{Acks, Load, LoadOptions};
+use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
 use chiplog_tests::node::KafkaRelease;
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{PRODUCE, batch, produce};
@@ -290,7 +290,7 @@ fn start_load(secured: &SecuredCluster) -> Load {
     let mut settings = SecuredClient::with_login(MECHANISM, "copier", PASSWORD).java_settings();
     let bootstrap = BROKERS.map(|id| secured.bootstrap(id)).join(",");
     settings.push(("bootstrap.servers".to_owned(), bootstrap));
-    Load::start_with_copier_settings(&secured.cluster, options, &settings)
+    Load::start_with(&secured.cluster, options, LoadPace::Full, &settings)
 }
 
 fn fill_in_secrets(properties: &str) -> String {

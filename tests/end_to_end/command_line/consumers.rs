@@ -10,7 +10,7 @@ use chiplog_tests::java::{self, Tool, ToolOutput, run_alone, run_client};
 use chiplog_tests::messages::{GZIP, LOG_APPEND_TIME, Message, gzip};
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::raw::{Body, PRODUCE, batch};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach, reach_sparingly};
 use chiplog_tests::transactional::TransactionalProducer;
 
 use super::console::one_partition_of_offsets;
@@ -353,7 +353,7 @@ fn share(node: &Node, topic: &str, pair: [Console; 2]) -> [String; 2] {
             &["--describe", "--group", topic, "--members"],
         ]
         .concat();
-        reach("each has one partition", SOON, || {
+        reach_sparingly("each has one partition", SOON, || {
             let described = chiplog(&describe).output;
             let rows = described.lines().filter(|line| line.starts_with(topic));
             let counts: Vec<&str> = rows

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use chiplog_tests::command_line::{chiplog, chiplog_with_input};
 use chiplog_tests::java::ToolOutput;
 use chiplog_tests::node::{Node, Setup, Target};
-use chiplog_tests::state::{SOON, reach};
+use chiplog_tests::state::{SOON, reach_sparingly};
 
 use crate::disk_failures::produce_until_rejected;
 
@@ -35,7 +35,7 @@ fn take_partition_1_offline(node: &Node, places: &[tempfile::TempDir; 3]) {
     let place = places[has("victim-0").expect("it was created")].path();
     fs::remove_dir_all(place.join("victim-0")).expect("the directory can be removed");
     produce_until_rejected(node, "victim");
-    reach("the partition has no leader", SOON, || {
+    reach_sparingly("the partition has no leader", SOON, || {
         let described = run(node, "topics", &["--describe", "--topic", "words"]).succeeded();
         described
             .contains("Partition: 1\tLeader: none")

@@ -67,7 +67,11 @@ pub fn produce(topic: &str) -> Case {
 }
 
 pub fn fetch(version: i16, topic: &str) -> Case {
-    let count = frame_bytes() / 16;
+    fetch_within(frame_bytes(), version, topic)
+}
+
+pub fn fetch_within(bytes: usize, version: i16, topic: &str) -> Case {
+    let count = bytes / 16;
     let head = Body::new().i32(-1).i32(500).i32(1);
     let head = match version {
         ..3 => head,
@@ -91,6 +95,24 @@ pub fn fetch(version: i16, topic: &str) -> Case {
             0 => fixed(4 + 2 + topic.len() + 4, 18, responded),
             _ => fixed(4 + 4 + 2 + topic.len() + 4, 30, responded),
         },
+    }
+}
+
+/// Creates a fetch of unknown topics with one partition each, whose names have the greatest length.
+pub fn fetch_of_long_names(bytes: usize) -> Case {
+    const NAME_BYTES: usize = 249;
+    let count = bytes / (2 + NAME_BYTES + 4 + 16);
+    let each = many(count, |body, n| {
+        let topic = body.string(&format!("{n:0NAME_BYTES$}"));
+        topic.i32(1).i32(0).i64(0).i32(1 << 20)
+    });
+    let head = Body::new().i32(-1).i32(500).i32(1).i32(count as i32);
+    Case {
+        what: "topics of Fetch",
+        api_key: FETCH,
+        version: 0,
+        body: head.raw(&each.0),
+        response_bytes: fixed(4, 2 + NAME_BYTES + 4 + 18, count),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::{Tool, run};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::{Body, LIST_OFFSETS, batch, produce_to, try_end_offset};
@@ -234,7 +235,8 @@ fn the_metadata_records_the_directory_of_each_log() -> io::Result<()> {
     node.stop();
     let said = (places_of(&node, 6), 7);
     assert_eq!(recorded(&node), said);
-    if Target::selected() == Target::Chiplog {
+    // Every check has Kafka read recorded directories in `kafka_opens_moved_logs`.
+    if Target::selected() == Target::Chiplog && is_full_check() {
         node.start_again_as(Target::Kafka);
         node.create_topic("later", 1);
         reach("Kafka records its own directories", SOON, || {

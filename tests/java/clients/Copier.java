@@ -93,7 +93,6 @@ public final class Copier {
         settings.put("request.timeout.ms", "10000");
         // Fewer and larger transactions leave processor time to the brokers.
         settings.put("fetch.min.bytes", "1000000");
-        settings.put("fetch.max.wait.ms", "200");
         for (String side : List.of("key", "value")) {
             String type = "org.apache.kafka.common.serialization.String";
             settings.put(side + ".serializer", type + "Serializer");

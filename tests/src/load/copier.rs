@@ -22,6 +22,8 @@ use crate::state::SOON;
 
 /// The topic with the copies.
 const COPIED: &str = "copied";
+/// How long a copier collects the records of one transaction.
+const FETCH_WAIT_MS: u32 = 200;
 /// The transactional ids of the copiers, which are also the names of their groups. Each one has another broker as
 /// its coordinator.
 pub const COPIERS: [&str; 3] = ["d", "e", "f"];
@@ -43,10 +45,12 @@ impl Copier {
         cluster.create_topic(COPIED, PARTITIONS);
         let bootstrap = &*context.bootstrap;
         let partitions = PARTITIONS.to_string();
+        let fetch_wait_ms = FETCH_WAIT_MS * context.pace.slowdown();
         let log = NamedTempFile::new().expect("a temporary file can be made");
         let mut process = client_command("Copier")
             .args([bootstrap, PLAIN, COPIED, &partitions])
             .args(COPIERS)
+            .arg(format!("fetch.max.wait.ms={fetch_wait_ms}"))
             .args(settings.iter().map(|(key, value)| format!("{key}={value}")))
             .stdout(Stdio::piped())
             .stderr(log.reopen().expect("the file exists"))

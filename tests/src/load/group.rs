@@ -24,10 +24,11 @@ pub fn run_member(context: &LoadContext) {
         .create()
         .expect("valid settings");
     consumer.subscribe(&[PLAIN]).expect("a valid topic");
+    let between_commits = BETWEEN_COMMITS * context.pace.slowdown();
     let mut is_committed = true;
     while !has_reached_the_ends(context) {
         let begin = Instant::now();
-        while let Some(rest) = BETWEEN_COMMITS.checked_sub(begin.elapsed()) {
+        while let Some(rest) = between_commits.checked_sub(begin.elapsed()) {
             match consumer.poll(rest) {
                 None => break,
                 Some(Ok(message)) => {

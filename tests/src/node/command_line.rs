@@ -8,6 +8,9 @@ use std::process::Command;
 use super::{Disk, Setup};
 use crate::paths::{chiplog_command, free_port, kafka_4_class_path, kafka_class_path};
 
+/// The cluster of a Kafka node that is its own controller.
+pub(super) const KAFKA_CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
+
 /// The broker that tests run against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
@@ -189,7 +192,7 @@ fn kafka_words(place: &NodeLocation<'_>) -> Vec<String> {
     let identity = log_directory(place.directory).join("meta.properties");
     let format = format!(
         "{{ test -e {} || {java} kafka.tools.StorageTool format --cluster-id \
-         AAAAAAAAAAAAAAAAAAAAAQ --config {properties}; }} && exec {java} kafka.Kafka {properties}",
+         {KAFKA_CLUSTER_ID} --config {properties}; }} && exec {java} kafka.Kafka {properties}",
         identity.display()
     );
     vec!["sh".into(), "-c".into(), format]

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-use super::command_line::{NodeLocation, kafka_properties};
-use super::{KafkaRelease, Node, Setup, Target};
+use super::command_line::{KAFKA_CLUSTER_ID, NodeLocation, kafka_properties};
+use super::{Disk, KafkaRelease, Node, Setup, Target};
 use crate::command_line::chiplog;
 use crate::java::{self, Tool};
 
@@ -11,6 +11,25 @@ impl Node {
     /// Formats the directories of a node that has ended, with the arguments of [`Setup::formatted`].
     pub fn format_again(&self) {
         format(self.target, &self.location(), &self.setup);
+    }
+}
+
+/// Formats the default directory of a Kafka node that is its own controller, in the JVM of the tools. Otherwise,
+/// and after a failure, the node's command does so in a JVM of its own.
+pub(super) fn format_ahead(target: Target, place: &NodeLocation<'_>, setup: &Setup) {
+    let has_other_directories = ["log.dirs", "metadata.log.dir"]
+        .iter()
+        .any(|key| setup.value(key).is_some());
+    if target == Target::Kafka && setup.disk == Disk::OfTheMachine && !has_other_directories {
+        let file = kafka_properties(place.directory).display().to_string();
+        let words = [
+            "format",
+            "--cluster-id",
+            KAFKA_CLUSTER_ID,
+            "--config",
+            &file,
+        ];
+        java::run(Tool::Storage, &words);
     }
 }
 

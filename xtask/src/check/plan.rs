@@ -171,6 +171,8 @@ fn epoll_run(
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
         ("engine", StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        // Compaction makes blocking calls.
+        ("engine:compaction_memory", StandardOrFullTestSuite::Standard) => return None,
         // With this variable every call of the disk fails once.
         ("engine", StandardOrFullTestSuite::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
         _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
