@@ -223,6 +223,8 @@ struct PartitionMutableState {
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// `Some` while writes fail.
     write_failures: Option<LogWriteFailurePeriod>,
+    /// As a follower the replica fetches nothing before this time.
+    fetches_from: Option<Instant>,
     disk_waits: InFlightLogWriteAndFlush,
     rejection: Option<LastAppendRejection>,
     conversion: DownConversionSettings,
@@ -271,6 +273,7 @@ impl Partition {
             reassignment: PartitionReassignmentMetricState::of(metadata),
             live_brokers: Rc::default(),
             write_failures: None,
+            fetches_from: None,
             disk_waits: InFlightLogWriteAndFlush::default(),
             rejection: None,
             conversion: settings.conversion,

@@ -206,6 +206,7 @@ impl PartitionMutableState {
         };
         if metadata.leader == Some(me) {
             log.begin_leader_epoch(metadata.leader_epoch);
+            self.fetches_from = None;
         }
         // A leader's last writes may still wait for their flush, and are reported later.
         let written = log.log_end_offset();

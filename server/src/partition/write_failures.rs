@@ -21,6 +21,17 @@ impl Partition {
         failures.map_or(Duration::ZERO, |it| it.last.duration_since(it.first))
     }
 
+    /// Lets the replica fetch from no leader for this time, unless it leads meanwhile.
+    pub fn delay_fetching(&self, delay: Duration) {
+        self.state.borrow_mut().fetches_from = Some(ring::timer::now() + delay);
+    }
+
+    /// The end of that delay, while it lasts.
+    pub fn fetch_delay_end(&self) -> Option<Instant> {
+        let end = self.state.borrow().fetches_from;
+        end.filter(|end| *end > ring::timer::now())
+    }
+
     /// Simulates that no write has succeeded for this time.
     #[cfg(test)]
     pub fn fail_writes_for(&self, duration: Duration) {

@@ -16,6 +16,9 @@ use crate::shard::Shard;
 
 /// How long writes fail or hang before another broker is to lead. Retention or an operator may free space before.
 const UNWRITABLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a KRaft broker waits before it follows the next leader. It lacks no record until the producers have found
+/// that leader, so it would rejoin the in-sync replicas, and `acks=all` would wait for `replica.lag.time.max.ms`.
+const FETCH_DELAY: Duration = Duration::from_secs(10);
 
 /// Gives up the leadership of a partition that cannot be written, if another replica is in sync.
 pub fn give_up(shard: &Rc<Shard>, partition: &Rc<Partition>) {
@@ -38,6 +41,9 @@ pub fn give_up(shard: &Rc<Shard>, partition: &Rc<Partition>) {
         "the partition cannot be written here, so another broker is to lead it: {advice}"
     );
     shard.node.offline.add(partition.key);
+    if shard.node.kraft_broker().is_some() {
+        partition.delay_fetching(FETCH_DELAY);
+    }
     shard.step_down(partition);
     partition.reject_unwritten();
 }

@@ -110,7 +110,9 @@ impl ReplicaFetcher {
         if known.is_none() {
             self.topics.borrow_mut().add(&topic, key.topic_id);
         }
-        self.begin(&replica, PartitionFetchState::Fetching);
+        let delay_end = replica.partition.fetch_delay_end();
+        let first = delay_end.map_or(PartitionFetchState::Fetching, PartitionFetchState::Paused);
+        self.begin(&replica, first);
         self.has_new_partitions.set(true);
         self.added.notify();
         self.ready.notify();

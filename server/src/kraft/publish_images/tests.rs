@@ -257,3 +257,17 @@ fn an_unwritable_replica_is_lost_until_its_leadership_has_ended() {
         assert_eq!(again, [broker.directory], "only this one elects it");
     });
 }
+
+#[test]
+fn an_unwritable_leader_delays_its_fetches_until_it_leads_again() {
+    with_broker(async |broker, _| {
+        broker.set(led_by(ME, 0, broker.directory)).await;
+        let partition = broker.partition();
+        partition.fail_writes_for(Duration::from_secs(10));
+        assert_eq!(partition.fetch_delay_end(), None);
+        unwritable_partitions::give_up(&broker.shard, &partition);
+        assert!(partition.fetch_delay_end().is_some());
+        broker.set(led_by(ME, 1, broker.directory)).await;
+        assert_eq!(partition.fetch_delay_end(), None);
+    });
+}
