@@ -2,6 +2,7 @@
 
 use chiplog_tests::cluster::MetadataService;
 use chiplog_tests::raw::{FIND_COORDINATOR, PRODUCE};
+use chiplog_tests::state::reach;
 use rustix::process::Signal;
 
 use super::*;
