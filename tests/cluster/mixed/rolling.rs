@@ -2,9 +2,9 @@
 //! `server.properties` of the broker that it replaces, and become Kafka again. Clients lose no acknowledged
 //! record, and read none twice or out of order. The same holds under KRaft controllers.
 //!
-//! Prints how long clients waited, and their errors. With
-//! `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with whole rolling restarts of both kinds, by stops and by
-//! kills, and a summary. Without it and outside a full check, the load is reduced and the last broker stays chiplog.
+//! Prints how long clients waited, and their errors. With `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with
+//! whole rolling restarts of both kinds, by stops and by kills, and a summary; `CHIPLOG_ROLLING_NO_KILLS=1` leaves
+//! the kills out. Without rounds and outside a full check, the load is reduced and the last broker stays chiplog.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +52,11 @@ fn rounds() -> Option<usize> {
 fn assert_brokers_become_chiplog_and_return(metadata: MetadataService) {
     let mut rolling = Rolling::start(metadata, LoadPace::Full);
     if let Some(rounds) = rounds() {
-        for end in [End::Stopped, End::Killed].repeat(rounds) {
+        let ends: &[End] = match std::env::var_os("CHIPLOG_ROLLING_NO_KILLS") {
+            Some(_) => &[End::Stopped],
+            None => &[End::Stopped, End::Killed],
+        };
+        for end in ends.repeat(rounds) {
             for next in [Kafka, Chiplog, Chiplog, Kafka] {
                 rolling.roll(&[end; 3], next);
             }
