@@ -19,6 +19,7 @@ use protocol::ids::{BrokerEpoch, LeaderEpoch, Offset, Uuid};
 use crate::clock;
 
 pub(crate) mod disk_stalls;
+mod empty_duplicates;
 mod future_logs;
 mod last_seen_zk_state;
 pub(crate) mod load_progress;
@@ -33,6 +34,7 @@ mod quorum_copy;
 mod reject_standalone_start;
 mod replica_conditions;
 mod restore_strays;
+mod standalone_or_kraft;
 mod standalone_period;
 mod state_by_path;
 mod vanished_directories;
@@ -47,6 +49,7 @@ pub use open_zk::ZkModeLogDirOpener;
 pub use quorum_copy::MigrationMetadataLog;
 use replica_conditions::IncompleteOrStaleReplicaTracker;
 pub use replica_conditions::LocalReplicaStateAtStartup;
+use standalone_or_kraft::StandaloneOrKraftLogDirError;
 pub use standalone_period::{LeftoverStandaloneMetadataLog, ZkBrokerStandaloneRunOffsets};
 pub use state_by_path::{LogDirDescription, LogDirStatus};
 use vanished_directories::VanishedLogDirCauses;
@@ -72,6 +75,8 @@ pub enum LogDirectoriesError {
     Rejected(#[from] LogDirLayoutError),
     #[error(transparent)]
     Kraft(#[from] KraftLogDirError),
+    #[error(transparent)]
+    OtherMode(#[from] StandaloneOrKraftLogDirError),
 }
 
 /// Adds the path of a directory to an error.

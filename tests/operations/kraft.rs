@@ -1,6 +1,7 @@
 //! Shows: `storage`, `cluster`, `metadata-quorum` and `features` do and print what Kafka's tools do; metrics,
 //! probes and the console follow the quorum of a KRaft cluster.
 
+mod mistaken_settings;
 mod quorum;
 mod storage;
 mod voters;

@@ -87,6 +87,7 @@ impl ServerConfig {
             given.insert(setting.key, setting.value);
         }
         name_node_both_ways(&mut given);
+        let ignored = kraft::remove_zookeeper_keys(&mut given);
         if !has_other_brokers(&given) {
             for (name, value) in zk_mode_hints::DEFAULTS {
                 given.entry(name.to_owned()).or_insert(value.to_owned());
@@ -96,6 +97,7 @@ impl ServerConfig {
         if let Some(zookeeper) = &config.zookeeper {
             zookeeper.check_broker_id()?;
         }
+        config.warnings.extend(ignored);
         config.warnings.extend(properties.warnings);
         config.origins = origins;
         Ok(config)

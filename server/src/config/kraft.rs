@@ -10,7 +10,7 @@ use protocol::ids::BrokerId;
 use super::listener_security::ListenerSecuritySettings;
 use super::listeners::{SecurityProtocol, comma_separated, parse_protocol_map};
 use super::load::{configured_id, joins, reject};
-use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues};
+use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, misspelled_keys};
 
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
@@ -84,7 +84,10 @@ impl KraftBrokerSettings {
 
     /// Reads the settings of a broker that connects to controllers, in any mode.
     pub(super) fn read(values: &ValidatedConfigValues) -> Result<Self, ConfigError> {
-        let voters = read_voters(values)?;
+        let Some(own) = configured_id(values) else {
+            return reject("node.id must be set to 0 or more on a broker with KRaft controllers");
+        };
+        let voters = read_voters(values, own)?;
         let bootstrap_servers = read_list(values, BOOTSTRAP_SERVERS, "host:port", parse_address)?;
         if voters.is_empty() && bootstrap_servers.is_empty() {
             return reject(format!(
@@ -122,6 +125,17 @@ impl KraftBrokerSettings {
         };
         format!("{key}={}", entries.join(","))
     }
+
+    /// The setting from which the broker has this address of a controller.
+    pub fn origin_of(&self, address: &KraftControllerAddress) -> &'static str {
+        if self.voters.iter().any(|voter| voter.address == *address) {
+            VOTERS
+        } else if self.bootstrap_servers.contains(address) {
+            BOOTSTRAP_SERVERS
+        } else {
+            "the controllers' own settings"
+        }
+    }
 }
 
 impl fmt::Display for KraftControllerAddress {
@@ -134,14 +148,64 @@ impl fmt::Display for KraftControllerAddress {
 }
 
 /// Whether the node is a broker in KRaft mode: it has the role `broker` alone, and names controllers other
-/// than itself. Without those it is standalone, whatever its role.
+/// than itself. As in Kafka, `zookeeper.connect` does not count then.
 pub fn is_kraft_broker(given: &BTreeMap<String, String>) -> bool {
     let text = |key: &str| given.get(key).map_or("", |text| text.trim());
     let own = text("node.id").parse::<i32>().ok().map(|id| id.to_string());
     let is_other = |voter: &str| voter.split('@').next() != own.as_deref();
-    !joins(given)
-        && text("process.roles") == "broker"
+    text("process.roles") == "broker"
         && (!text(BOOTSTRAP_SERVERS).is_empty() || comma_separated(text(VOTERS)).any(is_other))
+}
+
+/// Removes the keys that would put a broker in KRaft mode into ZooKeeper mode, and returns a warning about each.
+pub(super) fn remove_zookeeper_keys(given: &mut BTreeMap<String, String>) -> Vec<String> {
+    if !is_kraft_broker(given) || !joins(given) {
+        return Vec::new();
+    }
+    let keys = ["zookeeper.connect", "zookeeper.metadata.migration.enable"].into_iter();
+    let removed = keys.filter(|key| given.remove(*key).is_some());
+    removed
+        .map(|key| format!("{key} is ignored: process.roles=broker selects KRaft mode."))
+        .collect()
+}
+
+/// For a node with the role `broker` alone that is not in KRaft mode: what its settings lack.
+pub(crate) fn why_no_controllers(values: &ValidatedConfigValues) -> Option<String> {
+    if values.words("process.roles") != ["broker"] || is_kraft_broker(values.given()) {
+        return None;
+    }
+    let voters = values.given().get(VOTERS).map_or("", |text| text.trim());
+    if comma_separated(voters).next().is_some() {
+        return Some(format!(
+            "{VOTERS}={voters} names only this node's own node.id, which no controller may have"
+        ));
+    }
+    let misspelt = values.unknown().find(|name| {
+        matches!(
+            misspelled_keys::nearest(name),
+            Some(VOTERS | BOOTSTRAP_SERVERS)
+        )
+    });
+    let hint = misspelt.map(|key| format!(" (the unknown key '{key}' seems to be meant for one)"));
+    Some(format!(
+        "neither {VOTERS} nor {BOOTSTRAP_SERVERS} is set{}",
+        hint.unwrap_or_default()
+    ))
+}
+
+/// Checks, as Kafka does before it formats, that a node which is only a broker names controllers other than itself.
+pub(super) fn check_quorum_of_broker(
+    values: &ValidatedConfigValues,
+    own: BrokerId,
+) -> Result<(), ConfigError> {
+    if let Some(why) = why_no_controllers(values) {
+        return reject(format!("process.roles=broker needs controllers, but {why}"));
+    }
+    if is_kraft_broker(values.given()) {
+        read_voters(values, own)?;
+        read_list(values, BOOTSTRAP_SERVERS, "host:port", parse_address)?;
+    }
+    Ok(())
 }
 
 /// Whether the node connects to KRaft controllers: in KRaft mode, or during a migration from ZooKeeper.
@@ -194,10 +258,10 @@ pub(super) fn controller_listener(
     })
 }
 
-fn read_voters(values: &ValidatedConfigValues) -> Result<Vec<KraftStaticVoter>, ConfigError> {
-    let Some(own) = configured_id(values) else {
-        return reject("node.id must be set to 0 or more on a broker with KRaft controllers");
-    };
+fn read_voters(
+    values: &ValidatedConfigValues,
+    own: BrokerId,
+) -> Result<Vec<KraftStaticVoter>, ConfigError> {
     let voters = read_list(values, VOTERS, "id@host:port", |entry| {
         let (id, address) = entry.split_once('@')?;
         Some(KraftStaticVoter {
@@ -274,6 +338,17 @@ mod tests {
             let config = load(&[BROKER, quorum]).unwrap();
             assert_eq!(config.is_kraft_broker(), expected, "{quorum}");
         }
+    }
+
+    #[test]
+    fn zookeeper_connect_is_ignored_only_beside_a_quorum() {
+        let left = "zookeeper.connect=a:2181\nzookeeper.metadata.migration.enable=true";
+        let config = load(&[BROKER, STATIC, left]).unwrap();
+        assert!(config.is_kraft_broker() && config.zookeeper.is_none());
+        assert_eq!(config.warnings.len(), 2, "{:?}", config.warnings);
+        assert!(config.warnings[0].starts_with("zookeeper.connect is ignored"));
+        let rejected = load(&[BROKER, left]).unwrap_err();
+        assert!(rejected.contains(VOTERS), "{rejected}");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use protocol::ids::BrokerId;
 
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::load::{self, reject};
-use super::{ConfigError, ServerConfig, ValidatedConfigValues, file, keys};
+use super::{ConfigError, ServerConfig, ValidatedConfigValues, file, keys, kraft};
 
 /// A node's id, roles and directories.
 pub struct NodeStorageSettings {
@@ -65,6 +65,11 @@ impl NodeStorageSettings {
     /// Whether `controller.quorum.voters` is set.
     pub fn has_static_voters(&self) -> bool {
         !self.values.words("controller.quorum.voters").is_empty()
+    }
+
+    /// Fails if the node with this id is only a broker, and does not name controllers other than itself.
+    pub fn check_quorum_of_broker(&self, node: BrokerId) -> Result<(), ConfigError> {
+        kraft::check_quorum_of_broker(&self.values, node)
     }
 
     /// The value of a key as it was set, unless it is empty.

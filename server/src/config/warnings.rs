@@ -27,6 +27,10 @@ pub(super) fn all(
     if is_standalone && values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
     }
+    warnings.extend(
+        kraft::why_no_controllers(values)
+            .map(|why| format!("The node is standalone, and no cluster gets its records: {why}.")),
+    );
     let given = values.given().keys();
     let idle = given.filter(|name| {
         let key = keys::find(name);

@@ -122,6 +122,12 @@ impl ZooKeeperSettings {
 
 /// Rejects settings that must not be ignored in ZooKeeper mode.
 pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
+    if let Some(why) = super::kraft::why_no_controllers(values) {
+        return reject(format!(
+            "zookeeper.connect and process.roles=broker are both set, but {why}: name the controllers to \
+             start in KRaft mode, or remove process.roles to join the ZooKeeper cluster"
+        ));
+    }
     if values.is_given("process.roles") {
         return reject(
             "zookeeper.connect and process.roles exclude each other: remove process.roles to join \

@@ -77,6 +77,7 @@ impl KraftLogDirOpener {
     pub fn begin(config: &ServerConfig) -> Result<Self, LogDirectoriesError> {
         let survey = survey(config);
         let (cluster_id, of_metadata) = survey.check_formatted()?;
+        survey.reject_standalone_metadata_log()?;
         let (mut all, mut ids) = (Vec::new(), Vec::new());
         let (mut metadata, mut for_partitions) = (0, 0);
         for (n, found) in survey.directories.iter().enumerate() {

@@ -47,7 +47,9 @@ impl StandaloneLogDirOpener {
     /// Reads the contents of all directories, and opens and locks those that are not empty.
     pub fn begin(config: &ServerConfig) -> Result<StandaloneLogDirOpener, LogDirectoriesError> {
         let mut survey = survey(config);
-        let decision = survey.decide()?;
+        let decision = survey.decide();
+        survey.reject_kraft_broker(&decision, &config.values)?;
+        let decision = decision?;
         survey.reject_zk_broker(&decision, &SettingsSuggestingZkMode::of(&config.values))?;
         let metadata = survey.directories[decision.metadata].name();
         let known = decision.cluster_id.as_ref().or(config.cluster_id.as_ref());

@@ -117,9 +117,14 @@ fn has_copy(directory: &ScannedLogDir) -> bool {
     let Some(me) = directory.identity().and_then(|it| it.node_id) else {
         return false;
     };
-    let log = directory.path.join(metadata_partition().to_string());
-    let state = QuorumStateFileContents::read(&log).ok().flatten();
+    let state = quorum_state_in(directory);
     state.is_some_and(|it| it.leader != Some(me) && !it.voters.contains(&me))
+}
+
+/// The `quorum-state` of the directory's metadata log, if it can be read.
+pub(super) fn quorum_state_in(directory: &ScannedLogDir) -> Option<QuorumStateFileContents> {
+    let log = directory.path.join(metadata_partition().to_string());
+    QuorumStateFileContents::read(&log).ok().flatten()
 }
 
 fn metadata_partition() -> TopicPartition {

@@ -11,6 +11,7 @@ mod errors;
 mod log_copy;
 mod maintenance;
 mod quorum_connection;
+mod repair_copy;
 mod snapshot_history;
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use engine::log::Log;
-use protocol::ids::{BrokerEpoch, Uuid};
+use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use protocol::messages::fetch::FetchResponse;
 use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
 use raft::{
@@ -194,6 +195,16 @@ impl KraftMetadataObserverTask {
         let undecodable = match request.body {
             RaftObserverRequestBody::Fetch { .. } => match response.decode(FetchResponse::decode) {
                 Ok(response) => {
+                    let id = self.status.broker_id;
+                    if names_as_leader(&response, id) {
+                        // That leader would respond to this id with UNKNOWN_SERVER_ERROR.
+                        self.raft.on_request_failed();
+                        let error = KraftObserverError::IdOfController {
+                            endpoint: endpoint.clone(),
+                            id,
+                        };
+                        return self.refuse(endpoint, error);
+                    }
                     let actions = self.raft.on_fetch_response(&response);
                     return self.carry_out(endpoint, actions).await;
                 }
@@ -270,7 +281,7 @@ impl KraftMetadataObserverTask {
                     self.install(endpoint, id, state).await?;
                 }
                 RaftObserverAction::RefuseLeader(_, conflict) => {
-                    self.refuse(endpoint, conflict.to_string())?;
+                    self.refuse(endpoint, self.other_history(endpoint, conflict.to_string()))?;
                 }
                 RaftObserverAction::Report(report) => self.on_report(endpoint, &report),
             }
@@ -329,12 +340,15 @@ impl KraftMetadataObserverTask {
     }
 
     /// A start ends. A registered broker goes on as if the quorum were down, since the right one may return.
-    fn refuse(&self, endpoint: &RaftEndpoint, conflict: String) -> Result<(), KraftObserverError> {
-        let error = self.other_history(endpoint, conflict);
+    fn refuse(
+        &self,
+        endpoint: &RaftEndpoint,
+        error: KraftObserverError,
+    ) -> Result<(), KraftObserverError> {
         if self.status.epoch() == BrokerEpoch::NONE {
             return Err(error);
         }
-        if let Some(more) = QUORUM_PROBLEMS.due((endpoint, "other history")) {
+        if let Some(more) = QUORUM_PROBLEMS.due((endpoint, std::mem::discriminant(&error))) {
             tracing::error!("{error}{more}");
         }
         Ok(())
@@ -395,6 +409,11 @@ impl KraftMetadataObserverTask {
             }
         });
     }
+}
+
+fn names_as_leader(response: &FetchResponse<'_>, id: BrokerId) -> bool {
+    let mut partitions = response.responses.iter().flat_map(|it| &it.partitions);
+    partitions.any(|it| it.current_leader.leader_id == id.0)
 }
 
 fn raft_settings(

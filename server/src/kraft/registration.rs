@@ -14,8 +14,9 @@ use protocol::messages::broker_registration::{
 };
 
 use super::lifecycle_connection::KraftLifecycleConnection;
+use crate::config::kraft::KraftControllerAddress;
 use crate::inter_broker::backoff::RetryBackoff;
-use crate::inter_broker::broker_connection::error_of;
+use crate::inter_broker::broker_connection::{BrokerConnectionError, error_of};
 use crate::inter_broker::controller_client::ControllerRequestError;
 use crate::node::kraft_status::KraftBrokerStatus;
 
@@ -87,6 +88,13 @@ pub(super) enum KraftRegistrationError {
         setting: String,
         problem: Option<String>,
     },
+    #[error("the active controller {id} at {address} (the address is from {origin}): {source}")]
+    Unreachable {
+        id: BrokerId,
+        address: KraftControllerAddress,
+        origin: &'static str,
+        source: BrokerConnectionError,
+    },
     #[error(transparent)]
     Request(#[from] ControllerRequestError),
     #[error(
@@ -147,6 +155,21 @@ impl KraftBrokerRegistration {
                 let setting = connection.settings.describe_quorum_setting();
                 let problem = status.quorum_problem();
                 return Err(KraftRegistrationError::NoController { setting, problem });
+            }
+            Err(ControllerRequestError::Connection(source)) => {
+                let Some(controller) = status.active_controller() else {
+                    return Err(ControllerRequestError::Connection(source).into());
+                };
+                let address = KraftControllerAddress {
+                    host: controller.endpoint.host,
+                    port: controller.endpoint.port,
+                };
+                return Err(KraftRegistrationError::Unreachable {
+                    id: controller.id,
+                    origin: connection.settings.origin_of(&address),
+                    address,
+                    source,
+                });
             }
             received => received?,
         };

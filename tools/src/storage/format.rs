@@ -4,7 +4,7 @@
 //! with a `meta.properties` is never changed.
 
 use std::collections::HashMap;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -79,6 +79,13 @@ pub fn run(options: &StorageFormatCommandOptions, out: &mut dyn Write) -> ToolRe
         match MetaProperties::read(&path) {
             Ok(Some(identity)) => formatted.push((path, identity)),
             Ok(None) => unformatted.push(path),
+            // Its owner is unknown, and no node starts with it. One does start with a disk that has failed.
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                return Err(ToolError::message(format!(
+                    "{error}. Nothing was formatted. Restore the file from a copy. If the directory \
+                     belongs to this node, you can also remove the file and format with --ignore-formatted."
+                )));
+            }
             Err(error) => unreadable.push((path, error)),
         }
     }
@@ -104,7 +111,10 @@ pub fn run(options: &StorageFormatCommandOptions, out: &mut dyn Write) -> ToolRe
                 "No available log directories to format.",
             ));
         }
-        (true, false) => writeln!(out, "All of the log directories are already formatted.")?,
+        (true, false) if unreadable.is_empty() => {
+            writeln!(out, "All of the log directories are already formatted.")?;
+        }
+        (true, false) => writeln!(out, "No log directory that can be read needs formatting.")?,
         (false, _) => {}
     }
     for path in map_order(unformatted, |path| java_hash(&path.to_string_lossy())) {
@@ -125,6 +135,8 @@ impl StorageFormatCommandOptions {
         settings: &'a NodeStorageSettings,
     ) -> ToolResult<LogDirectoryFormatPlan<'a>> {
         let plan = LogDirectoryFormatPlan::without_options(settings, &self.cluster_id)?;
+        let quorum = settings.check_quorum_of_broker(plan.node);
+        quorum.map_err(ToolError::message_of)?;
         let names = settings.controller_listener_names();
         let names = names.map_err(ToolError::message_of)?;
         let initial_voters = match &self.initial_controllers {

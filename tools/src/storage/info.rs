@@ -82,7 +82,9 @@ fn wrong_mode(settings: &NodeStorageSettings, identity: &MetaProperties) -> Opti
             ("a cluster in KRaft mode", "legacy mode")
         }
         // A standalone node has version 1 also without `process.roles`.
-        MetaPropertiesVersion::V1 if settings.given("zookeeper.connect").is_some() => {
+        MetaPropertiesVersion::V1
+            if !settings.has_roles() && settings.given("zookeeper.connect").is_some() =>
+        {
             ("a legacy cluster", "a cluster in KRaft mode")
         }
         MetaPropertiesVersion::V0 | MetaPropertiesVersion::V1 => return None,

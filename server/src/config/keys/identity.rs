@@ -19,7 +19,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("broker.rack", Text, None, Any, READ_ONLY,
         "The node's rack, which clients can see."),
     row("process.roles", List, Some(""), ListOf(&["broker", "controller"]), READ_ONLY,
-        "`broker` alone, with other nodes as controllers, selects KRaft mode. Must contain `broker` if it is set, and must not be set with zookeeper.connect."),
+        "`broker` alone, with other nodes as controllers, selects KRaft mode. Must contain `broker` if it is set. KRaft mode ignores zookeeper.connect; otherwise the two exclude each other."),
     row("broker.heartbeat.interval.ms", Int, Some("2000"), Any, READ_ONLY,
         "KRaft mode: the time between two heartbeats."),
     row("broker.session.timeout.ms", Int, Some("9000"), Any, READ_ONLY,

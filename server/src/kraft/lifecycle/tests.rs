@@ -34,6 +34,8 @@ struct ScriptedKraftController {
     features: Vec<(&'static str, i16)>,
     /// It has not loaded its metadata, so its features have no epoch.
     is_starting: bool,
+    /// It closes each connection, and the broker tries to register only briefly.
+    is_unreachable: bool,
     registration_errors: Vec<ErrorCode>,
     heartbeat_errors: Vec<ErrorCode>,
     registrations: Vec<BrokerRegistrationRequest<'static>>,
@@ -108,6 +110,9 @@ impl ScriptedKraftController {
 }
 
 fn serve(controller: &Mutex<ScriptedKraftController>, mut peer: TcpStream) -> std::io::Result<()> {
+    if controller.lock().unwrap().is_unreachable {
+        return Ok(());
+    }
     loop {
         let mut size = [0; 4];
         peer.read_exact(&mut size)?;
@@ -145,7 +150,10 @@ fn with_session(
         ("broker.heartbeat.interval.ms", interval),
         ("broker.session.timeout.ms", "7200000"),
     ]);
-    let settings = config.unwrap().kraft.unwrap();
+    let mut settings = config.unwrap().kraft.unwrap();
+    if controller.lock().unwrap().is_unreachable {
+        settings.registration_timeout = Duration::ZERO;
+    }
     let security = ListenerSecurity::load_for_controllers(&settings).unwrap();
     let status = Arc::new(KraftBrokerStatus::new(BrokerId(1), "c".into(), security));
     status.set_active_controller(Some(KraftActiveController {
@@ -213,6 +221,20 @@ fn fatal_error(controller: ScriptedKraftController) -> String {
         error = status.wait_until(KraftBrokerStatus::fatal_error).await;
     });
     error
+}
+
+#[test]
+fn an_unreachable_controller_is_named_with_its_address_and_key() {
+    let error = fatal_error(ScriptedKraftController {
+        is_unreachable: true,
+        ..Default::default()
+    });
+    for expected in [
+        "controller 9 at 127.0.0.1:",
+        "from controller.quorum.voters",
+    ] {
+        assert!(error.contains(expected), "{error}");
+    }
 }
 
 #[test]

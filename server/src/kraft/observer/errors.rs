@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use engine::append::AppendError;
-use protocol::ids::Offset;
+use protocol::ids::{BrokerId, Offset};
 use raft::{RaftBatchError, RaftEndpoint};
 
 use crate::kraft::registration::unsupported_features;
@@ -26,6 +26,15 @@ pub enum KraftObserverError {
         "neither controller.quorum.voters nor controller.quorum.bootstrap.servers names a controller"
     )]
     NoController,
+    #[error(
+        "the controller at {endpoint} names node {id} as the leader of the quorum, and that is this broker's \
+         node.id: brokers and controllers need different ids. Give the broker another id, and directories that \
+         are formatted with it"
+    )]
+    IdOfController {
+        endpoint: RaftEndpoint,
+        id: BrokerId,
+    },
     #[error("this broker cannot follow the metadata log: {0}")]
     Copy(KraftMetadataLogCopyError),
     #[error(

@@ -25,8 +25,9 @@ use crate::metadata::kraft::replay::KraftVersionAndVoters;
 pub enum StandaloneQuorumTakeoverError {
     /// The quorum has other voters, which may have newer records.
     #[error(
-        "its quorum has the voters {voters:?}, but a standalone node ({node}) must be the only voter: \
-         remove the other voters first"
+        "its quorum has the voters {voters:?}, but a standalone node ({node}) must be the only voter. \
+         A broker of that quorum needs process.roles=broker, and the controllers in controller.quorum.voters \
+         or controller.quorum.bootstrap.servers"
     )]
     OtherVoters { voters: Vec<i32>, node: i32 },
     #[error("its quorum-state file: {0}")]

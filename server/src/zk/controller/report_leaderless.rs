@@ -8,7 +8,7 @@ use protocol::ids::BrokerId;
 
 /// The partitions in one log line.
 const NAMED_MAX: usize = 100;
-const UNCLEAN_ELECTION: &str = "If that is not possible, `kafka-leader-election.sh --election-type unclean` elects \
+const UNCLEAN_ELECTION: &str = "If that is not possible, `chiplog leader-election --election-type unclean` elects \
                                 a replica that is online, which may lack committed records";
 
 /// Logs the waits that began since the last call.

@@ -1,0 +1,101 @@
+//! Keeps the directories of a broker in KRaft mode from a standalone node, and those of a standalone node from such
+//! a broker. The first would acknowledge records that the cluster never gets; the second would set all logs aside.
+//!
+//! A standalone node records itself in `quorum-state` as the leader and the only voter. Blocks on the disk, and
+//! changes nothing.
+
+use protocol::ids::BrokerId;
+
+use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, MetadataLogLocation};
+use super::quorum_copy::quorum_state_in;
+use crate::config::ValidatedConfigValues;
+use crate::config::kraft::why_no_controllers;
+
+/// Why the settings and the directories are of different modes.
+#[derive(Debug, thiserror::Error)]
+pub enum StandaloneOrKraftLogDirError {
+    #[error(
+        "process.roles=broker is set, but {why}, and {path} is formatted for a cluster. Nothing was changed. \
+         Name the controllers to start a broker of that cluster. To start a standalone node, whose records no \
+         cluster gets, set chiplog.standalone=true"
+    )]
+    Formatted { path: String, why: String },
+    #[error(
+        "process.roles=broker is set, but {why}. Name the controllers to start a broker of a KRaft cluster, \
+         which fetches the metadata log from them. As a standalone node it cannot start: {source}"
+    )]
+    NoMetadataLog {
+        why: String,
+        source: LogDirLayoutError,
+    },
+    #[error(
+        "{path} belongs to a broker under the KRaft controller {leader}, but {why}. Nothing was changed. Restore \
+         the broker's settings: process.roles=broker (or zookeeper.connect during a migration), and the \
+         controllers in controller.quorum.voters or controller.quorum.bootstrap.servers"
+    )]
+    QuorumCopy {
+        path: String,
+        leader: BrokerId,
+        why: String,
+    },
+    #[error(
+        "the metadata log in {0} was written by a standalone node, whose topics the controllers do not know. \
+         Nothing was changed. To join the cluster, keep these directories, and set log.dirs (and \
+         metadata.log.dir) to new ones that are formatted for it. To read the records, start a standalone node \
+         on these, without controller.quorum.voters and controller.quorum.bootstrap.servers"
+    )]
+    StandaloneLog(String),
+}
+
+impl LogDirsScanResult {
+    /// For a standalone start: fails if the directories are those of a broker in KRaft mode.
+    pub(super) fn reject_kraft_broker(
+        &self,
+        decision: &Result<MetadataLogLocation, LogDirLayoutError>,
+        values: &ValidatedConfigValues,
+    ) -> Result<(), StandaloneOrKraftLogDirError> {
+        let why = why_no_controllers(values);
+        if let Ok(location) = decision {
+            let directory = &self.directories[location.metadata];
+            let observed = quorum_state_in(directory).filter(|it| !it.voters.contains(&self.node));
+            let leader = observed.and_then(|it| it.leader);
+            if let Some(leader) = leader.filter(|it| *it != self.node) {
+                return Err(StandaloneOrKraftLogDirError::QuorumCopy {
+                    path: directory.name(),
+                    leader,
+                    why: why
+                        .unwrap_or_else(|| "the settings are those of a standalone node".into()),
+                });
+            }
+        }
+        let Some(why) = why.filter(|_| !values.flag("chiplog.standalone")) else {
+            return Ok(());
+        };
+        let formatted = self.directories.iter().find(|it| it.identity().is_some());
+        match (decision, formatted) {
+            (Ok(location), Some(directory)) if location.is_new => {
+                let path = directory.name();
+                Err(StandaloneOrKraftLogDirError::Formatted { path, why })
+            }
+            (Err(error @ LogDirLayoutError::NoMetadataLog(_)), _) => {
+                let source = error.clone();
+                Err(StandaloneOrKraftLogDirError::NoMetadataLog { why, source })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// For a start in KRaft mode: fails if a standalone node has written the metadata log.
+    pub(super) fn reject_standalone_metadata_log(
+        &self,
+    ) -> Result<(), StandaloneOrKraftLogDirError> {
+        let mut directories = self.directories.iter();
+        let led_alone = directories.find(|directory| {
+            let state = quorum_state_in(directory);
+            state.is_some_and(|it| it.leader == Some(self.node) && it.voters == [self.node])
+        });
+        led_alone.map_or(Ok(()), |it| {
+            Err(StandaloneOrKraftLogDirError::StandaloneLog(it.name()))
+        })
+    }
+}
