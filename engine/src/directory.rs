@@ -6,6 +6,7 @@
 
 pub(crate) mod checkpoint;
 pub(crate) mod contents;
+mod empty_log;
 pub mod format;
 pub(crate) mod health;
 pub(crate) mod lock;

@@ -1,6 +1,7 @@
 //! Files that only the metadata log has besides its segments.
 
 pub mod committed_offset;
+pub mod damaged_files;
 pub(crate) mod integrity;
 pub mod quorum_state;
 pub mod snapshot;

@@ -8,6 +8,7 @@ mod kraft_broker;
 mod load_listener_security;
 mod load_logs;
 pub(crate) mod log_loss_check;
+mod lost_logs;
 mod pin_shards;
 mod process_setup;
 mod reconcile_standalone_logs;

@@ -10,7 +10,7 @@ use protocol::ids::{BrokerId, LeaderEpoch, Uuid};
 use std::io;
 use std::path::Path;
 
-const FILE: &str = "quorum-state";
+pub(super) const FILE: &str = "quorum-state";
 
 /// The state of KRaft elections that a node stores.
 #[derive(Clone, Debug, PartialEq, Eq)]

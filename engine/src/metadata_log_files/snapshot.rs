@@ -14,7 +14,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-const SUFFIX: &str = ".checkpoint";
+pub(super) const SUFFIX: &str = ".checkpoint";
 const PARTIAL_SUFFIX: &str = ".checkpoint.part";
 const DELETED_SUFFIX: &str = ".checkpoint.deleted";
 
@@ -39,7 +39,7 @@ impl MetadataSnapshotId {
         Some((id, suffix))
     }
 
-    fn path(self, directory: &Path, suffix: &str) -> PathBuf {
+    pub(super) fn path(self, directory: &Path, suffix: &str) -> PathBuf {
         directory.join(format!(
             "{:020}-{:010}{suffix}",
             self.offset.0, self.epoch.0

@@ -8,7 +8,8 @@ use crate::directory::LogDirectory;
 use crate::directory::format::FormattedLogDirectoryFiles;
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::directory::partition_name::PartitionDirectoryKind;
-use protocol::ids::BrokerId;
+use crate::metadata_log_files::damaged_files;
+use protocol::ids::{BrokerId, Offset};
 
 pub(super) fn format_and_remove_the_metadata_log(world: &mut World) -> Result<(), Stop> {
     let (path, batches) = (world.root.path().join("formatted"), batch(3, 1));
@@ -27,10 +28,30 @@ pub(super) fn format_and_remove_the_metadata_log(world: &mut World) -> Result<()
         return world.record_error(&error);
     }
     let directory = world.step(|_| LogDirectory::open(&path))?;
+    if let Err(error) = keep_damaged_files(&directory) {
+        return world.record_error(&error);
+    }
     if let Err(error) = directory.remove_metadata_log() {
         return world.record_error(&error);
     }
     assert!(!path.join("__cluster_metadata-0").exists());
+    Ok(())
+}
+
+fn keep_damaged_files(directory: &LogDirectory) -> std::io::Result<()> {
+    let name = partition("__cluster_metadata");
+    let log = directory.path().join(name.to_string());
+    assert!(directory.has_empty_log(&name)?);
+    std::fs::write(log.join("00000000000000000000.log"), "records")?;
+    assert!(!directory.has_empty_log(&name)?);
+    damaged_files::copy_segments(&log, Offset::ZERO)?;
+    let copy = log.join("00000000000000000000.log.damaged");
+    assert_eq!(std::fs::read(&copy)?, b"records");
+    std::fs::remove_file(&copy)?;
+    std::fs::create_dir(&copy)?;
+    assert!(damaged_files::copy_segments(&log, Offset::ZERO).is_err());
+    std::fs::write(log.join("quorum-state"), "{")?;
+    assert!(damaged_files::set_quorum_state_aside(&log)?.exists());
     Ok(())
 }
 

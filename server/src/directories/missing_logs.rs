@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use engine::config::LogConfig;
 use engine::log::Log;
 use engine::{LogOpenError, TopicPartition};
-use protocol::ids::Uuid;
+use protocol::ids::{Offset, Uuid};
 
 use super::LogDirectories;
 use crate::clock;
@@ -38,6 +38,8 @@ pub(super) struct FailedLogOpensToRetry {
     unopened: Mutex<HashMap<TopicPartition, FailedLogOpenRetryState>>,
     /// Logs that could not be created, so no directory has them, and those of [`LogDirectories::allow_new_log`].
     uncreated: Mutex<HashSet<(TopicPartition, Uuid)>>,
+    /// See [`LogDirectories::deleted_logs`].
+    deleted: Mutex<HashSet<TopicPartition>>,
 }
 
 impl FailedLogOpensToRetry {
@@ -108,6 +110,19 @@ impl FailedLogOpensToRetry {
 }
 
 impl LogDirectories {
+    /// Whether a checkpoint from before the start shows that a log of the partition had records.
+    pub fn had_records(&self, partition: &TopicPartition) -> bool {
+        let all = self.all.iter();
+        let mut found = all.filter_map(|it| it.initial_checkpoint(partition).ok());
+        found.any(|it| it.high_watermark.max(it.recovery_point) > Some(Offset::ZERO))
+    }
+
+    /// The last in-sync replicas of a KRaft broker whose logs were deleted from a directory that it still has,
+    /// until the metadata shows that.
+    pub fn deleted_logs(&self) -> MutexGuard<'_, HashSet<TopicPartition>> {
+        self.missing.deleted.lock().expect("lock poisoned")
+    }
+
     /// Lets a partition get a new log although a directory is unavailable.
     pub fn allow_new_log(&self, partition: TopicPartition, topic_id: Uuid) {
         self.missing.uncreated().insert((partition, topic_id));

@@ -12,16 +12,21 @@ use std::rc::Rc;
 use controller::image::{MetadataImage, PartitionImage};
 use controller::replica_directories::{self, AssignedDirectory, directory_of};
 use engine::log::Log;
-use protocol::ids::{Offset, Uuid};
+use protocol::ids::{BrokerId, Offset, Uuid};
 use ring::event::LocalNotify;
 
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::SharedNodeState;
 use crate::node::integer_hash_map::TrustedKeyMap;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::MetadataMode;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::{METADATA_SHARD, Shard};
+
+/// A directory that no broker has. Unlike `LOST`, which an empty log leaves as soon as it can be written, it tells
+/// later starts that the replica had records.
+const DIRECTORY_OF_DELETED_LOGS: Uuid = Uuid(*b"chiplog-lost-log");
 
 /// The directories of replicas that a KRaft broker has yet to send to the controller: the newest for each
 /// replica. Owned by the metadata shard.
@@ -99,29 +104,64 @@ pub fn directory_due_for_controller(
     could_lead.then(|| key.assigned_to(directory))
 }
 
-/// Whether an empty log stands for the last in-sync replica of a KRaft cluster, whose directory is gone. With its
-/// directory recorded it would be elected, and the other replicas would delete their records.
+/// Whether an empty log stands for the last in-sync replica of a KRaft cluster, whose directory or log is gone. With
+/// its directory recorded it would be elected, and the other replicas would delete their records.
+///
+/// A partition without other replicas does get its leader: not even an unclean election could give it one later.
 fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &Log) -> bool {
     static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
-    let Some(recorded) = directory_of(state, node.broker_id) else {
+    let is_empty = log.log_end_offset() == Offset::ZERO;
+    if node.kraft_broker().is_none() || !is_empty || !waits_for(node.broker_id, state) {
         return false;
+    }
+    let (directories, partition) = (&node.directories, log.topic_partition());
+    let gone =
+        directory_of(state, node.broker_id).filter(|id| !directories.usable_ids().contains(id));
+    let Some(recorded) = gone else {
+        return directories.deleted_logs().contains(partition);
     };
-    let replaces = node.kraft_broker().is_some()
-        && log.log_end_offset() == Offset::ZERO
-        && state.leader.is_none()
-        && state.isr == [node.broker_id]
-        && state.replicas.len() > 1
-        && !node.directories.usable_ids().contains(&recorded);
-    if replaces && let Some(more) = LINES.due(log.topic_partition()) {
+    if let Some(more) = LINES.due(partition) {
+        let cause = match recorded {
+            DIRECTORY_OF_DELETED_LOGS => {
+                "has lost its log. Put that back in place of the empty one while the broker is stopped"
+            }
+            _ => {
+                "was in a log directory that this broker no longer has. Start the broker with that directory"
+            }
+        };
         tracing::error!(
-            partition = %log.topic_partition(),
+            %partition,
             directory_id = %recorded,
-            "the partition has no leader: its last in-sync replica was in a log directory that this broker no longer \
-             has. Start the broker with that directory, or elect another replica with `chiplog leader-election \
-             --election-type unclean`{more}"
+            "the partition has no leader: its last in-sync replica {cause}, or elect another replica with \
+             `chiplog leader-election --election-type unclean`{more}"
         );
     }
-    replaces
+    true
+}
+
+/// Whether a partition with several replicas has no leader, and only `broker` can be elected cleanly.
+fn waits_for(broker: BrokerId, state: &PartitionImage) -> bool {
+    state.leader.is_none() && state.isr == [broker] && state.replicas.len() > 1
+}
+
+/// Returns when the controller cannot elect the replicas whose logs the start has found deleted. The broker must be
+/// fenced until then.
+pub async fn record_deleted_logs(shard: &Rc<Shard>, status: &KraftBrokerStatus) {
+    let (me, directories) = (shard.node.broker_id, &shard.node.directories);
+    let unrecorded = || {
+        let (image, deleted) = (shard.image(), directories.deleted_logs());
+        let due = deleted.iter().filter_map(|name| {
+            let key = TopicIdAndPartitionIndex::new(image.topic(&name.topic)?.id, name.partition);
+            let state = key.state_in(&image).filter(|state| waits_for(me, state))?;
+            let is_due = directory_of(state, me) != Some(DIRECTORY_OF_DELETED_LOGS);
+            is_due.then(|| key.assigned_to(DIRECTORY_OF_DELETED_LOGS))
+        });
+        due.collect::<Vec<_>>()
+    };
+    report_directories(shard, unrecorded());
+    let recorded = status.wait_until(|_| unrecorded().is_empty().then_some(()));
+    recorded.await;
+    directories.deleted_logs().clear();
 }
 
 /// Records the directories in the metadata, without waiting for it.

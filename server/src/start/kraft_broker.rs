@@ -29,6 +29,7 @@ use crate::kraft::registration::KraftBrokerRegistration;
 use crate::kraft::{lifecycle, publish_images, reload_controller_stores, watch_registrations};
 use crate::listeners::accept::{self, BoundListener, ListenerBindError};
 use crate::listeners::advertised;
+use crate::metadata::assign_directories::record_deleted_logs;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::committed_image_feed::{CommittedMetadataImage, CommittedMetadataImageFeed};
 use crate::metadata::store::MetadataStoreStartupError;
@@ -137,6 +138,7 @@ pub fn prepare(
     let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
         is_kept_by_kraft_broker(&image, config.node_id, partition, topic_id)
     };
+    directories.remove_empty_duplicates()?;
     directories.restore_strays(&image, config.node_id, &is_own)?;
     let found = load_logs::load(&config, &directories, &image, &is_own, monitor)?;
     let mode = MetadataMode::Kraft(kraft.status.clone());
@@ -311,6 +313,8 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
     for directory in shard.node.directories.failed_ids() {
         status.add_failed_directory(directory);
     }
+    let recorded = record_deleted_logs(shard, status);
+    reporting(status, "the controller to record its lost logs", recorded).await;
     // A reason to stop may have come up while the logs were loaded. The caller finds it.
     if status.fatal_error().is_none() {
         status.set_ready_to_unfence();

@@ -11,6 +11,7 @@ use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
 
+use super::lost_logs::ReplicasWithMissingLogs;
 use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::topic_settings;
@@ -83,6 +84,7 @@ impl LoadedLogs {
     ) -> Vec<Vec<ShardAssignedLog>> {
         let (mut logs, directories) = (Vec::new(), &node.directories);
         let mut replicas = node.no_replicas_to_place(image);
+        let mut missing = ReplicasWithMissingLogs::default();
         for topic in image.topics() {
             for (index, state) in &topic.partitions {
                 if !state.replicas.contains(&node.broker_id) {
@@ -96,7 +98,8 @@ impl LoadedLogs {
                     if can_be_copied_again(node, state) {
                         directories.allow_new_log(partition.clone(), topic.id);
                     }
-                    directories.create_missing_log(&partition, topic.id, config)
+                    let created = directories.create_missing_log(&partition, topic.id, config);
+                    created.inspect(|_| missing.add(node, image, &partition, state))
                 };
                 match self.logs.remove(&partition).map_or_else(create, Ok) {
                     Ok(mut log) => {
@@ -115,6 +118,7 @@ impl LoadedLogs {
                 }
             }
         }
+        missing.report();
         place_on_shards(node, replicas, logs)
     }
 

@@ -1,10 +1,13 @@
 //! Shows: under a controller a log moves to another directory, and a leader that cannot write its log hands the
-//! partition over and can lead it again later.
+//! partition over and can lead it again later. A broker says which logs it has lost, and has their records when they
+//! are back.
 
 mod long {
-    use std::io;
+    use std::{fs, io};
 
-    use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, POLL};
+    use chiplog_tests::cluster::{
+        BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, METADATA_LOG, POLL,
+    };
     use chiplog_tests::raw::{Body, batch, produce_to};
     use chiplog_tests::records::{count_missing, write};
     use chiplog_tests::state::{SOON, reach_in_steps};
@@ -37,15 +40,7 @@ mod long {
             false => first,
         };
         let (after, target) = (target.join("t-0"), target.display().to_string());
-        let request = Body::new().i32(1).string(&target).i32(1).string(TOPIC);
-        let request = request.i32(1).i32(0);
-        let mut client = cluster[1].connect();
-        let mut response = client.ask(ALTER_REPLICA_LOG_DIRS, 1, &request);
-        response.i32(); // throttle time
-        response.i32(); // topics
-        response.string(); // name
-        response.i64(); // partitions, index
-        assert_eq!(response.i16(), 0);
+        begin_move(&cluster, TOPIC, &target);
         write(&cluster[1], TOPIC, 5..10);
         // The copy replaces the log only when the controller has recorded its directory.
         reach_in_steps(POLL, "the log is moved", SOON, || {
@@ -57,6 +52,87 @@ mod long {
         cluster[1].set("log.dirs", &target);
         cluster[1].start_again();
         assert_eq!(count_missing(&cluster[1], TOPIC, 15), 0);
+    }
+
+    /// Asks broker 1 to move partition 0 of a topic to a directory.
+    fn begin_move(cluster: &Cluster, topic: &str, target: &str) {
+        let request = Body::new().i32(1).string(target).i32(1).string(topic);
+        let request = request.i32(1).i32(0);
+        let mut client = cluster[1].connect();
+        let mut response = client.ask(ALTER_REPLICA_LOG_DIRS, 1, &request);
+        response.i32(); // throttle time
+        response.i32(); // topics
+        response.string(); // name
+        response.i64(); // partitions, index
+        assert_eq!(response.i16(), 0);
+    }
+
+    fn assert_has_no_leader(cluster: &Cluster) {
+        let described = cluster[1].describe().expect("the broker responds");
+        assert!(described.first_of(TOPIC).is_some());
+        assert_eq!(described.leader(TOPIC, 0), None);
+    }
+
+    #[test]
+    fn a_dropped_directory_is_reported_and_returns_with_its_records() {
+        let mut cluster = start(&[1, 2]);
+        cluster.create_topic_on("alone", &[1], 1);
+        write(&cluster[1], "alone", 0..5);
+        let first = cluster[1].log_directory();
+        let second = first.with_file_name("more-data");
+        for topic in [TOPIC, "alone"] {
+            begin_move(&cluster, topic, &second.display().to_string());
+            let name = format!("{topic}-0");
+            reach_in_steps(POLL, "the log is moved", SOON, || {
+                second.join(&name).exists().then_some(())
+            });
+        }
+        cluster[2].stop();
+        cluster.wait_for_isr(&[1], TOPIC, 1, &[1]);
+        cluster[1].stop();
+        cluster[1].start_again_with("log.dirs", &first.display().to_string());
+        cluster[1].wait_for_line(&["alone-0", "no longer has", "records are lost"]);
+        cluster[1].wait_for_line(&["t-0", "Start the broker with that directory"]);
+        assert_has_no_leader(&cluster);
+
+        cluster[1].stop();
+        let segment = first.join(METADATA_LOG).join("00000000000000000000.log");
+        let mut bytes = fs::read(&segment).expect("it exists");
+        bytes[400..416].fill(0x55);
+        fs::write(segment, bytes).expect("it is writable");
+        let both = format!("{},{}", first.display(), second.display());
+        cluster[1].start_again_with("log.dirs", &both);
+        cluster[1].wait_for_line(&["t-0", "removed the one without records"]);
+        for topic in [TOPIC, "alone"] {
+            assert_eq!(count_missing(&cluster[1], topic, 5), 0, "{topic}");
+        }
+    }
+
+    #[test]
+    fn a_deleted_log_of_the_last_in_sync_replica_costs_no_records() {
+        let mut cluster = start(&[1, 2]);
+        cluster.create_topic_on("new", &[1, 2], 1);
+        cluster[2].stop();
+        cluster.wait_for_isr(&[1], TOPIC, 1, &[1]);
+        cluster[1].stop();
+        // Without records it is like a log that the broker has not created before a crash.
+        for partition in ["t-0", "new-0"] {
+            fs::remove_dir_all(cluster.log(1, partition)).expect("it exists");
+        }
+        cluster[1].start_again();
+        cluster[1].wait_for_line(&["t-0", "has lost its log"]);
+        cluster.wait_for_isr(&[1], "new", 1, &[1]);
+        assert_has_no_leader(&cluster);
+        cluster[1].stop();
+        cluster[1].start_again();
+        cluster[2].start_again();
+        assert_has_no_leader(&cluster);
+
+        let elect = "leader-election --election-type unclean --topic t --partition 0";
+        cluster.run(2, elect).succeeded();
+        cluster.wait_for_isr(&[1, 2], TOPIC, 2, &[1, 2]);
+        cluster[2].stop();
+        assert_eq!(count_missing(&cluster[1], TOPIC, 5), 0);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use protocol::ids::{Offset, TimestampMs};
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
 use super::errors::KraftMetadataLogCopyError;
+use super::repair_copy;
 use crate::clock;
 use crate::metadata::committed_image_feed::CommittedMetadataImage;
 use crate::metadata::kraft::replay::{
@@ -92,23 +93,42 @@ impl FetchedMetadataSnapshot {
 
 impl KraftMetadataLogCopy {
     /// Reads a recovered log, and applies the records that are known to be committed. Also returns what `raft`
-    /// begins with.
-    pub fn open(
-        cluster_id: &str,
-        mut log: Log,
-    ) -> CopyResult<(Self, RaftQuorumState, RaftLogSummary)> {
-        let stored = QuorumStateFileContents::read(log.directory())?;
+    /// begins with. What is damaged is removed.
+    pub fn open(cluster_id: &str, log: Log) -> CopyResult<(Self, RaftQuorumState, RaftLogSummary)> {
+        let stored = repair_copy::read_quorum_state(log.directory())?;
         let quorum_state = stored.map_or_else(RaftQuorumState::default, |it| RaftQuorumState {
             version: it.version,
             epoch: it.leader_epoch,
             leader: it.leader,
             voters: it.voters,
         });
-        let (replayed, snapshot) = replay_newest_snapshot(cluster_id, &mut log)?;
+        repair_copy::check_snapshot_headers(log.directory())?;
+        let mut copy = Self {
+            log,
+            replayed: ReplayedMetadata::empty(cluster_id),
+            applied: RaftOffsetAndEpoch::default(),
+            image: Arc::new(MetadataImage::new(cluster_id)),
+            image_end: Offset::ZERO,
+            changed_at: Offset::ZERO,
+        };
+        let summary = match copy.read_files(cluster_id) {
+            Err(error) if repair_copy::is_damage(&error) => {
+                repair_copy::keep_intact_part(cluster_id, &mut copy.log)?;
+                copy.read_files(cluster_id)?
+            }
+            read => read?,
+        };
+        Ok((copy, quorum_state, summary))
+    }
+
+    /// Replaces the image with that of the newest snapshot and the committed records after it.
+    fn read_files(&mut self, cluster_id: &str) -> CopyResult<RaftLogSummary> {
+        let log = &mut self.log;
+        let (replayed, snapshot) = replay_newest_snapshot(cluster_id, log)?;
         let mut summary = RaftLogSummary::default();
         if let Some(id) = snapshot {
-            restart_if_replaced(&mut log, id)?;
-            summary = summary_of_snapshot(&log, id)?;
+            restart_if_replaced(log, id)?;
+            summary = summary_of_snapshot(log, id)?;
         }
         let applied = summary.end();
         let mut committed = committed_offset::read(log.directory())?.unwrap_or(Offset::ZERO);
@@ -121,16 +141,11 @@ impl KraftMetadataLogCopy {
         })?;
         failed?;
         summary.commit_to(committed);
-        let mut copy = Self {
-            log,
-            image: Arc::new(replayed.loader.image().clone()),
-            replayed,
-            applied,
-            image_end: applied.offset,
-            changed_at: applied.offset,
-        };
-        copy.apply_up_to(committed)?;
-        Ok((copy, quorum_state, summary))
+        self.image = Arc::new(replayed.loader.image().clone());
+        (self.replayed, self.applied) = (replayed, applied);
+        (self.image_end, self.changed_at) = (applied.offset, applied.offset);
+        self.apply_up_to(committed)?;
+        Ok(summary)
     }
 
     pub fn store_quorum_state(&mut self, state: RaftQuorumState) -> CopyResult<()> {

@@ -15,7 +15,9 @@ use engine::TopicPartition;
 use engine::directory::LogDirectory;
 use engine::metadata_log_files::snapshot::{self, MetadataSnapshotId};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
-use protocol::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
+use protocol::ids::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid,
+};
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
 use super::errors::{KraftMetadataLogCopyError, KraftObserverError};
@@ -309,4 +311,101 @@ fn own_snapshots_replace_old_segments_and_keep_the_voters() {
     let progress = copy.commit(Offset(81)).unwrap();
     assert_eq!(progress.kraft, kraft);
     assert_eq!(progress.committed.unwrap().image.topics().len(), 80);
+}
+
+const SEGMENT: &str = "00000000000000000000.log";
+
+/// Closes the copy as a clean shutdown does, after which a start does not recover it.
+fn close(copy: KraftMetadataLogCopy, at: &Path) {
+    copy.into_log().close().unwrap();
+    let directory = LogDirectory::open(at).unwrap();
+    directory.mark_clean(BrokerEpoch(1)).unwrap();
+}
+
+fn garble(file: &Path, at: usize, length: usize) -> Vec<u8> {
+    let mut bytes = std::fs::read(file).unwrap();
+    bytes[at..at + length].fill(0x55);
+    std::fs::remove_file(file).unwrap();
+    std::fs::write(file, &bytes).unwrap();
+    bytes
+}
+
+/// A closed copy of several segments with 40 topics. Returns its records.
+fn write_committed(at: &Path) -> Vec<MetadataRecord> {
+    let records: Vec<_> = [level()].into_iter().chain((1..41).map(topic)).collect();
+    let (mut copy, ..) = open(at);
+    copy.append(fetched(0, 1, &records)).unwrap();
+    commit(&mut copy, 41);
+    close(copy, at);
+    records
+}
+
+/// Opens the copy, appends the records that it lacks, and returns where it ended.
+fn fetch_again(at: &Path, records: &[MetadataRecord]) -> i64 {
+    let (mut copy, _, summary) = open(at);
+    let kept = summary.end().offset.0;
+    let lacking = &records[usize::try_from(kept).unwrap()..];
+    if !lacking.is_empty() {
+        copy.append(fetched(kept, 1, lacking)).unwrap();
+    }
+    assert_eq!(commit(&mut copy, 41).image.topics().len(), 40);
+    close(copy, at);
+    assert_eq!(open(at).2.end(), end(41, 1));
+    kept
+}
+
+#[test]
+fn a_damaged_segment_is_kept_aside_and_fetched_again() {
+    let fifth = fetched(0, 1, &[level(), topic(1), topic(2), topic(3)]).len();
+    // The first batch; then the offset, length, epoch and records of the fifth.
+    for (at, kept) in [
+        (30, 0),
+        (fifth, 3),
+        (fifth + 8, 3),
+        (fifth + 12, 4),
+        (fifth + 64, 3),
+    ] {
+        let place = tempfile::tempdir().unwrap();
+        let records = write_committed(place.path());
+        let log = place.path().join(LOG);
+        let damaged = garble(&log.join(SEGMENT), at, 4);
+        assert_eq!(fetch_again(place.path(), &records), kept, "at {at}");
+        let aside = std::fs::read(log.join(format!("{SEGMENT}.damaged")));
+        assert_eq!(aside.unwrap(), damaged);
+    }
+}
+
+#[test]
+fn a_damaged_snapshot_gives_way_to_the_log_or_is_fetched_again() {
+    for (has_whole_log, at) in [(true, 30), (true, 400), (false, 30), (false, 400)] {
+        let place = tempfile::tempdir().unwrap();
+        let records = write_committed(place.path());
+        let (mut copy, ..) = open(place.path());
+        let (log, content) = (place.path().join(LOG), snapshot_content(&records, 1));
+        let id = copy.commit(Offset(41)).unwrap().snapshot_id.unwrap();
+        if has_whole_log {
+            snapshot::write(&log, id, &content).unwrap();
+        } else {
+            let read = FetchedMetadataSnapshot::read("cluster", end(41, 1), content);
+            copy.install(read.unwrap().0).unwrap();
+        }
+        close(copy, place.path());
+        let name = "00000000000000000041-0000000001.checkpoint";
+        garble(&log.join(name), at, 16);
+        let kept = if has_whole_log { 41 } else { 0 };
+        assert_eq!(fetch_again(place.path(), &records), kept);
+        assert!(log.join(format!("{name}.damaged")).exists());
+    }
+}
+
+#[test]
+fn a_damaged_quorum_state_costs_no_records() {
+    for content in [&b""[..], b"{\"leaderId", &[0xff; 16]] {
+        let place = tempfile::tempdir().unwrap();
+        let records = write_committed(place.path());
+        let log = place.path().join(LOG);
+        std::fs::write(log.join("quorum-state"), content).unwrap();
+        assert_eq!(fetch_again(place.path(), &records), 41);
+        assert!(log.join("quorum-state.damaged").exists());
+    }
 }

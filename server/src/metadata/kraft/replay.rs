@@ -116,7 +116,7 @@ pub fn restart_at_snapshot(log: &mut Log, id: MetadataSnapshotId) -> std::io::Re
 
 impl ReplayedMetadata {
     /// The state before the first record.
-    fn empty(cluster_id: &str) -> Self {
+    pub fn empty(cluster_id: &str) -> Self {
         Self {
             loader: TransactionalMetadataImageReplayer::new(MetadataImage::new(cluster_id)),
             kraft: KraftVersionAndVoters::default(),

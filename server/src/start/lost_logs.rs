@@ -1,0 +1,97 @@
+//! Says which replicas of a starting KRaft broker have lost their logs, and finds those that must not be elected.
+//!
+//! A log is also missing if the broker ended before it had created it. That replica has to lead without an operator,
+//! so a log counts as lost only if its directory is gone, or if a checkpoint shows that it had records.
+
+use std::collections::BTreeMap;
+
+use controller::image::{MetadataImage, PartitionImage};
+use controller::replica_directories::{self, directory_of};
+use engine::TopicPartition;
+use protocol::ids::Uuid;
+
+use crate::node::SharedNodeState;
+
+/// The number of partitions that a line of the log names.
+const NAMED_MAX: usize = 50;
+
+/// What becomes of a replica that has an empty log in place of a missing one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum MissingLogConsequence {
+    CopiedFromLeader,
+    NotElected,
+    LeadsEmpty,
+    /// Nothing shows whether there was a log.
+    LeadsPerhapsNew,
+}
+
+/// The replicas for which a start has created empty logs.
+#[derive(Default)]
+pub(super) struct ReplicasWithMissingLogs {
+    /// By consequence, and by the id of the directory if that is gone.
+    found: BTreeMap<(MissingLogConsequence, Option<[u8; 16]>), Vec<String>>,
+}
+
+impl ReplicasWithMissingLogs {
+    /// Adds a replica whose log was missing.
+    pub(super) fn add(
+        &mut self,
+        node: &SharedNodeState,
+        image: &MetadataImage,
+        partition: &TopicPartition,
+        state: &PartitionImage,
+    ) {
+        use MissingLogConsequence::{CopiedFromLeader, LeadsEmpty, LeadsPerhapsNew, NotElected};
+        if node.kraft_broker().is_none() {
+            return;
+        }
+        let (me, directories) = (node.broker_id, &node.directories);
+        let gone = directory_of(state, me).filter(|id| !directories.ids().contains(id));
+        let is_lost = gone.is_some() || directories.had_records(partition);
+        let can_wait = state.replicas.len() > 1 && replica_directories::are_recorded(image);
+        let consequence = match (is_lost, state.isr == [me]) {
+            (false, false) => return,
+            (false, true) => LeadsPerhapsNew,
+            (true, false) => CopiedFromLeader,
+            (true, true) if can_wait => NotElected,
+            (true, true) => LeadsEmpty,
+        };
+        if consequence == NotElected && gone.is_none() {
+            directories.deleted_logs().insert(partition.clone());
+        }
+        let names = self.found.entry((consequence, gone.map(|id| id.0)));
+        names.or_default().push(partition.to_string());
+    }
+
+    /// Names all of them in the log.
+    pub(super) fn report(self) {
+        use MissingLogConsequence::{CopiedFromLeader, LeadsEmpty, LeadsPerhapsNew, NotElected};
+        for ((consequence, gone), names) in self.found {
+            let cause = match gone.map(Uuid) {
+                Some(id) => {
+                    format!("were in the log directory {id}, which this broker no longer has")
+                }
+                None => "have no log in any log directory".to_owned(),
+            };
+            for names in names.chunks(NAMED_MAX) {
+                let what = format!("the replicas {} {cause}", names.join(", "));
+                match consequence {
+                    CopiedFromLeader => {
+                        tracing::warn!("{what}. They are copied from their leaders")
+                    }
+                    NotElected => tracing::error!(
+                        "{what}. They were the last in sync, so their partitions have no leader"
+                    ),
+                    LeadsEmpty => tracing::error!(
+                        "{what}. Their records are lost: they lead with empty logs. If the former logs still exist, \
+                         stop the broker before clients write, and put them back"
+                    ),
+                    LeadsPerhapsNew => tracing::warn!(
+                        "{what}, and lead with empty logs. Their records are lost, unless the partitions were \
+                         created just before the broker ended"
+                    ),
+                }
+            }
+        }
+    }
+}
