@@ -48,7 +48,7 @@ pub fn response(
     ApiVersionsResponse {
         api_keys: enabled_apis::advertised(&shard.node),
         supported_features: match zk_broker {
-            None => supported(&shard, version),
+            None => supported(shard, version),
             // Brokers with ZooKeeper support no features.
             Some(_) => Vec::new(),
         },
