@@ -34,7 +34,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("kafka.metrics.reporters", List, Some(""), Any, READ_ONLY,
         "Accepted without effect. Java classes that report older metrics; not supported."),
     row("authorizer.class.name", Text, Some(""), Any, READ_ONLY,
-        "Enables ACLs: `org.apache.kafka.metadata.authorizer.StandardAuthorizer` on a standalone node, `kafka.security.authorizer.AclAuthorizer` with zookeeper.connect. It reads super.users and allow.everyone.if.no.acl.found."),
+        "Enables ACLs: `org.apache.kafka.metadata.authorizer.StandardAuthorizer` standalone and in KRaft mode, `kafka.security.authorizer.AclAuthorizer` with zookeeper.connect. It reads super.users and allow.everyone.if.no.acl.found."),
     row("principal.builder.class", Class, Some(PRINCIPAL_BUILDER), ClassOf(&[PRINCIPAL_BUILDER]), PER_BROKER,
         "What makes principals. With any class but Kafka's own the node does not start."),
     row("security.providers", Text, None, Any, READ_ONLY,

@@ -9,7 +9,7 @@ use super::{READ_ONLY, row};
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
     row("zookeeper.connect", Text, None, Any, READ_ONLY,
-        "The ZooKeeper servers of the cluster to join, as host:port, and after the last one the path of the cluster if it has one: `a:2181,b:2181/kafka`. Without it the node is standalone."),
+        "The ZooKeeper servers of the cluster to join, as host:port, and after the last one the path of the cluster if it has one: `a:2181,b:2181/kafka`. Without it the node is standalone or in KRaft mode."),
     row("zookeeper.connection.timeout.ms", Int, None, Any, READ_ONLY,
         "Time that the start waits for ZooKeeper; `zookeeper.session.timeout.ms` if not set."),
     row("zookeeper.session.timeout.ms", Int, Some("18000"), Any, READ_ONLY,
