@@ -3,6 +3,8 @@
 
 use std::process::Command;
 
+use chiplog_tests::cluster::KraftQuorumOptions;
+
 use crate::program::{Program, fetched};
 use crate::scenarios;
 
@@ -45,7 +47,11 @@ fn java_4_3_round_trip_with_each_codec() {
 #[test]
 fn java_4_3_admin_manages_topics_partitions_and_configs() {
     let node = scenarios::node();
-    let words = [node.bootstrap(), node.replication_factor().to_string()];
+    let brokers = node.replication_factor();
+    let mut words = vec![node.bootstrap(), brokers.to_string()];
+    if brokers > 1 && KraftQuorumOptions::selected().is_some() {
+        words.push("kraft".into());
+    }
     Program::run(&mut java_4_3("Administration", &words));
 }
 

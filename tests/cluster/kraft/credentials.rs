@@ -1,5 +1,6 @@
 //! Shows: delegation tokens are created, renewed and expired through a broker. The broker takes them, SCRAM users and
-//! quotas from the metadata log, describes them, has them after a crash, and follows their removal.
+//! quotas from the metadata log, describes them, has them after a crash, and follows their removal. `kafka-acls` adds,
+//! lists and removes an ACL through it.
 //!
 //! `secured_rolling` in the program `mixed` shows that changes of passwords and quotas apply at all brokers.
 
@@ -27,6 +28,7 @@ mod long {
     const ERIN: ClientLogin<'_> = ClientLogin::Password([SCRAM, "erin", "erins-password"]);
     /// The client id of raw requests.
     const RAW_CLIENT: &str = "--client chiplog-tests";
+    const ERINS_ACL: &str = "--allow-principal User:erin --operation All --topic of-erin";
     /// Each look starts a process that logs in.
     const PAUSE: Duration = Duration::from_millis(200);
 
@@ -95,6 +97,11 @@ mod long {
             self.cluster.run(BROKER, command).succeeded();
         }
 
+        fn kafka_acls(&self, command: &str) -> String {
+            let arguments = Vec::from_iter(command.split(' '));
+            ask(Tool::Acls, &self.cluster[BROKER], &arguments)
+        }
+
         fn run_as(&self, login: ClientLogin<'_>, command: &str) -> ToolOutput {
             let client = SecuredClient {
                 login: Some(login),
@@ -154,7 +161,10 @@ mod long {
         ] {
             it.administer(&format!("configs --alter {change}"));
         }
-        it.administer("acls --add --allow-principal User:erin --operation All --topic of-erin");
+        it.kafka_acls(&format!("--add {ERINS_ACL}"));
+        let acls = it.kafka_acls("--list --topic of-erin");
+        let entry = "(principal=User:erin, host=*, operation=ALL, permissionType=ALLOW)";
+        assert!(acls.contains(entry), "{acls}");
         let mut token = it.erins_tokens("--create --max-life-time-period -1");
         let [id, hmac] = ["tokenId", "hmac"].map(|key| token[key].as_str().unwrap().to_owned());
         let by_token = ClientLogin::DelegationToken([SCRAM, &id, &hmac]);
@@ -196,6 +206,11 @@ mod long {
         let throttle_time_ms =
             reach_in_steps(PAUSE, "the broker leads", SOON, || it.throttle_time_ms());
         assert!(throttle_time_ms > 0);
+
+        assert_eq!(it.kafka_acls("--list --topic of-erin"), acls);
+        it.kafka_acls(&format!("--remove --force {ERINS_ACL}"));
+        assert_eq!(it.kafka_acls("--list --topic of-erin").trim(), "");
+        assert_eq!(it.run_as(ERIN, "topics --list").succeeded().trim(), "");
 
         it.erins_tokens(&format!("--expire --hmac {hmac} --expiry-time-period -1"));
         it.assert_login_fails(by_token);

@@ -28,8 +28,8 @@ import org.apache.kafka.common.errors.UnknownTopicIdException;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 
 /**
- * The Java Admin client: topics, partitions, configs, the cluster. Arguments: a broker's address, and the
- * number of brokers if there are several.
+ * The Java Admin client: topics, partitions, configs, the cluster. Arguments: the controller's address, and the
+ * number of brokers if there are several. Under KRaft controllers: any broker's address, that number, and `kraft`.
  */
 public final class Administration {
     private Administration() {}
@@ -38,8 +38,9 @@ public final class Administration {
         Properties settings = new Properties();
         settings.put(AdminClientConfig.BOOTSTRAP_SERVERS_CONFIG, arguments[0]);
         int brokers = arguments.length > 1 ? Integer.parseInt(arguments[1]) : 1;
+        boolean isKraft = arguments.length > 2 && arguments[2].equals("kraft");
         try (Admin admin = Admin.create(settings)) {
-            cluster(admin, arguments[0], brokers);
+            cluster(admin, arguments[0], brokers, isKraft);
             topics(admin, brokers);
             refusals(admin, brokers);
             configs(admin);
@@ -47,13 +48,18 @@ public final class Administration {
         }
     }
 
-    private static void cluster(Admin admin, String bootstrap, int brokers) throws Exception {
+    private static void cluster(Admin admin, String bootstrap, int brokers, boolean isKraft) throws Exception {
         DescribeClusterResult cluster = admin.describeCluster();
         var nodes = Check.await(cluster.nodes());
         Check.equal(brokers, nodes.size(), "brokers");
         Check.holds(nodes.stream().anyMatch(node -> bootstrap.equals(node.host() + ":" + node.port())), "the address is listed");
-        // Under KRaft controllers it is a random one.
-        Check.holds(nodes.contains(Check.await(cluster.controller())), "the controller is one of the brokers");
+        var controller = Check.await(cluster.controller());
+        if (isKraft) {
+            // A KRaft broker names a random broker.
+            Check.holds(nodes.contains(controller), "the controller is one of the brokers");
+        } else {
+            Check.equal(bootstrap, controller.host() + ":" + controller.port(), "the controller's address");
+        }
         Check.equal(22, Check.await(cluster.clusterId()).length(), "length of the cluster's id");
     }
 
