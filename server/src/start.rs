@@ -15,6 +15,7 @@ mod reconcile_standalone_logs;
 pub(crate) mod recover_zookeeper_command;
 #[cfg(test)]
 mod replication_tests;
+mod restored_directories;
 mod shard_service_list;
 mod shard_threads;
 mod standalone;

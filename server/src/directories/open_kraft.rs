@@ -6,6 +6,7 @@
 //! All functions block on the disk. Nothing is changed if the directories do not belong together.
 
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use controller::topic_name;
@@ -145,6 +146,13 @@ impl KraftLogDirOpener {
         let first = epochs.next().flatten();
         let is_common = !directories.incomplete && epochs.all(|other| other == first);
         first.filter(|_| is_common).unwrap_or(BrokerEpoch::NONE)
+    }
+
+    /// The id, the path and the broker epoch of each directory that a registered broker has closed cleanly.
+    pub fn clean_shutdown_epochs(&self) -> impl Iterator<Item = (Uuid, &Path, BrokerEpoch)> {
+        let all = self.directories.ids.iter().zip(&self.directories.all);
+        let closed = all.filter_map(|(id, it)| Some((*id, it.path(), it.clean_shutdown_epoch()?)));
+        closed.filter(|(_, _, epoch)| *epoch != BrokerEpoch::NONE)
     }
 
     /// Opens the copy of the metadata log, or creates it.

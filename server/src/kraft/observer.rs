@@ -22,6 +22,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bytes::Bytes;
+use controller::image::RegisteredBroker;
 use engine::log::Log;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use protocol::messages::fetch::FetchResponse;
@@ -66,6 +67,12 @@ impl SharedKraftMetadataLogCopy {
         self.disk.offload(DiskCallKind::Change, taken).await
     }
 
+    /// The newest registration of this broker that the copy shows to have been unfenced.
+    pub async fn last_served_registration(&self) -> Option<Arc<RegisteredBroker>> {
+        let found = self.with_copy(DiskCallKind::Write, |it| Ok(it.last_served_registration()));
+        found.await.ok().flatten()
+    }
+
     async fn with_copy<T: Send + 'static>(
         &self,
         kind: DiskCallKind,
@@ -103,7 +110,7 @@ impl KraftMetadataObserver {
         log_settings: MetadataLogSettings,
     ) -> Result<Self, KraftObserverError> {
         let (directory, disk) = (log.directory().to_owned(), log.disk());
-        let opened = KraftMetadataLogCopy::open(&status.cluster_id, log);
+        let opened = KraftMetadataLogCopy::open(&status.cluster_id, status.broker_id, log);
         let (copy, quorum_state, summary) = match opened.map_err(KraftObserverError::from) {
             Err(KraftObserverError::Copy(source)) => {
                 return Err(KraftObserverError::UnusableCopy { directory, source });

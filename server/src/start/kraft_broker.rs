@@ -19,7 +19,10 @@ use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
 
 use super::load_logs::{self, is_kept_by_kraft_broker};
-use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security};
+use super::{
+    BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security,
+    restored_directories,
+};
 use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::directories::KraftLogDirOpener;
 use crate::entropy::random_uuid;
@@ -127,6 +130,10 @@ pub fn prepare(
     };
     kraft.status.set_installed_offset(offset);
     config.report_ignored(&image);
+    let log_copy = kraft.log_copy.clone();
+    if let Some(served) = thread.block_on(async move || log_copy.last_served_registration().await) {
+        restored_directories::report(&opener, &image, &served);
+    }
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
         Err(error) => {

@@ -13,7 +13,7 @@ use protocol::ids::Uuid;
 use crate::node::SharedNodeState;
 
 /// The number of partitions that a line of the log names.
-const NAMED_MAX: usize = 50;
+pub(super) const NAMED_MAX: usize = 50;
 
 /// What becomes of a replica that has an empty log in place of a missing one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

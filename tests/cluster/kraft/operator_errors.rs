@@ -117,6 +117,56 @@ mod long {
         trial.assert_nothing_is_lost();
     }
 
+    /// The follower keeps its records only where it is elected before the restored broker starts.
+    #[test]
+    fn a_restored_last_in_sync_replica_is_named_and_an_election_before_keeps_the_records() {
+        const ELECTED: &str = "elected";
+        const OLDER_COPY: &str = "the log directory is an older copy";
+        let mut trial = ClusterWithStoppedBroker::start();
+        let directory = trial.directory();
+        let cluster = &mut trial.cluster;
+        cluster[BROKER].start_again();
+        cluster.create_topic_on(ELECTED, &[1, BROKER], 1);
+        write(&cluster[1], ELECTED, 0..RECORDS);
+        cluster[BROKER].stop();
+        let backup = back_up(&directory);
+        cluster[BROKER].start_again();
+        for topic in [SHARED, ELECTED] {
+            let leader = cluster.leader_in_sync(topic);
+            write(&cluster[leader], topic, RECORDS..2 * RECORDS);
+        }
+        cluster[1].stop();
+        for topic in [SHARED, ELECTED] {
+            cluster.wait_for_isr(&[BROKER], topic, BROKER, &[BROKER]);
+        }
+        cluster[BROKER].stop();
+        assert!(!cluster[BROKER].output().contains(OLDER_COPY));
+
+        put_back(&backup, &directory);
+        cluster[1].start_again();
+        let elect =
+            format!("leader-election --election-type unclean --topic {ELECTED} --partition 0");
+        cluster.run(1, &elect).succeeded();
+        cluster[BROKER].start_again();
+        let [shared, elected] = [SHARED, ELECTED].map(|topic| {
+            let leader = cluster.leader_in_sync(topic);
+            count_missing(&cluster[leader], topic, 2 * RECORDS)
+        });
+        let kind = BrokerKind::selected();
+        println!(
+            "{kind:?}, restored as the last in sync: {shared} records are lost, {elected} after an election"
+        );
+        assert_eq!(elected, 0);
+        if kind != BrokerKind::Kafka {
+            let output = cluster[BROKER].output();
+            let line = output.lines().find(|it| it.contains(OLDER_COPY));
+            let line = line.expect("the start names the directory");
+            println!("    {line}");
+            let is_named = |topic| line.contains(&format!("{topic}-0"));
+            assert!(is_named(SHARED) && is_named(UNREPLICATED) && !is_named(ELECTED));
+        }
+    }
+
     #[test]
     fn a_quorum_that_was_formatted_again_destroys_nothing() {
         let mut trial = ClusterWithStoppedBroker::start();

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use controller::image::METADATA_VERSION;
+use controller::image::{METADATA_VERSION, RegisteredBroker};
 use controller::{MetadataImage, MetadataRecord, record_codec};
 use engine::QuorumStateFileContents;
 use engine::append::{AppendOrigin, AppendRequest};
@@ -15,7 +15,7 @@ use engine::log::Log;
 use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use engine::metadata_log_files::{committed_offset, snapshot};
 use protocol::batch::{BatchIter, BatchView};
-use protocol::ids::{Offset, TimestampMs};
+use protocol::ids::{BrokerId, Offset, TimestampMs};
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
 use super::errors::KraftMetadataLogCopyError;
@@ -42,6 +42,23 @@ pub struct KraftMetadataLogCopy {
     image_end: Offset,
     /// The end of the last batch that had more than no-op records.
     changed_at: Offset,
+    last_served: LastServedBrokerRegistration,
+}
+
+/// The newest registration of a broker that some image has shown to have been unfenced.
+struct LastServedBrokerRegistration {
+    broker: BrokerId,
+    found: Option<Arc<RegisteredBroker>>,
+}
+
+impl LastServedBrokerRegistration {
+    fn update(&mut self, image: &MetadataImage) {
+        // Only an unfenced broker begins a controlled shutdown, and a snapshot still shows that after its end.
+        let own = image.broker(self.broker);
+        if let Some(own) = own.filter(|it| !it.fenced || it.in_controlled_shutdown) {
+            self.found = Some(own.clone());
+        }
+    }
 }
 
 /// The state after committed records were applied.
@@ -94,7 +111,11 @@ impl FetchedMetadataSnapshot {
 impl KraftMetadataLogCopy {
     /// Reads a recovered log, and applies the records that are known to be committed. Also returns what `raft`
     /// begins with. What is damaged is removed.
-    pub fn open(cluster_id: &str, log: Log) -> CopyResult<(Self, RaftQuorumState, RaftLogSummary)> {
+    pub fn open(
+        cluster_id: &str,
+        broker: BrokerId,
+        log: Log,
+    ) -> CopyResult<(Self, RaftQuorumState, RaftLogSummary)> {
         let stored = repair_copy::read_quorum_state(log.directory())?;
         let quorum_state = stored.map_or_else(RaftQuorumState::default, |it| RaftQuorumState {
             version: it.version,
@@ -110,6 +131,10 @@ impl KraftMetadataLogCopy {
             image: Arc::new(MetadataImage::new(cluster_id)),
             image_end: Offset::ZERO,
             changed_at: Offset::ZERO,
+            last_served: LastServedBrokerRegistration {
+                broker,
+                found: None,
+            },
         };
         let summary = match copy.read_files(cluster_id) {
             Err(error) if repair_copy::is_damage(&error) => {
@@ -142,6 +167,7 @@ impl KraftMetadataLogCopy {
         failed?;
         summary.commit_to(committed);
         self.image = Arc::new(replayed.loader.image().clone());
+        self.last_served.update(&self.image);
         (self.replayed, self.applied) = (replayed, applied);
         (self.image_end, self.changed_at) = (applied.offset, applied.offset);
         self.apply_up_to(committed)?;
@@ -204,6 +230,7 @@ impl KraftMetadataLogCopy {
             }
         }
         self.image = Arc::new(fetched.image().clone());
+        self.last_served.update(&self.image);
         self.replayed = fetched.replayed;
         self.applied = fetched.end;
         (self.image_end, self.changed_at) = (id.offset, id.offset);
@@ -232,6 +259,10 @@ impl KraftMetadataLogCopy {
 
     pub fn image(&self) -> Arc<MetadataImage> {
         self.image.clone()
+    }
+
+    pub fn last_served_registration(&self) -> Option<Arc<RegisteredBroker>> {
+        self.last_served.found.clone()
     }
 
     fn append_to_one_segment(&mut self, batches: Bytes) -> CopyResult<()> {
@@ -268,6 +299,7 @@ impl KraftMetadataLogCopy {
             };
             if self.replayed.changes != changes {
                 self.changed_at = self.applied.offset;
+                self.last_served.update(self.replayed.loader.image());
             }
             if !self.replayed.loader.in_transaction() {
                 self.image_end = self.applied.offset;

@@ -51,7 +51,7 @@ fn open(at: &Path) -> (KraftMetadataLogCopy, RaftQuorumState, RaftLogSummary) {
         let created = directory.create_log(&partition, Uuid::METADATA_TOPIC, config, now);
         created.unwrap()
     });
-    KraftMetadataLogCopy::open("cluster", log).unwrap()
+    KraftMetadataLogCopy::open("cluster", BrokerId(1), log).unwrap()
 }
 
 /// A batch for each record, as a leader sends them.
