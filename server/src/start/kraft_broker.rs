@@ -131,8 +131,11 @@ pub fn prepare(
     kraft.status.set_installed_offset(offset);
     config.report_ignored(&image);
     let log_copy = kraft.log_copy.clone();
-    if let Some(served) = thread.block_on(async move || log_copy.last_served_registration().await) {
-        restored_directories::report(&opener, &image, &served);
+    if let Some(served) = thread.block_on(async move || log_copy.last_served_registration().await)
+        && let Err(error) = restored_directories::check(&opener, &image, &served)
+    {
+        abandon(&thread, &kraft, opener);
+        return Err(BrokerStartOrRunError::Kraft(error.to_string()));
     }
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,

@@ -117,53 +117,41 @@ mod long {
         trial.assert_nothing_is_lost();
     }
 
-    /// The follower keeps its records only where it is elected before the restored broker starts.
     #[test]
-    fn a_restored_last_in_sync_replica_is_named_and_an_election_before_keeps_the_records() {
-        const ELECTED: &str = "elected";
-        const OLDER_COPY: &str = "the log directory is an older copy";
+    fn a_restored_last_in_sync_replica_does_not_truncate_its_follower() {
         let mut trial = ClusterWithStoppedBroker::start();
-        let directory = trial.directory();
-        let cluster = &mut trial.cluster;
-        cluster[BROKER].start_again();
-        cluster.create_topic_on(ELECTED, &[1, BROKER], 1);
-        write(&cluster[1], ELECTED, 0..RECORDS);
-        cluster[BROKER].stop();
-        let backup = back_up(&directory);
-        cluster[BROKER].start_again();
-        for topic in [SHARED, ELECTED] {
-            let leader = cluster.leader_in_sync(topic);
-            write(&cluster[leader], topic, RECORDS..2 * RECORDS);
+        let newer = trial.restore_as_last_in_sync();
+        for _ in 0..2 {
+            let outcome = trial.attempt_start("restored as the last in-sync replica");
+            if BrokerKind::selected() == BrokerKind::Kafka {
+                trial.cluster.leader_in_sync(SHARED);
+                trial.cluster[BROKER].stop();
+                break;
+            }
+            assert_eq!(outcome, BrokerStartOutcome::Exits);
+            let output = trial.cluster[BROKER].output();
+            assert!(output.contains("of 1 partitions (shared-0)"), "{output}");
         }
-        cluster[1].stop();
-        for topic in [SHARED, ELECTED] {
-            cluster.wait_for_isr(&[BROKER], topic, BROKER, &[BROKER]);
-        }
-        cluster[BROKER].stop();
-        assert!(!cluster[BROKER].output().contains(OLDER_COPY));
+        put_back(&newer, &trial.directory());
+        trial.assert_nothing_is_lost();
+    }
 
-        put_back(&backup, &directory);
-        cluster[1].start_again();
+    #[test]
+    fn a_restored_last_in_sync_replica_follows_after_an_election() {
+        let mut trial = ClusterWithStoppedBroker::start();
+        trial.restore_as_last_in_sync();
         let elect =
-            format!("leader-election --election-type unclean --topic {ELECTED} --partition 0");
-        cluster.run(1, &elect).succeeded();
-        cluster[BROKER].start_again();
-        let [shared, elected] = [SHARED, ELECTED].map(|topic| {
-            let leader = cluster.leader_in_sync(topic);
-            count_missing(&cluster[leader], topic, 2 * RECORDS)
-        });
-        let kind = BrokerKind::selected();
-        println!(
-            "{kind:?}, restored as the last in sync: {shared} records are lost, {elected} after an election"
-        );
-        assert_eq!(elected, 0);
-        if kind != BrokerKind::Kafka {
+            format!("leader-election --election-type unclean --topic {SHARED} --partition 0");
+        trial.cluster.run(1, &elect).succeeded();
+        let outcome = trial.attempt_start("restored, after an election");
+        assert_eq!(outcome, BrokerStartOutcome::Serves);
+        let cluster = &mut trial.cluster;
+        cluster.wait_for_isr(&[1, BROKER], SHARED, 1, &[1, BROKER]);
+        cluster[1].stop();
+        assert_eq!(count_missing(&cluster[BROKER], SHARED, trial.records), 0);
+        if BrokerKind::selected() != BrokerKind::Kafka {
             let output = cluster[BROKER].output();
-            let line = output.lines().find(|it| it.contains(OLDER_COPY));
-            let line = line.expect("the start names the directory");
-            println!("    {line}");
-            let is_named = |topic| line.contains(&format!("{topic}-0"));
-            assert!(is_named(SHARED) && is_named(UNREPLICATED) && !is_named(ELECTED));
+            assert!(output.contains("unreplicated-0 have no other"), "{output}");
         }
     }
 
@@ -307,6 +295,24 @@ mod long {
                 write(&self.cluster[leader], topic, RECORDS..self.records);
             }
             self.cluster[BROKER].stop();
+        }
+
+        /// Lets the broker stop last, and replaces its directory with a backup from an earlier run. Broker 1 runs
+        /// again. Returns the newer directory.
+        fn restore_as_last_in_sync(&mut self) -> PathBuf {
+            let directory = self.directory();
+            let backup = back_up(&directory);
+            self.write_more_and_create_a_topic();
+            let cluster = &mut self.cluster;
+            cluster[BROKER].start_again();
+            cluster.leader_in_sync(SHARED);
+            cluster[1].stop();
+            cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
+            cluster[BROKER].stop();
+            let newer = move_aside(&directory);
+            put_back(&backup, &directory);
+            cluster[1].start_again();
+            newer
         }
 
         /// Broker 1 meets the wrong quorum while it runs, and the other one at its start. Then the controller gets
