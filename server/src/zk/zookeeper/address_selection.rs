@@ -129,7 +129,8 @@ impl ZkRoundRobinConnector {
         while let Some(target) = self.left.pop() {
             let silences = self.suspects.get(&target.endpoint).copied().unwrap_or(0);
             let time = attempt_time(silences, self.granted_timeout);
-            let attempt = ring::timer::timeout(time, self.attempt(&target, former));
+            // The crate's future is large, and without optimisation each caller has several copies on its stack.
+            let attempt = ring::timer::timeout(time, Box::pin(self.attempt(&target, former)));
             let failure = match first_of(attempt, unreachable(target.address)).await {
                 FirstFinishedFutureOutput::A(Ok(Ok(connected))) => return Some(connected),
                 FirstFinishedFutureOutput::A(Ok(Err(Error::AuthFailed))) => {
