@@ -210,8 +210,11 @@ fn all_subcommands_have_completions() {
         "{script}\nCOMP_WORDS=(chiplog consumer-groups --reset); COMP_CWORD=2; \
          _chiplog chiplog --reset consumer-groups; echo \"${{COMPREPLY[@]}}\""
     );
+    // The script is longer than an argument may be.
+    let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
+    std::fs::write(file.path(), ask).expect("it can be written");
     let completed = Command::new("bash")
-        .args(["-c", &ask])
+        .arg(file.path())
         .output()
         .expect("bash runs");
     assert_eq!(
