@@ -24,10 +24,12 @@ mod long {
                     .to_string()
             };
             let (file, port) = (path("properties"), ports[id]);
+            // Kafka 3.9.1's leader ends if a removed voter responds to a BeginQuorumEpoch, which it repeats after
+            // half of the fetch time-out.
             let properties = format!(
                 "process.roles=controller\nnode.id={id}\ncontroller.quorum.bootstrap.servers={first}\n\
                  controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://127.0.0.1:{port}\n\
-                 log.dirs={}\n",
+                 controller.quorum.fetch.timeout.ms=3600000\nlog.dirs={}\n",
                 path("data")
             );
             fs::write(&file, &properties).unwrap();
