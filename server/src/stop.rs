@@ -1,6 +1,8 @@
 //! Stops the node: connections are closed after requests in progress are completed, every log is
 //! flushed and closed, then checkpoints and the clean-shutdown marker are written.
 
+mod pause_appends;
+
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -28,6 +30,7 @@ use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
 use crate::zk;
+use pause_appends::PauseAppendsShardRequest;
 
 /// The time allowed to complete requests in progress.
 const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
@@ -213,11 +216,14 @@ pub async fn stop_node(
 }
 
 /// Hands the leaderships over, and ends the session with the controller.
-async fn leave_kraft_cluster(shard: &Shard, status: &KraftBrokerStatus) {
+async fn leave_kraft_cluster(shard: &Rc<Shard>, status: &KraftBrokerStatus) {
     let is_enabled = shard.config.replication.controlled_shutdown_enable;
     let Some(settings) = shard.config.kraft.as_ref().filter(|_| is_enabled) else {
         return status.allow_shutdown();
     };
+    if status.fatal_error().is_none() && status.responding_controller().is_some() {
+        shard.broadcast(|| PauseAppendsShardRequest).await;
+    }
     lifecycle::hand_over(status, settings).await;
     if status.fatal_error().is_some() || status.active_controller().is_none() {
         return;

@@ -18,11 +18,13 @@ use crate::clock;
 use crate::metrics::topics::{ProducedRecordSetSize, TopicCounterKind};
 use crate::partition::kafka_error;
 
-/// Appends that arrived while an earlier one is being prepared.
+/// Appends that arrived while an earlier one is being prepared, or during a pause.
 #[derive(Default)]
 pub(super) struct AppendsAwaitingValidation {
     /// A task prepares an append or begins a leader epoch, and then handles those that wait.
     is_preparing: bool,
+    /// See [`Partition::pause_appends`].
+    is_paused: bool,
     /// Their bytes are in frames, which the shard's buffer budget limits.
     waiting: VecDeque<AppendAwaitingValidation>,
 }
@@ -46,6 +48,10 @@ impl AppendsAwaitingValidation {
     pub(super) fn is_busy(&self) -> bool {
         self.is_preparing
     }
+
+    fn next_unless_paused(&mut self) -> Option<AppendAwaitingValidation> {
+        self.waiting.pop_front_if(|_| !self.is_paused)
+    }
 }
 
 impl Partition {
@@ -58,7 +64,12 @@ impl Partition {
             origin,
             wait,
         };
-        if self.state.borrow().arriving.is_preparing {
+        let AppendsAwaitingValidation {
+            is_preparing,
+            is_paused,
+            ..
+        } = self.state.borrow().arriving;
+        if is_preparing || is_paused {
             self.state.borrow_mut().arriving.waiting.push_back(arrival);
         } else if let Some(large) = self.admit(arrival) {
             self.state.borrow_mut().arriving.is_preparing = true;
@@ -79,6 +90,29 @@ impl Partition {
         }
     }
 
+    /// Makes new appends wait until [`Partition::resume_appends`], or until another broker leads.
+    pub fn pause_appends(&self) {
+        self.state.borrow_mut().arriving.is_paused = true;
+    }
+
+    /// Handles the appends that have waited during a pause.
+    pub fn resume_appends(self: &Rc<Self>) {
+        let was_paused = std::mem::take(&mut self.state.borrow_mut().arriving.is_paused);
+        if was_paused && self.hold_back_appends() {
+            self.admit_held_back();
+        }
+    }
+
+    /// Whether this node leads, and has accepted appends that are not committed yet.
+    pub fn has_uncommitted(&self) -> bool {
+        let state = self.state.borrow();
+        state.role.leader().is_some_and(|leader| {
+            state.arriving.is_preparing
+                || !state.appends.are_written()
+                || leader.high_watermark() < leader.log_end()
+        })
+    }
+
     /// Prepares an append on another thread, then handles those that arrived meanwhile.
     async fn prepare(self: Rc<Self>, first: OffloadedAppendValidation) {
         let mut next = Some(first);
@@ -97,7 +131,7 @@ impl Partition {
     /// Handles waiting appends, and returns the first that takes long to prepare. If there is none, new appends
     /// no longer wait.
     fn admit_waiting(self: &Rc<Self>) -> Option<OffloadedAppendValidation> {
-        let next = || self.state.borrow_mut().arriving.waiting.pop_front();
+        let next = || self.state.borrow_mut().arriving.next_unless_paused();
         let large = std::iter::from_fn(next).find_map(|arrival| self.admit(arrival));
         if large.is_none() {
             self.state.borrow_mut().arriving.is_preparing = false;

@@ -63,6 +63,11 @@ impl UnacknowledgedAppends {
         self.next_token
     }
 
+    /// Whether no append waits for its write, or for the flush that its topic requires.
+    pub(super) fn are_written(&self) -> bool {
+        self.unwritten.is_empty()
+    }
+
     /// The log has queued the append with [`UnacknowledgedAppends::next_token`].
     pub(super) fn on_queued(&mut self, wait: DelayedProduce, size: Option<ProducedRecordSetSize>) {
         self.unwritten.push_back((self.next_token, wait, size));

@@ -140,6 +140,7 @@ impl Partition {
         } else {
             // What was accepted before is still written; nothing more is accepted.
             self.update(|state, completed| state.begin_epoch(me, metadata, completed));
+            self.resume_appends();
             self.wait_for_writes().await;
         }
     }
@@ -179,7 +180,8 @@ impl Partition {
 
     /// Closes the partition. Accepted appends are written, and waiting requests are rejected. Returns the log
     /// with its high watermark. From now on clients get NOT_LEADER_OR_FOLLOWER.
-    pub async fn retire(&self) -> Option<(Log, Offset)> {
+    pub async fn retire(self: &Rc<Self>) -> Option<(Log, Offset)> {
+        self.resume_appends();
         self.stop_compaction();
         self.wait_until(|state| !state.is_busy()).await;
         self.update(|state, completed| {

@@ -1,5 +1,6 @@
 //! Shows: three brokers under a controller lose no record of idempotent and transactional producers while one is
-//! stopped and another is killed, and a failed log directory gives up its leaderships.
+//! stopped and another is killed, a stopped leader stores exactly what it acknowledges, and a failed log directory
+//! gives up its leaderships.
 
 use chiplog_tests::cluster::{BrokerKind, KraftQuorumOptions};
 use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
@@ -33,12 +34,57 @@ fn stops_and_kills_lose_no_record() {
 }
 
 mod long {
-    use std::fs;
+    use std::{fs, thread};
 
     use chiplog_tests::cluster::{Cluster, ClusterOptions};
+    use chiplog_tests::raw::{Connection, PRODUCE, batch, end_offset, produce};
     use chiplog_tests::records::{count_missing, write};
 
     use super::*;
+
+    #[test]
+    fn a_stopped_leader_stores_exactly_what_it_acknowledges() {
+        const TOPICS: [(&str, i16); 2] = [("leader", 1), ("all", -1)];
+        let brokers = vec![(1, BrokerKind::selected()), (2, BrokerKind::selected())];
+        let mut cluster = Cluster::start(crate::kraft::under(Default::default(), brokers));
+        for (topic, _) in TOPICS {
+            cluster.create_topic_on(topic, &[1, 2], 1);
+        }
+        let writers = TOPICS.map(|(topic, acks)| {
+            let connection = cluster[1].connect();
+            thread::spawn(move || write_until_rejected(connection, topic, acks))
+        });
+        cluster.wait_until_says(1, "records are committed", |_| {
+            (TOPICS.iter()).all(|(topic, _)| end_offset(&mut cluster[1].connect(), topic) > 100)
+        });
+        cluster[1].stop();
+        let output = cluster[1].output();
+        let is_late = ["with uncommitted records", "accepting appends again"]
+            .iter()
+            .any(|warning| output.contains(warning));
+        for ((topic, _), writer) in TOPICS.into_iter().zip(writers) {
+            let acknowledged = writer.join().expect("the writer ends");
+            cluster.wait_for_isr(&[2], topic, 2, &[2]);
+            let stored = end_offset(&mut cluster[2].connect(), topic);
+            println!("{topic}: {acknowledged} acknowledged, {stored} stored; late: {is_late}");
+            let is_kafka = BrokerKind::selected() == BrokerKind::Kafka;
+            assert!(stored == acknowledged || is_late || is_kafka);
+        }
+    }
+
+    /// Returns the number of acknowledged records.
+    fn write_until_rejected(mut leader: Connection, topic: &str, acks: i16) -> i64 {
+        let request = produce(topic, acks, &batch(&[b"record"]));
+        let is_acknowledged = |_: &i64| {
+            leader.try_ask(PRODUCE, 3, &request).is_ok_and(|mut it| {
+                it.i32(); // topics
+                it.string(); // name
+                it.i64(); // partitions, index
+                it.i16() == 0
+            })
+        };
+        (1..).take_while(is_acknowledged).last().unwrap_or(0)
+    }
 
     #[test]
     fn a_failed_directory_gives_up_its_leaderships_until_a_restart() {

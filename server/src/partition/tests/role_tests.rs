@@ -120,3 +120,30 @@ fn a_restart_begins_with_the_high_watermark_of_the_checkpoint() {
         }
     });
 }
+
+#[test]
+fn paused_appends_are_stored_only_if_the_leadership_stays() {
+    run(async |directory| {
+        let leading = metadata(3, ME, &[ME, OTHER]);
+        let partition = open(directory, LogConfig::default(), &leading);
+        let before = append(&partition, Acks::Leader);
+        partition.pause_appends();
+        let resumed = append(&partition, Acks::Leader);
+        assert!(partition.has_uncommitted());
+        assert_eq!(before.error().await, ErrorCode::None);
+        assert!(partition.has_uncommitted());
+        fetched_by_other(&partition, 0, 1);
+        assert!(!partition.has_uncommitted() && resumed.is_waiting());
+        partition.resume_appends();
+        assert_eq!(resumed.error().await, ErrorCode::None);
+
+        partition.pause_appends();
+        let paused = [Acks::All, Acks::Leader].map(|acks| append(&partition, acks));
+        let other_leads = metadata(4, OTHER, &[OTHER]);
+        partition.follow_metadata(ME, &other_leads).await;
+        for produced in paused {
+            assert_eq!(produced.error().await, ErrorCode::NotLeaderOrFollower);
+        }
+        assert_eq!(partition.log().unwrap().log_end_offset(), Offset(2));
+    });
+}

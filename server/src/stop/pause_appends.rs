@@ -1,0 +1,56 @@
+//! Pauses the appends of a KRaft broker's partitions before it asks for its controlled shutdown.
+//!
+//! The broker learns of the new leaders only after their election. What it appends until then is lost with acks=1.
+//! With acks=all it is rejected although the new leader may have it, and the producer's retry can store it twice.
+//! So new appends wait, and the controller is asked once the earlier ones are committed. A partition rejects the
+//! waiting appends when it gets another leader; none of them is stored.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+/// How long the controlled shutdown waits for the followers to fetch the last appends.
+const COMMITTED_WITHIN: Duration = Duration::from_millis(500);
+/// How long appends wait for another leader after that. The controller may be unavailable.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Requests a shard to pause the partitions that another replica can lead. It responds when their appends are
+/// committed, or after [`COMMITTED_WITHIN`].
+pub(super) struct PauseAppendsShardRequest;
+
+impl ShardRequest for PauseAppendsShardRequest {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let mut paused = shard.partitions();
+        paused.retain(|it| it.leader().is_ok_and(|leader| leader.isr().len() > 1));
+        paused.iter().for_each(|it| it.pause_appends());
+        ring::spawn(async move {
+            let deadline = ring::timer::now() + COMMITTED_WITHIN;
+            let count_uncommitted = || paused.iter().filter(|it| it.has_uncommitted()).count();
+            while count_uncommitted() > 0 && ring::timer::now() < deadline {
+                ring::timer::sleep(LOOK_INTERVAL).await;
+            }
+            if let partitions @ 1.. = count_uncommitted() {
+                tracing::warn!(
+                    partitions,
+                    "handing leaderships over with uncommitted records: an in-sync replica has not fetched them in {} ms",
+                    COMMITTED_WITHIN.as_millis()
+                );
+            }
+            done.put(());
+            ring::timer::sleep(PAUSE_MAX).await;
+            if let partitions @ 1.. = paused.iter().filter(|it| it.leader().is_ok()).count() {
+                tracing::warn!(
+                    partitions,
+                    "accepting appends again: the controller has not elected other leaders in {} ms",
+                    PAUSE_MAX.as_millis()
+                );
+            }
+            paused.iter().for_each(|it| it.resume_appends());
+        });
+    }
+}
