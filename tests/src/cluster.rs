@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::ops::{Index, IndexMut};
 use std::thread;
+use std::time::Instant;
 
 use rustix::process::Signal;
 
@@ -52,6 +53,8 @@ pub struct Cluster {
     /// The KRaft controllers, if there are any. A test that migrates a cluster adds them.
     pub quorum: Option<KraftQuorum>,
     links: BTreeMap<i32, BrokerProxies>,
+    /// When each broker was replaced, with its id and the kind that it had.
+    replaced: Vec<(Instant, i32, BrokerKind)>,
     namespaces: Option<Namespaces>,
     settings: Vec<(String, String)>,
     properties: Option<String>,
@@ -84,6 +87,7 @@ impl Cluster {
         let settings = SETTINGS.iter().chain(options.settings);
         let mut cluster = Cluster {
             brokers: BTreeMap::new(),
+            replaced: Vec::new(),
             links: proxied
                 .map(|id| (*id, BrokerProxies::start(&zookeeper, quorum.as_ref())))
                 .collect(),
@@ -173,6 +177,13 @@ impl Cluster {
         BrokerKind::of(self[id].target())
     }
 
+    /// The kind that a broker had at an earlier time.
+    pub fn kind_at(&self, id: i32, time: Instant) -> BrokerKind {
+        let mut replaced = self.replaced.iter();
+        let next = replaced.find(|(at, broker, _)| *broker == id && *at > time);
+        next.map_or_else(|| self.kind(id), |(.., kind)| *kind)
+    }
+
     /// The proxies of a broker.
     pub fn links(&self, id: i32) -> &BrokerProxies {
         self.links.get(&id).expect("the network has proxies")
@@ -196,6 +207,7 @@ impl Cluster {
             BrokerKind::Kafka if is_kraft_broker => Target::KafkaWithKraftControllers,
             _ => self.target(kind),
         };
+        self.replaced.push((Instant::now(), id, self.kind(id)));
         self[id].start_again_as(target);
     }
 

@@ -236,6 +236,10 @@ impl Load {
             }
         }
         println!("{}", history.summary());
+        for &(time, id, writer) in &history.sequence_errors {
+            let kind = cluster.kind_at(id, time);
+            println!("OUT_OF_ORDER_SEQUENCE_NUMBER for {writer} from broker {id}, {kind:?}");
+        }
         let has_kafka = cluster.brokers().any(|it| it.target() != Target::Chiplog);
         checker::assert_no_anomaly(&history, has_kafka && self.context.options.short_timeouts);
         cluster.assert_replicas_are_equal();

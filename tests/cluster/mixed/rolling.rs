@@ -9,6 +9,7 @@
 //! stays chiplog.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use chiplog_tests::cluster::BrokerKind::{self, Chiplog, Kafka};
 use chiplog_tests::cluster::{Cluster, ClusterOptions, MetadataService};
@@ -46,7 +47,7 @@ fn kafka_brokers_become_chiplog_and_return() {
     rolling.finish();
 }
 
-fn rounds() -> Option<usize> {
+pub fn rounds() -> Option<usize> {
     let rounds = std::env::var("CHIPLOG_ROLLING_ROUNDS").ok();
     rounds.map(|rounds| rounds.parse().expect("a number of rounds"))
 }
@@ -63,18 +64,28 @@ fn only_kind() -> Option<BrokerKind> {
 fn assert_brokers_become_chiplog_and_return(metadata: MetadataService) {
     let mut rolling = Rolling::start(metadata, LoadPace::Full);
     if let Some(rounds) = rounds() {
-        let ends: &[End] = match std::env::var_os("CHIPLOG_ROLLING_NO_KILLS") {
-            Some(_) => &[End::Stopped],
-            None => &[End::Stopped, End::Killed],
-        };
-        for end in ends.repeat(rounds) {
-            for next in [Kafka, Chiplog, Chiplog, Kafka] {
-                rolling.roll(&[end; 3], only_kind().unwrap_or(next));
-            }
-        }
-    } else {
-        for next in [Chiplog, Kafka] {
-            rolling.roll(&MIXED_ENDS, next);
+        return measure_rounds(rolling.cluster, rolling.load, rounds);
+    }
+    for next in [Chiplog, Kafka] {
+        rolling.roll(&MIXED_ENDS, next);
+    }
+    rolling.finish();
+}
+
+/// Runs whole rolling restarts of both kinds in turn, and prints their summary.
+pub fn measure_rounds(cluster: Cluster, load: Load, rounds: usize) {
+    let mut rolling = Rolling {
+        load,
+        cluster,
+        measured: BTreeMap::new(),
+    };
+    let ends: &[End] = match std::env::var_os("CHIPLOG_ROLLING_NO_KILLS") {
+        Some(_) => &[End::Stopped],
+        None => &[End::Stopped, End::Killed],
+    };
+    for end in ends.repeat(rounds) {
+        for next in [Kafka, Chiplog, Chiplog, Kafka] {
+            rolling.roll(&[end; 3], only_kind().unwrap_or(next));
         }
     }
     rolling.finish();
@@ -147,16 +158,21 @@ impl Rolling {
         if self.cluster.quorum.is_some() {
             self.cluster.assert_metadata_logs_are_equal();
         }
-        for (name, mut figures) in self.measured {
-            if figures.len() > 1 {
-                figures.sort_by_key(IntervalStatistics::acknowledgement_gap);
-                let gap = |at: usize| figures[at].acknowledgement_gap().as_secs_f64();
-                let [low, median, high] = [0, figures.len() / 2, figures.len() - 1].map(gap);
-                let errors: usize = figures.iter().flat_map(|it| it.errors.values()).sum();
-                println!("{median:.2} s ({low:.2} to {high:.2}), {errors} errors  {name}");
-            }
+        for (name, figures) in self.measured.iter().filter(|(_, it)| it.len() > 1) {
+            let acknowledgement = spread(figures, IntervalStatistics::acknowledgement_gap);
+            let any = spread(figures, IntervalStatistics::longest_gap);
+            let errors: usize = figures.iter().flat_map(|it| it.errors.values()).sum();
+            println!("{acknowledgement}, of any client {any}, {errors} errors  {name}");
         }
     }
+}
+
+/// The median of a gap, with its lowest and highest value.
+fn spread(figures: &[IntervalStatistics], gap: fn(&IntervalStatistics) -> Duration) -> String {
+    let mut gaps: Vec<_> = figures.iter().map(gap).collect();
+    gaps.sort();
+    let [low, median, high] = [0, gaps.len() / 2, gaps.len() - 1].map(|at| gaps[at].as_secs_f64());
+    format!("{median:.2} s ({low:.2} to {high:.2})")
 }
 
 mod long {

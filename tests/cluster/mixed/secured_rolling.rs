@@ -5,6 +5,8 @@
 //! With ZooKeeper the controller writes all passwords. When broker 1 has been replaced, that is a broker of the other
 //! kind. Under a KRaft controller, to which brokers log in over SASL_SSL, they are forwarded like the rest. The test
 //! ends by asserting that each kind has obeyed each of the three as written by the other.
+//!
+//! With `CHIPLOG_ROLLING_ROUNDS` it measures the gaps beside Kafka's own rolling restart instead, as `rolling` does.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,6 +27,8 @@ use chiplog_tests::secured_node::SecuredClient;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use chiplog_tests::zookeeper::ZooKeeper;
 use tempfile::TempDir;
+
+use super::rolling;
 
 const BROKERS: [i32; 3] = [1, 2, 3];
 const USERS: [&str; 3] = ["kafka", "admin", "copier"];
@@ -320,6 +324,9 @@ fn words(command: &str) -> Vec<&str> {
 fn assert_brokers_become_chiplog_and_return(mut secured: SecuredCluster) {
     let files = secured.broker_files();
     let mut load = start_load(&secured);
+    if let Some(rounds) = rolling::rounds() {
+        return rolling::measure_rounds(secured.cluster, load, rounds);
+    }
     let ids =
         [BrokerKind::selected(), BrokerKind::Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
     let mut obeyed = Vec::new();

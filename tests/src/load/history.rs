@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Instant;
 
 use super::PLAIN;
 
@@ -75,6 +76,8 @@ pub struct History {
     /// The producer epoch of each offset at the end, in the topic without transactions. Consumers do not return
     /// it, so it comes from the segments.
     pub epochs: BTreeMap<(Partition, i64), i16>,
+    /// When a broker responded with OUT_OF_ORDER_SEQUENCE_NUMBER, its id, and the writer, which then raises its epoch.
+    pub sequence_errors: Vec<(Instant, i32, &'static str)>,
     /// The steps of all members of the consumer group, in their order.
     pub members: Vec<MemberEvent>,
     /// The records of which each copier has committed copies, in the order of the copies.

@@ -132,6 +132,11 @@ impl IntervalStatistics {
         self.gaps["acknowledgement"]
     }
 
+    /// The longest time without a success of any one partition or client.
+    pub fn longest_gap(&self) -> Duration {
+        self.gaps.values().copied().max().unwrap_or_default()
+    }
+
     /// Extends the interval by another one.
     pub fn include(&mut self, other: &IntervalStatistics) {
         for (name, gap) in &other.gaps {

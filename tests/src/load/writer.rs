@@ -5,10 +5,11 @@
 
 use std::ops::RangeFrom;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::state::SOON;
 use rdkafka::ClientContext;
+use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaResult;
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
@@ -84,7 +85,9 @@ impl<'a> Writer<'a> {
             .settings()
             .set(key, value)
             .set("request.timeout.ms", timeout_ms)
-            .create_with_context(DeliveryRecorder(Arc::clone(context)))
+            .set("debug", "eos")
+            .set_log_level(RDKafkaLogLevel::Debug)
+            .create_with_context(DeliveryRecorder(Arc::clone(context), name))
             .expect("valid settings");
         Writer {
             name,
@@ -151,9 +154,21 @@ impl<'a> Writer<'a> {
     }
 }
 
-struct DeliveryRecorder(Arc<LoadContext>);
+/// Has the name of its writer.
+struct DeliveryRecorder(Arc<LoadContext>, &'static str);
 
-impl ClientContext for DeliveryRecorder {}
+impl ClientContext for DeliveryRecorder {
+    /// Only its debug log says which broker has made librdkafka raise its epoch.
+    fn log(&self, _: RDKafkaLogLevel, facility: &str, line: &str) {
+        if facility == "ERRSEQ"
+            && let Some((address, _)) = line.split_once(": ProduceRequest")
+            && let Some(broker) = address.rsplit('/').next().and_then(|id| id.parse().ok())
+        {
+            let error = (Instant::now(), broker, self.1);
+            self.0.history().sequence_errors.push(error);
+        }
+    }
+}
 
 impl ProducerContext for DeliveryRecorder {
     type DeliveryOpaque = ();
