@@ -9,6 +9,7 @@ pub(crate) mod contents;
 mod empty_log;
 pub mod format;
 pub(crate) mod health;
+mod initial_checkpoints;
 pub(crate) mod lock;
 pub(crate) mod meta_properties;
 mod modification_times;
@@ -75,6 +76,8 @@ struct LogDirectoryCheckpoints {
     cleaned: HashMap<TopicPartition, Offset>,
     /// A checkpoint of recovery points or compaction was damaged.
     in_doubt: bool,
+    /// A checkpoint of recovery points or high watermarks was damaged.
+    lacks_ends: bool,
 }
 
 /// One partition's checkpoint entries.
@@ -409,11 +412,13 @@ impl LogDirectory {
         }
         let recovery_points = self.read_checkpoint(RECOVERY_POINTS)?;
         let cleaned = self.read_checkpoint(CLEANED)?;
+        let high_watermarks = self.read_checkpoint(HIGH_WATERMARKS)?;
         let checkpoints = LogDirectoryCheckpoints {
+            lacks_ends: recovery_points.is_none() || high_watermarks.is_none(),
             in_doubt: recovery_points.is_none() || cleaned.is_none(),
             recovery_points: recovery_points.unwrap_or_default(),
             log_starts: self.read_checkpoint(LOG_STARTS)?.unwrap_or_default(),
-            high_watermarks: self.read_checkpoint(HIGH_WATERMARKS)?.unwrap_or_default(),
+            high_watermarks: high_watermarks.unwrap_or_default(),
             cleaned: cleaned.unwrap_or_default(),
         };
         if self.clean {
@@ -421,21 +426,6 @@ impl LogDirectory {
             atomic_file::sync_directory(&self.path)?;
         }
         Ok(self.opened.get_or_init(|| checkpoints))
-    }
-
-    /// A partition's checkpoint entries at start-up. They are still valid for a log that was not
-    /// opened since.
-    pub fn initial_checkpoint(
-        &self,
-        partition: &TopicPartition,
-    ) -> io::Result<PartitionCheckpoint> {
-        let found = self.begin_use()?;
-        Ok(PartitionCheckpoint {
-            recovery_point: found.recovery_points.get(partition).copied(),
-            log_start: found.log_starts.get(partition).copied(),
-            high_watermark: found.high_watermarks.get(partition).copied(),
-            cleaned_to: found.cleaned.get(partition).copied(),
-        })
     }
 
     /// Returns `None` if the file is damaged, and an error if it cannot be read.

@@ -23,7 +23,7 @@
 //!
 //! [`role_change_effects`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
 //! fetch names, and [`throttle`] limits the rate of replication. [`restart_checks`] decides whether a broker is safe
-//! to stop, and in sync again.
+//! to stop, and in sync again, and [`missing_committed`] whether the last in-sync replica may lead.
 
 pub mod control_request;
 pub mod fetch_linger;
@@ -34,6 +34,7 @@ pub mod high_watermark;
 pub mod isr;
 pub mod leader;
 pub mod log_divergence;
+pub mod missing_committed;
 pub mod restart_checks;
 pub mod role;
 pub mod role_change_effects;

@@ -10,6 +10,7 @@ pub(crate) mod dedicated_thread;
 pub(crate) mod endpoint;
 pub(crate) mod forwarding;
 pub(crate) mod kraft_controller_connection;
+pub(crate) mod query_replica_logs;
 pub(crate) mod replica_fetcher;
 
 use std::rc::Rc;

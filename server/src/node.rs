@@ -16,6 +16,7 @@ pub(crate) mod partition_owners;
 pub(crate) mod published_metadata;
 pub(crate) mod recent_durations;
 pub(crate) mod rejected_first_batches;
+pub(crate) mod replica_comparisons;
 pub(crate) mod shard_placement;
 
 use std::collections::BTreeMap;
@@ -46,6 +47,7 @@ use crate::node::moved_producers::MovedProducerCountsByShard;
 use crate::node::partition_owners::PartitionOwnerTable;
 use crate::node::published_metadata::PublishedMetadataAndConfig;
 use crate::node::rejected_first_batches::RejectedFirstProducerBatchTracker;
+use crate::node::replica_comparisons::ReplicaComparisons;
 use crate::node::shard_placement::{ReplicasToPlaceOnShards, ShardPlacementPlanner};
 use crate::partition::offline::OfflinePartitions;
 use crate::quota::address_rates::PerIpConnectionRateLimiter;
@@ -65,6 +67,7 @@ pub struct SharedNodeState {
     pub directories: Arc<LogDirectories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
+    pub comparisons: ReplicaComparisons,
     pub first_batches: RejectedFirstProducerBatchTracker,
     pub listener_names: ListenerNames,
     /// The addresses that the open listeners are bound to, by name.
@@ -122,6 +125,7 @@ impl SharedNodeState {
             ),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
+            comparisons: ReplicaComparisons::default(),
             first_batches: RejectedFirstProducerBatchTracker::default(),
             listener_names: ListenerNames::new(&config),
             listener_addresses: Mutex::default(),

@@ -2,6 +2,7 @@
 //! `zk_broker` or `kraft_broker`, by its mode), runs a thread for each shard (`shard_threads`), and
 //! serves until there is a reason to stop.
 
+mod compare_replicas;
 mod errors;
 mod kernel_interface;
 mod kraft_broker;

@@ -117,6 +117,11 @@ impl LogDirectories {
         found.any(|it| it.high_watermark.max(it.recovery_point) > Some(Offset::ZERO))
     }
 
+    /// Whether a checkpoint that [`Self::had_records`] needs is damaged or cannot be read.
+    pub fn has_unreadable_checkpoint(&self) -> bool {
+        !self.all.iter().all(|it| it.has_readable_end_checkpoints())
+    }
+
     /// The last in-sync replicas of a KRaft broker whose logs were deleted from a directory that it still has,
     /// until the metadata shows that.
     pub fn deleted_logs(&self) -> MutexGuard<'_, HashSet<TopicPartition>> {

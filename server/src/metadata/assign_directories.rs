@@ -28,6 +28,14 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// later starts that the replica had records.
 const DIRECTORY_OF_DELETED_LOGS: Uuid = Uuid(*b"chiplog-lost-log");
 
+/// A directory that no broker has, for a log that lacks committed records. The id contains the log's end, so that a
+/// later start can tell the same log from one that was put back, although no other replica is running.
+pub fn directory_of_incomplete_log(end: Offset) -> Uuid {
+    let mut id = *b"chiplog<--------";
+    id[8..].copy_from_slice(&end.0.to_be_bytes());
+    Uuid(id)
+}
+
 /// The directories of replicas that a KRaft broker has yet to send to the controller: the newest for each
 /// replica. Owned by the metadata shard.
 #[derive(Default)]
@@ -88,6 +96,12 @@ pub fn directory_due_for_controller(
     state: &PartitionImage,
 ) -> Option<AssignedDirectory> {
     let (me, key) = (node.broker_id, partition.key);
+    if state.isr != [me] {
+        node.comparisons.unmark_incomplete(&key);
+    } else if node.comparisons.is_incomplete(&key) {
+        let directory = directory_of_incomplete_log(partition.log().ok()?.log_end_offset());
+        return (directory_of(state, me) != Some(directory)).then(|| key.assigned_to(directory));
+    }
     // A move records its directory itself.
     if node.kraft_broker().is_none() || partition.is_moving() || node.offline.contains(&key) {
         return None;
@@ -104,14 +118,19 @@ pub fn directory_due_for_controller(
     could_lead.then(|| key.assigned_to(directory))
 }
 
-/// Whether an empty log stands for the last in-sync replica of a KRaft cluster, whose directory or log is gone. With
-/// its directory recorded it would be elected, and the other replicas would delete their records.
+/// Whether an empty or incomplete log stands for the last in-sync replica of a KRaft cluster, whose directory or log is
+/// gone. With its directory recorded it would be elected, and the other replicas would delete their records.
 ///
 /// A partition without other replicas does get its leader: not even an unclean election could give it one later.
-fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &Log) -> bool {
+pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &Log) -> bool {
     static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
-    let is_empty = log.log_end_offset() == Offset::ZERO;
-    if node.kraft_broker().is_none() || !is_empty || !waits_for(node.broker_id, state) {
+    if node.kraft_broker().is_none() || !waits_for(node.broker_id, state) {
+        return false;
+    }
+    let end = log.log_end_offset();
+    let is_incomplete =
+        directory_of(state, node.broker_id) == Some(directory_of_incomplete_log(end));
+    if end != Offset::ZERO && !is_incomplete {
         return false;
     }
     let (directories, partition) = (&node.directories, log.topic_partition());
@@ -124,6 +143,9 @@ fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &L
         let cause = match recorded {
             DIRECTORY_OF_DELETED_LOGS => {
                 "has lost its log. Put that back in place of the empty one while the broker is stopped"
+            }
+            _ if is_incomplete => {
+                "lacks committed records. Put the newer log back while the broker is stopped"
             }
             _ => {
                 "was in a log directory that this broker no longer has. Start the broker with that directory"

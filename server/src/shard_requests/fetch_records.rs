@@ -303,7 +303,12 @@ impl FetchShardRequest {
             return Ok(PartitionReadPlan::warm(result));
         }
         let log = partition.log()?;
-        result.diverging = find_divergence(&log, requested)?;
+        let diverging = find_divergence(&log, requested);
+        if !matches!(diverging, Ok(None)) && self.must_keep_log(shard, &log, requested) {
+            // Followers retry after this error, and leave their logs as they are.
+            return Err(ErrorCode::UnknownLeaderEpoch);
+        }
+        result.diverging = diverging?;
         if result.diverging.is_some() {
             return Ok(PartitionReadPlan::warm(result));
         }
@@ -324,6 +329,13 @@ impl FetchShardRequest {
         }
         planned.result.is_throttled = self.follower.is_some() && partition.is_throttled();
         Ok(planned.skip_empty_lookup().use_ready_records())
+    }
+
+    /// Whether a follower whose log diverges may have committed records that this one lacks.
+    fn must_keep_log(&self, shard: &Shard, log: &Log, requested: &PartitionToFetch) -> bool {
+        let comparisons = &shard.node.comparisons;
+        let is_held = |it: FetchingReplica| comparisons.hold_truncation(it.broker, &requested.key);
+        requested.fetch_offset >= log.log_start_offset() && self.follower.is_some_and(is_held)
     }
 
     fn plan_read(

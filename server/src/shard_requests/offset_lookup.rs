@@ -101,7 +101,7 @@ async fn find(
     }
 }
 
-fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
+pub fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
     let last = Offset(log.log_end_offset().0 - 1);
     log.epoch_of(last)
         .filter(|_| last >= log.log_start_offset())

@@ -5,7 +5,8 @@
 //! 3. The start waits for an image with that registration. Older ones may name the former process as a leader, or
 //!    lack topics whose logs are here, so no log is loaded or renamed before.
 //! 4. The logs are loaded and the listeners bound; then `start` starts the shards, with their roles.
-//! 5. The controller unfences the broker, and the listeners accept connections.
+//! 5. Last in-sync replicas are compared with their followers (`compare_replicas`).
+//! 6. The controller unfences the broker, and the listeners accept connections.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -20,7 +21,7 @@ use ring::signal::TerminationSignal;
 
 use super::load_logs::{self, is_kept_by_kraft_broker};
 use super::{
-    BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security,
+    BrokerStartOrRunError, BrokerStateBeforeShardsStart, compare_replicas, load_listener_security,
     restored_directories,
 };
 use crate::config::{KraftBrokerSettings, ServerConfig};
@@ -155,6 +156,7 @@ pub fn prepare(
     let node = SharedNodeState::new(config, mode, directories, &image);
     node.listener_security.set_all(security);
     let logs = found.assign_replicas(&node, &image);
+    compare_replicas::note_log_ends(&node, &image, &logs);
     Ok(Some(BrokerStateBeforeShardsStart {
         listeners: bind_others(&node.config, listeners)?,
         node: Arc::new(node),
@@ -325,6 +327,13 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
     }
     let recorded = record_deleted_logs(shard, status);
     reporting(status, "the controller to record its lost logs", recorded).await;
+    let compared = compare_replicas::compare_with_followers(shard, status);
+    reporting(
+        status,
+        "the controller to record its incomplete logs",
+        compared,
+    )
+    .await;
     // A reason to stop may have come up while the logs were loaded. The caller finds it.
     if status.fatal_error().is_none() {
         status.set_ready_to_unfence();

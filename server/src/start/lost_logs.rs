@@ -1,7 +1,8 @@
 //! Says which replicas of a starting KRaft broker have lost their logs, and finds those that must not be elected.
 //!
 //! A log is also missing if the broker ended before it had created it. That replica has to lead without an operator,
-//! so a log counts as lost only if its directory is gone, or if a checkpoint shows that it had records.
+//! so a log counts as lost only if its directory is gone, or if a checkpoint shows that it had records. If a
+//! checkpoint is unreadable, the last in-sync replica of several is not elected either: another one can be.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +21,8 @@ pub(super) const NAMED_MAX: usize = 50;
 enum MissingLogConsequence {
     CopiedFromLeader,
     NotElected,
+    /// A checkpoint that would show whether there was a log is unreadable.
+    NotElectedInDoubt,
     LeadsEmpty,
     /// Nothing shows whether there was a log.
     LeadsPerhapsNew,
@@ -41,7 +44,9 @@ impl ReplicasWithMissingLogs {
         partition: &TopicPartition,
         state: &PartitionImage,
     ) {
-        use MissingLogConsequence::{CopiedFromLeader, LeadsEmpty, LeadsPerhapsNew, NotElected};
+        use MissingLogConsequence::{
+            CopiedFromLeader, LeadsEmpty, LeadsPerhapsNew, NotElected, NotElectedInDoubt,
+        };
         if node.kraft_broker().is_none() {
             return;
         }
@@ -51,12 +56,15 @@ impl ReplicasWithMissingLogs {
         let can_wait = state.replicas.len() > 1 && replica_directories::are_recorded(image);
         let consequence = match (is_lost, state.isr == [me]) {
             (false, false) => return,
+            (false, true) if can_wait && directories.has_unreadable_checkpoint() => {
+                NotElectedInDoubt
+            }
             (false, true) => LeadsPerhapsNew,
             (true, false) => CopiedFromLeader,
             (true, true) if can_wait => NotElected,
             (true, true) => LeadsEmpty,
         };
-        if consequence == NotElected && gone.is_none() {
+        if matches!(consequence, NotElected | NotElectedInDoubt) && gone.is_none() {
             directories.deleted_logs().insert(partition.clone());
         }
         let names = self.found.entry((consequence, gone.map(|id| id.0)));
@@ -65,7 +73,9 @@ impl ReplicasWithMissingLogs {
 
     /// Names all of them in the log.
     pub(super) fn report(self) {
-        use MissingLogConsequence::{CopiedFromLeader, LeadsEmpty, LeadsPerhapsNew, NotElected};
+        use MissingLogConsequence::{
+            CopiedFromLeader, LeadsEmpty, LeadsPerhapsNew, NotElected, NotElectedInDoubt,
+        };
         for ((consequence, gone), names) in self.found {
             let cause = match gone.map(Uuid) {
                 Some(id) => {
@@ -81,6 +91,10 @@ impl ReplicasWithMissingLogs {
                     }
                     NotElected => tracing::error!(
                         "{what}. They were the last in sync, so their partitions have no leader"
+                    ),
+                    NotElectedInDoubt => tracing::error!(
+                        "{what}, and a checkpoint that would show whether they had records is unreadable. They were \
+                         the last in sync, so their partitions have no leader"
                     ),
                     LeadsEmpty => tracing::error!(
                         "{what}. Their records are lost: they lead with empty logs. If the former logs still exist, \

@@ -3,7 +3,8 @@
 //!
 //! A broker removes the marker of a clean shutdown before it is unfenced. So a marker with an older epoch than that of
 //! the last registration that served with the directory was put back. Without a marker, or if a snapshot has replaced
-//! the records of that registration, nothing is found.
+//! the records of that registration, nothing is found here, and only `compare_replicas` protects the followers.
+//! That cannot keep a partition from taking new records while they are down.
 //!
 //! The whole start is refused: once the broker was unfenced, the newer directory would look restored too.
 
@@ -20,8 +21,8 @@ use crate::directories::KraftLogDirOpener;
     "the log directory {path} is an older copy: it was closed in broker epoch {closed}, but the broker has served \
      in epoch {served}. It has the last in-sync replicas of {count} partitions ({names}), whose followers would \
      delete their newer records. No partition's log was changed. Put the newer directory back, or give these \
-     partitions other leaders with `chiplog leader-election --election-type unclean`. To accept the loss, remove \
-     .kafka_cleanshutdown from the directory"
+     partitions other leaders with `chiplog leader-election --election-type unclean`. If this is the newest \
+     directory, remove .kafka_cleanshutdown from it"
 )]
 pub(super) struct RestoredLogDirError {
     path: String,

@@ -136,6 +136,23 @@ mod long {
     }
 
     #[test]
+    fn a_deleted_log_is_not_elected_beside_damaged_checkpoints() {
+        let mut cluster = start(&[1, 2]);
+        cluster[2].stop();
+        cluster.wait_for_isr(&[1], TOPIC, 1, &[1]);
+        cluster[1].stop();
+        let log = cluster.log(1, "t-0");
+        fs::remove_dir_all(&log).expect("it exists");
+        for name in ["recovery-point", "replication"] {
+            let checkpoint = log.with_file_name(format!("{name}-offset-checkpoint"));
+            fs::write(checkpoint, "damaged").expect("it is writable");
+        }
+        cluster[1].start_again();
+        cluster[1].wait_for_line(&["t-0", "is unreadable"]);
+        assert_has_no_leader(&cluster);
+    }
+
+    #[test]
     fn an_unwritable_leader_hands_over_and_can_lead_again() -> io::Result<()> {
         const FILE_BYTES_MAX: usize = 2 << 20;
         let mut cluster = start(&[1, 2]);

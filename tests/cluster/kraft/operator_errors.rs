@@ -5,6 +5,8 @@
 //! is printed and is no failure.
 
 mod long {
+    mod running_backups;
+
     use std::fs;
     use std::net::TcpListener;
     use std::path::{Path, PathBuf};
@@ -287,6 +289,11 @@ mod long {
         /// Runs the broker for changes that a backup from before does not have.
         fn write_more_and_create_a_topic(&mut self) {
             self.cluster[BROKER].start_again();
+            self.write_more_while_running();
+            self.cluster[BROKER].stop();
+        }
+
+        fn write_more_while_running(&mut self) {
             self.cluster.create_topic_on("later", &[BROKER], 1);
             self.records = 2 * RECORDS;
             write(&self.cluster[BROKER], "later", 0..self.records);
@@ -294,7 +301,6 @@ mod long {
                 let leader = self.cluster.leader_in_sync(topic);
                 write(&self.cluster[leader], topic, RECORDS..self.records);
             }
-            self.cluster[BROKER].stop();
         }
 
         /// Lets the broker stop last, and replaces its directory with a backup from an earlier run. Broker 1 runs

@@ -1,0 +1,262 @@
+//! Keeps a KRaft broker from leading with logs that lack committed records, such as those of a backup. The controller
+//! elects the last in-sync replica whatever its log has, and the followers would delete the rest.
+//!
+//! 1. The start notes the log ends of the last in-sync replicas in `node/replica_comparisons`.
+//! 2. Before the broker is unfenced, it asks the other replicas that are running (`inter_broker/query_replica_logs`).
+//! 3. The others are asked once they are unfenced. The partition leads meanwhile, but they must not truncate their logs.
+//! 4. A replica that lacks records is assigned to a directory that no broker has (`metadata/assign_directories`), so
+//!    that its partition has no leader.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::image::MetadataImage;
+use controller::replica_directories::{are_recorded, directory_of};
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use replication::LeaderEpochAndEndOffset;
+use replication::missing_committed::missing_up_to;
+use ring::event::oneshot;
+
+use super::load_logs::ShardAssignedLog;
+use super::lost_logs::NAMED_MAX;
+use crate::inter_broker::endpoint::endpoint_of;
+use crate::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
+use crate::metadata::assign_directories::{
+    directory_due_for_controller, directory_of_incomplete_log, replaces_last_in_sync,
+    report_directories,
+};
+use crate::node::SharedNodeState;
+use crate::node::kraft_status::KraftBrokerStatus;
+use crate::node::replica_comparisons::PendingReplicaComparison;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::offset_lookup::epoch_of_last_record;
+
+/// How long a broker may take to respond, and so the longest delay of a start.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How long a follower that cannot be asked is kept from truncating its log.
+const HOLD_MAX: Duration = Duration::from_secs(30);
+
+/// Notes the last in-sync replicas among `logs`, before any of them can lead.
+pub(super) fn note_log_ends(
+    node: &SharedNodeState,
+    image: &MetadataImage,
+    logs: &[Vec<ShardAssignedLog>],
+) {
+    // Without directories in the metadata, a single replica cannot be kept from being elected.
+    if !are_recorded(image) {
+        return;
+    }
+    let me = node.broker_id;
+    for ShardAssignedLog { key, log, .. } in logs.iter().flatten() {
+        let state = key.state_in(image).filter(|state| state.isr == [me]);
+        let Some(state) = state.filter(|state| !replaces_last_in_sync(node, state, log)) else {
+            continue;
+        };
+        let comparison = PendingReplicaComparison {
+            key: *key,
+            at_start: LeaderEpochAndEndOffset {
+                epoch: epoch_of_last_record(log).unwrap_or(LeaderEpoch::NONE),
+                end: log.log_end_offset(),
+            },
+            held_since: None,
+        };
+        for follower in state.replicas.iter().filter(|id| **id != me) {
+            node.comparisons.add(*follower, comparison);
+        }
+    }
+}
+
+/// Returns when the running followers were asked once, and the controller cannot elect the replicas that lack their
+/// records. The broker must be fenced until then. The remaining comparisons continue in the background.
+pub(super) async fn compare_with_followers(shard: &Rc<Shard>, status: &Arc<KraftBrokerStatus>) {
+    let (me, comparisons) = (shard.node.broker_id, &shard.node.comparisons);
+    let mut first_attempts = Vec::new();
+    for follower in comparisons.followers() {
+        let (shard, status) = (shard.clone(), status.clone());
+        let (done, attempted) = oneshot();
+        first_attempts.push(attempted);
+        ring::spawn(async move {
+            if is_unfenced(&shard, follower) {
+                compare(&shard, follower).await;
+            }
+            done.send(());
+            compare_until_done(&shard, &status, follower).await;
+        });
+    }
+    for attempted in first_attempts {
+        attempted.await;
+    }
+    let recorded = status.wait_until(|_| {
+        let image = shard.image();
+        let is_recorded = comparisons.incomplete().iter().all(|(key, at_start)| {
+            let directory = Some(directory_of_incomplete_log(at_start.end));
+            let state = key.state_in(&image).filter(|state| state.isr == [me]);
+            state.is_none_or(|state| directory_of(state, me) == directory)
+        });
+        is_recorded.then_some(())
+    });
+    recorded.await;
+}
+
+async fn compare_until_done(shard: &Rc<Shard>, status: &KraftBrokerStatus, follower: BrokerId) {
+    while !shard.is_stopping() && !shard.node.comparisons.pending_with(follower).is_empty() {
+        let unfenced = status.wait_until(|_| is_unfenced(shard, follower).then_some(()));
+        unfenced.await;
+        compare(shard, follower).await;
+        ring::timer::sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// A fenced broker accepts no connections.
+fn is_unfenced(shard: &Shard, broker: BrokerId) -> bool {
+    shard.image().broker(broker).is_some_and(|it| !it.fenced)
+}
+
+/// Asks a follower once, and finishes the comparisons that this decides.
+async fn compare(shard: &Rc<Shard>, follower: BrokerId) {
+    let pending = still_needed(shard, follower);
+    if pending.is_empty() {
+        return;
+    }
+    let (image, comparisons) = (shard.image(), &shard.node.comparisons);
+    let logs = query_in_time(shard, follower, &pending).await;
+    let (mut ahead, mut given_up) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for one in pending {
+        let cause = match logs.as_ref().map(|logs| logs.get(&one.key)) {
+            Ok(Some(Ok(log))) => {
+                match missing_up_to(one.at_start, *log) {
+                    Some(committed) => ahead.push((one, committed)),
+                    None => comparisons.finish(follower, &one.key),
+                }
+                continue;
+            }
+            Ok(Some(Err(error))) => error.name(),
+            Ok(None) => "the response lacks the partition",
+            Err(cause) => cause.as_str(),
+        };
+        let is_denied = cause == ErrorCode::TopicAuthorizationFailed.name();
+        if is_denied || one.held_since.is_some_and(|at| at.elapsed() >= HOLD_MAX) {
+            comparisons.finish(follower, &one.key);
+            let topic = image.topic_by_id(one.key.topic_id);
+            let name = topic.map(|topic| format!("{}-{}", topic.name, one.key.partition.0));
+            given_up.entry(cause).or_default().extend(name);
+        }
+    }
+    for (cause, names) in given_up {
+        for names in names.chunks(NAMED_MAX) {
+            tracing::warn!(
+                "could not compare {} with broker {}: {cause}. It deletes any records that this broker lacks",
+                names.join(", "),
+                follower.0
+            );
+        }
+    }
+    if !ahead.is_empty() {
+        let ahead = Arc::<[_]>::from(ahead);
+        let request = || WithholdReplicasShardRequest {
+            follower,
+            ahead: ahead.clone(),
+        };
+        shard.broadcast(request).await;
+    }
+}
+
+/// Finishes the comparisons that events have overtaken, and returns the others.
+fn still_needed(shard: &Shard, follower: BrokerId) -> Vec<PendingReplicaComparison> {
+    let (image, node) = (shard.image(), &shard.node);
+    let mut pending = node.comparisons.pending_with(follower);
+    pending.retain(|one| {
+        let is_needed = one.key.state_in(&image).is_some_and(|state| {
+            state.isr.contains(&node.broker_id)
+                && state.replicas.contains(&follower)
+                && !state.isr.contains(&follower)
+        });
+        if !is_needed {
+            node.comparisons.finish(follower, &one.key);
+        }
+        is_needed
+    });
+    pending
+}
+
+async fn query_in_time(
+    shard: &Shard,
+    follower: BrokerId,
+    pending: &[PendingReplicaComparison],
+) -> Result<ComparedReplicaLogs, String> {
+    let endpoint = endpoint_of(shard, follower).ok_or("it has no inter-broker listener")?;
+    let logs = query(shard, &endpoint, pending, QUERY_TIMEOUT);
+    match ring::timer::timeout(QUERY_TIMEOUT, logs).await {
+        Ok(logs) => logs.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no response within {QUERY_TIMEOUT:?}")),
+    }
+}
+
+/// Takes the lead from a shard's replicas for which `follower` has more committed records, up to these offsets.
+struct WithholdReplicasShardRequest {
+    follower: BrokerId,
+    ahead: Arc<[(PendingReplicaComparison, Offset)]>,
+}
+
+impl ShardRequest for WithholdReplicasShardRequest {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let (image, node) = (shard.image(), &shard.node);
+        let (mut withheld, mut conflicting, mut assigned) = (Vec::new(), Vec::new(), Vec::new());
+        for (one, committed) in self.ahead.iter() {
+            let found = shard.partition(&one.key).zip(one.key.state_in(&image));
+            let Some((partition, state)) = found else {
+                continue;
+            };
+            let (name, end) = (partition.name(), one.at_start.end);
+            let described = format!("{name} (log end {end}, committed up to {committed})");
+            let has_grown = partition.log().is_ok_and(|log| log.log_end_offset() != end);
+            if !has_grown && state.isr == [node.broker_id] {
+                node.comparisons.mark_incomplete(one);
+                if partition.leader().is_ok() {
+                    shard.step_down(&partition);
+                }
+                let due = directory_due_for_controller(node, &image, &partition, state);
+                assigned.extend(due);
+                withheld.push(described);
+            } else if one.held_since.is_some() {
+                conflicting.push(described);
+            } else {
+                // It may have copied the new records. If so it joins the ISR, and otherwise its fetch is held.
+                continue;
+            }
+            node.comparisons.finish(self.follower, &one.key);
+        }
+        report_directories(shard, assigned);
+        self.report(&withheld, &conflicting);
+        done.put(());
+    }
+}
+
+impl WithholdReplicasShardRequest {
+    fn report(&self, withheld: &[String], conflicting: &[String]) {
+        let follower = self.follower.0;
+        for names in withheld.chunks(NAMED_MAX) {
+            tracing::error!(
+                "the last in-sync replicas {} lack committed records that broker {follower} has, so their partitions \
+                 have no leader. If they are from a backup, stop this broker and put the newer logs back. Otherwise \
+                 elect another replica with `chiplog leader-election --election-type unclean`",
+                names.join(", ")
+            );
+        }
+        for names in conflicting.chunks(NAMED_MAX) {
+            tracing::error!(
+                "the replicas {} started without committed records that broker {follower} has, and have since taken \
+                 new records or other in-sync replicas. That broker deletes its records. Keep a copy of any newer \
+                 log directory",
+                names.join(", ")
+            );
+        }
+    }
+}
