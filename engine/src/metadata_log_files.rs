@@ -5,3 +5,4 @@ pub mod damaged_files;
 pub(crate) mod integrity;
 pub mod quorum_state;
 pub mod snapshot;
+pub mod unverified_end;

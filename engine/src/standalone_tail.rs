@@ -1,7 +1,7 @@
-//! Handles the end of a log that its broker wrote outside of its cluster: copies it before it is truncated,
-//! or gives it a leader epoch that no other replica has.
+//! Handles the end of a log that the leader lacks, such as one that its broker wrote outside of its cluster: copies
+//! it before it is truncated, or gives it a leader epoch that no other replica has.
 //!
-//! Blocking: for start-up, before the log is used.
+//! Blocking: nothing else may use the log meanwhile.
 
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::directory::{checkpoint, partition_files};

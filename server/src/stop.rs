@@ -155,6 +155,9 @@ pub async fn stop_node(
     if let Some(status) = shard.node.kraft_broker() {
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         leave_kraft_cluster(shard, status).await;
+        shard
+            .broadcast(|| PauseAppendsShardRequest::ThenStepDown)
+            .await;
     }
     if let Some(member) = shard.node.zk_broker() {
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
@@ -222,7 +225,9 @@ async fn leave_kraft_cluster(shard: &Rc<Shard>, status: &KraftBrokerStatus) {
         return status.allow_shutdown();
     };
     if status.fatal_error().is_none() && status.responding_controller().is_some() {
-        shard.broadcast(|| PauseAppendsShardRequest).await;
+        shard
+            .broadcast(|| PauseAppendsShardRequest::UntilElection)
+            .await;
     }
     lifecycle::hand_over(status, settings).await;
     if status.fatal_error().is_some() || status.active_controller().is_none() {

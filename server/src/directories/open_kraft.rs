@@ -148,11 +148,15 @@ impl KraftLogDirOpener {
         first.filter(|_| is_common).unwrap_or(BrokerEpoch::NONE)
     }
 
-    /// The id, the path and the broker epoch of each directory that a registered broker has closed cleanly.
-    pub fn clean_shutdown_epochs(&self) -> impl Iterator<Item = (Uuid, &Path, BrokerEpoch)> {
+    /// The id and the path of each directory, with the broker epoch of its marker if it was closed cleanly.
+    pub fn clean_shutdown_epochs(
+        &self,
+    ) -> impl Iterator<Item = (Uuid, &Path, Option<BrokerEpoch>)> {
         let all = self.directories.ids.iter().zip(&self.directories.all);
-        let closed = all.filter_map(|(id, it)| Some((*id, it.path(), it.clean_shutdown_epoch()?)));
-        closed.filter(|(_, _, epoch)| *epoch != BrokerEpoch::NONE)
+        all.map(|(id, it)| {
+            let epoch = it.clean_shutdown_epoch().unwrap_or(BrokerEpoch::NONE);
+            (*id, it.path(), it.was_clean().then_some(epoch))
+        })
     }
 
     /// Opens the copy of the metadata log, or creates it.

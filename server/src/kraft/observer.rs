@@ -8,6 +8,7 @@
 //! committed record did not apply, nothing more is applied and the broker stops.
 
 mod errors;
+mod last_served;
 mod log_copy;
 mod maintenance;
 mod quorum_connection;
@@ -22,7 +23,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bytes::Bytes;
-use controller::image::RegisteredBroker;
 use engine::log::Log;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use protocol::messages::fetch::FetchResponse;
@@ -34,6 +34,7 @@ use raft::{
 use ring::{DiskCallKind, MountedFileSystem};
 
 use self::errors::{KraftMetadataLogCopyError, KraftObserverError, remedy_for_other_history};
+pub use self::last_served::ServedBrokerRegistration;
 use self::log_copy::{FetchedMetadataSnapshot, KraftMetadataLogCopy, KraftMetadataProgress};
 use self::maintenance::KraftMetadataLogMaintenance;
 use self::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
@@ -68,7 +69,7 @@ impl SharedKraftMetadataLogCopy {
     }
 
     /// The newest registration of this broker that the copy shows to have been unfenced.
-    pub async fn last_served_registration(&self) -> Option<Arc<RegisteredBroker>> {
+    pub async fn last_served_registration(&self) -> Option<ServedBrokerRegistration> {
         let found = self.with_copy(DiskCallKind::Write, |it| Ok(it.last_served_registration()));
         found.await.ok().flatten()
     }

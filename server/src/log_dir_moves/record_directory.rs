@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
 use super::{LogDirMove, LogDirMoves};
-use crate::metadata::assign_directories::report_directories;
+use crate::metadata::assign_directories::{is_withheld, report_directories};
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -67,6 +67,9 @@ async fn assign_by_controller(
     log_move: &LogDirMove,
     directory: Uuid,
 ) -> Result<(), ApiError> {
+    if is_withheld(shard, &log_move.partition) {
+        return Err(ApiError::silent(ErrorCode::KafkaStorageError));
+    }
     report_directories(shard, vec![log_move.partition.key.assigned_to(directory)]);
     let is_due = || {
         replica_directories::are_recorded(&shard.image())

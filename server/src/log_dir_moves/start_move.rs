@@ -10,6 +10,7 @@ use protocol::ids::Uuid;
 use ring::DiskCallKind;
 
 use crate::log_dir_moves::LogDirMoves;
+use crate::metadata::assign_directories::is_withheld;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -70,6 +71,9 @@ async fn start_move(shard: &Rc<Shard>, requested: &RequestedLogDirMove) -> Resul
     }
     if directories.is_one_unavailable() {
         // The failed directory may hold another copy.
+        return Err(ErrorCode::KafkaStorageError);
+    }
+    if is_withheld(shard, &partition) {
         return Err(ErrorCode::KafkaStorageError);
     }
     let name = partition.name();

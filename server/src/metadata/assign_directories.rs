@@ -96,7 +96,7 @@ pub fn directory_due_for_controller(
     state: &PartitionImage,
 ) -> Option<AssignedDirectory> {
     let (me, key) = (node.broker_id, partition.key);
-    if state.isr != [me] {
+    if state.isr != [me] || state.replicas.len() == 1 {
         node.comparisons.unmark_incomplete(&key);
     } else if node.comparisons.is_incomplete(&key) {
         let directory = directory_of_incomplete_log(partition.log().ok()?.log_end_offset());
@@ -116,6 +116,14 @@ pub fn directory_due_for_controller(
     let is_active = image.broker(me).is_some_and(|it| it.is_active());
     let could_lead = is_active && state.leader.is_none() && state.isr.contains(&me);
     could_lead.then(|| key.assigned_to(directory))
+}
+
+/// Whether a replica must not be elected, so that no directory of this broker may be recorded for it.
+pub fn is_withheld(shard: &Shard, partition: &Partition) -> bool {
+    let (node, image) = (&shard.node, shard.image());
+    let found = partition.key.state_in(&image).zip(partition.log().ok());
+    node.comparisons.is_incomplete(&partition.key)
+        || found.is_some_and(|(state, log)| replaces_last_in_sync(node, state, &log))
 }
 
 /// Whether an empty or incomplete log stands for the last in-sync replica of a KRaft cluster, whose directory or log is

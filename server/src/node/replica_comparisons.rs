@@ -64,7 +64,7 @@ impl ReplicaComparisons {
         incomplete.insert(comparison.key, comparison.at_start);
     }
 
-    /// Another replica was elected, from which this one gets its records.
+    /// Another replica was elected, from which this one gets its records, or no other is left.
     pub fn unmark_incomplete(&self, key: &TopicIdAndPartitionIndex) {
         self.lock().incomplete.remove(key);
     }

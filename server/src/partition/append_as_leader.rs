@@ -90,7 +90,7 @@ impl Partition {
         }
     }
 
-    /// Makes new appends wait until [`Partition::resume_appends`], or until another broker leads.
+    /// Makes new appends wait until [`Partition::resume_appends`] or [`Partition::reject_paused`].
     pub fn pause_appends(&self) {
         self.state.borrow_mut().arriving.is_paused = true;
     }
@@ -100,6 +100,16 @@ impl Partition {
         let was_paused = std::mem::take(&mut self.state.borrow_mut().arriving.is_paused);
         if was_paused && self.hold_back_appends() {
             self.admit_held_back();
+        }
+    }
+
+    /// Ends a pause because the leadership ends.
+    pub(super) fn reject_paused(&self) {
+        let mut state = self.state.borrow_mut();
+        if std::mem::take(&mut state.arriving.is_paused) {
+            let paused = std::mem::take(&mut state.arriving.waiting);
+            drop(state);
+            paused.into_iter().for_each(|it| reject(it.wait));
         }
     }
 

@@ -140,7 +140,7 @@ impl Partition {
         } else {
             // What was accepted before is still written; nothing more is accepted.
             self.update(|state, completed| state.begin_epoch(me, metadata, completed));
-            self.resume_appends();
+            self.reject_paused();
             self.wait_for_writes().await;
         }
     }
@@ -176,12 +176,13 @@ impl Partition {
             state.role.step_down(log_end);
             state.reject_waiting(completed);
         });
+        self.reject_paused();
     }
 
     /// Closes the partition. Accepted appends are written, and waiting requests are rejected. Returns the log
     /// with its high watermark. From now on clients get NOT_LEADER_OR_FOLLOWER.
-    pub async fn retire(self: &Rc<Self>) -> Option<(Log, Offset)> {
-        self.resume_appends();
+    pub async fn retire(&self) -> Option<(Log, Offset)> {
+        self.reject_paused();
         self.stop_compaction();
         self.wait_until(|state| !state.is_busy()).await;
         self.update(|state, completed| {

@@ -39,7 +39,10 @@ impl Partition {
         let committed = log.log_start_offset()..self.high_watermark();
         let now = clock::now_ms();
         let disk = log.disk();
+        let high_watermark = committed.end;
         let truncate = move || {
+            let (TruncationTarget::To(end) | TruncationTarget::BeginAt(end)) = truncation;
+            keep_committed(&log, end, high_watermark);
             let removed = match truncation {
                 // Responses that are still being sent must not contain later records.
                 TruncationTarget::To(end) if end < sent_below => log
@@ -107,6 +110,26 @@ impl Partition {
     /// Whether the log was truncated since [`Partition::take_truncated_to`].
     pub fn is_truncated(&self) -> bool {
         self.state.borrow().log.is_truncated()
+    }
+}
+
+/// Copies the records from `end` on if some of them are committed, since this may be their last replica. Blocking.
+fn keep_committed(log: &Log, end: Offset, high_watermark: Offset) {
+    let (partition, end) = (log.topic_partition(), end.max(log.log_start_offset()));
+    if end >= high_watermark {
+        return;
+    }
+    match log.copy_end(end) {
+        Ok(copy) => tracing::warn!(
+            %partition,
+            copy = %copy.display(),
+            "kept a copy of the committed records that the leader lacks; it is never deleted"
+        ),
+        Err(error) => tracing::error!(
+            %partition,
+            %error,
+            "could not keep a copy of the committed records that the leader lacks"
+        ),
     }
 }
 

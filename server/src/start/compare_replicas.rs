@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::image::MetadataImage;
+use controller::image::{LeaderRecoveryState, MetadataImage};
 use controller::replica_directories::{are_recorded, directory_of};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
@@ -25,8 +25,7 @@ use super::lost_logs::NAMED_MAX;
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
 use crate::metadata::assign_directories::{
-    directory_due_for_controller, directory_of_incomplete_log, replaces_last_in_sync,
-    report_directories,
+    directory_of_incomplete_log, replaces_last_in_sync, report_directories,
 };
 use crate::node::SharedNodeState;
 use crate::node::kraft_status::KraftBrokerStatus;
@@ -35,7 +34,8 @@ use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::offset_lookup::epoch_of_last_record;
 
-/// How long a broker may take to respond, and so the longest delay of a start.
+/// How long a start tries to ask a follower that is not fenced.
+const START_DELAY_MAX: Duration = Duration::from_secs(10);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long a follower that cannot be asked is kept from truncating its log.
@@ -53,14 +53,20 @@ pub(super) fn note_log_ends(
     }
     let me = node.broker_id;
     for ShardAssignedLog { key, log, .. } in logs.iter().flatten() {
-        let state = key.state_in(image).filter(|state| state.isr == [me]);
+        // An unclean election has given up what the others have. Its mark stays until one of them is in sync.
+        let state = key
+            .state_in(image)
+            .filter(|state| state.isr == [me] && state.recovery == LeaderRecoveryState::Recovered);
         let Some(state) = state.filter(|state| !replaces_last_in_sync(node, state, log)) else {
             continue;
         };
+        // Retention can have deleted the records of an epoch that began with an unclean election.
+        let emptied = || log.latest_epoch().filter(|_| log.log_end_offset().0 > 0);
+        let epoch = epoch_of_last_record(log).or_else(emptied);
         let comparison = PendingReplicaComparison {
             key: *key,
             at_start: LeaderEpochAndEndOffset {
-                epoch: epoch_of_last_record(log).unwrap_or(LeaderEpoch::NONE),
+                epoch: epoch.unwrap_or(LeaderEpoch::NONE),
                 end: log.log_end_offset(),
             },
             held_since: None,
@@ -71,7 +77,7 @@ pub(super) fn note_log_ends(
     }
 }
 
-/// Returns when the running followers were asked once, and the controller cannot elect the replicas that lack their
+/// Returns when the running followers were asked, and the controller cannot elect the replicas that lack their
 /// records. The broker must be fenced until then. The remaining comparisons continue in the background.
 pub(super) async fn compare_with_followers(shard: &Rc<Shard>, status: &Arc<KraftBrokerStatus>) {
     let (me, comparisons) = (shard.node.broker_id, &shard.node.comparisons);
@@ -81,9 +87,7 @@ pub(super) async fn compare_with_followers(shard: &Rc<Shard>, status: &Arc<Kraft
         let (done, attempted) = oneshot();
         first_attempts.push(attempted);
         ring::spawn(async move {
-            if is_unfenced(&shard, follower) {
-                compare(&shard, follower).await;
-            }
+            compare_if_running(&shard, follower).await;
             done.send(());
             compare_until_done(&shard, &status, follower).await;
         });
@@ -101,6 +105,26 @@ pub(super) async fn compare_with_followers(shard: &Rc<Shard>, status: &Arc<Kraft
         is_recorded.then_some(())
     });
     recorded.await;
+}
+
+async fn compare_if_running(shard: &Rc<Shard>, follower: BrokerId) {
+    let deadline = ring::timer::now() + START_DELAY_MAX;
+    while is_unfenced(shard, follower) {
+        compare(shard, follower).await;
+        let partitions = shard.node.comparisons.pending_with(follower).len();
+        if partitions == 0 {
+            return;
+        }
+        if ring::timer::now() >= deadline {
+            return tracing::warn!(
+                partitions,
+                "could not compare the last in-sync replicas with broker {} in {START_DELAY_MAX:?}; they lead \
+                 meanwhile",
+                follower.0
+            );
+        }
+        ring::timer::sleep(RETRY_PAUSE).await;
+    }
 }
 
 async fn compare_until_done(shard: &Rc<Shard>, status: &KraftBrokerStatus, follower: BrokerId) {
@@ -222,8 +246,7 @@ impl ShardRequest for WithholdReplicasShardRequest {
                 if partition.leader().is_ok() {
                     shard.step_down(&partition);
                 }
-                let due = directory_due_for_controller(node, &image, &partition, state);
-                assigned.extend(due);
+                assigned.push(one.key.assigned_to(directory_of_incomplete_log(end)));
                 withheld.push(described);
             } else if one.held_since.is_some() {
                 conflicting.push(described);

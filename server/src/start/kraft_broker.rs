@@ -101,9 +101,11 @@ pub fn prepare(
     };
     let incarnation = registration.incarnation;
     let log = opener.open_metadata_log(Arc::new(config.metadata_log.log_config()));
+    let log = log.map_err(MetadataStoreStartupError::from)?;
+    let copy_end = restored_directories::MetadataLogEndAtStart::record(&opener, &log);
     let args = KraftThreadStartArgs {
         cluster_id: opener.cluster_id(),
-        log: log.map_err(MetadataStoreStartupError::from)?,
+        log,
         directory_id: opener.metadata_directory_id(),
         registration,
     };
@@ -133,11 +135,12 @@ pub fn prepare(
     config.report_ignored(&image);
     let log_copy = kraft.log_copy.clone();
     if let Some(served) = thread.block_on(async move || log_copy.last_served_registration().await)
-        && let Err(error) = restored_directories::check(&opener, &image, &served)
+        && let Err(error) = restored_directories::check(&opener, &image, &served, &copy_end)
     {
         abandon(&thread, &kraft, opener);
         return Err(BrokerStartOrRunError::Kraft(error.to_string()));
     }
+    copy_end.forget();
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
         Err(error) => {

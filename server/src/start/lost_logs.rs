@@ -101,8 +101,8 @@ impl ReplicasWithMissingLogs {
                          stop the broker before clients write, and put them back"
                     ),
                     LeadsPerhapsNew => tracing::warn!(
-                        "{what}, and lead with empty logs. Their records are lost, unless the partitions were \
-                         created just before the broker ended"
+                        "{what}, and lead with empty logs unless another replica has committed records. Their records \
+                         are then lost, unless the partitions were created just before the broker ended"
                     ),
                 }
             }

@@ -4,10 +4,13 @@
 //! With acks=all it is rejected although the new leader may have it, and the producer's retry can store it twice.
 //! So new appends wait, and the controller is asked once the earlier ones are committed. A partition rejects the
 //! waiting appends when it gets another leader; none of them is stored.
+//!
+//! Leaderships that were not handed over end after a second pause, while the followers are still connected.
 
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::partition::Partition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -19,38 +22,59 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Requests a shard to pause the partitions that another replica can lead. It responds when their appends are
 /// committed, or after [`COMMITTED_WITHIN`].
-pub(super) struct PauseAppendsShardRequest;
+#[derive(Clone, Copy)]
+pub(super) enum PauseAppendsShardRequest {
+    UntilElection,
+    ThenStepDown,
+}
 
 impl ShardRequest for PauseAppendsShardRequest {
     type Response = ();
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
-        let mut paused = shard.partitions();
+        let (shard, mut paused) = (shard.clone(), shard.partitions());
         paused.retain(|it| it.leader().is_ok_and(|leader| leader.isr().len() > 1));
         paused.iter().for_each(|it| it.pause_appends());
         ring::spawn(async move {
-            let deadline = ring::timer::now() + COMMITTED_WITHIN;
-            let count_uncommitted = || paused.iter().filter(|it| it.has_uncommitted()).count();
-            while count_uncommitted() > 0 && ring::timer::now() < deadline {
-                ring::timer::sleep(LOOK_INTERVAL).await;
+            wait_until_committed(&paused).await;
+            match self {
+                Self::UntilElection => {
+                    done.put(());
+                    resume_later(&paused).await;
+                }
+                Self::ThenStepDown => {
+                    paused.retain(|it| it.leader().is_ok());
+                    paused.iter().for_each(|it| shard.step_down(it));
+                    done.put(());
+                }
             }
-            if let partitions @ 1.. = count_uncommitted() {
-                tracing::warn!(
-                    partitions,
-                    "handing leaderships over with uncommitted records: an in-sync replica has not fetched them in {} ms",
-                    COMMITTED_WITHIN.as_millis()
-                );
-            }
-            done.put(());
-            ring::timer::sleep(PAUSE_MAX).await;
-            if let partitions @ 1.. = paused.iter().filter(|it| it.leader().is_ok()).count() {
-                tracing::warn!(
-                    partitions,
-                    "accepting appends again: the controller has not elected other leaders in {} ms",
-                    PAUSE_MAX.as_millis()
-                );
-            }
-            paused.iter().for_each(|it| it.resume_appends());
         });
     }
+}
+
+async fn wait_until_committed(paused: &[Rc<Partition>]) {
+    let deadline = ring::timer::now() + COMMITTED_WITHIN;
+    let count_uncommitted = || paused.iter().filter(|it| it.has_uncommitted()).count();
+    while count_uncommitted() > 0 && ring::timer::now() < deadline {
+        ring::timer::sleep(LOOK_INTERVAL).await;
+    }
+    if let partitions @ 1.. = count_uncommitted() {
+        tracing::warn!(
+            partitions,
+            "ending leaderships with uncommitted records: an in-sync replica has not fetched them in {} ms",
+            COMMITTED_WITHIN.as_millis()
+        );
+    }
+}
+
+async fn resume_later(paused: &[Rc<Partition>]) {
+    ring::timer::sleep(PAUSE_MAX).await;
+    if let partitions @ 1.. = paused.iter().filter(|it| it.leader().is_ok()).count() {
+        tracing::warn!(
+            partitions,
+            "accepting appends again: the controller has not elected other leaders in {} ms",
+            PAUSE_MAX.as_millis()
+        );
+    }
+    paused.iter().for_each(|it| it.resume_appends());
 }

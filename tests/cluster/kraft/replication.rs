@@ -44,6 +44,15 @@ mod long {
 
     #[test]
     fn a_stopped_leader_stores_exactly_what_it_acknowledges() {
+        assert_stop_stores_what_is_acknowledged(true);
+    }
+
+    #[test]
+    fn a_leader_that_stops_without_a_controller_leaves_its_records_to_the_follower() {
+        assert_stop_stores_what_is_acknowledged(false);
+    }
+
+    fn assert_stop_stores_what_is_acknowledged(has_controller: bool) {
         const TOPICS: [(&str, i16); 2] = [("leader", 1), ("all", -1)];
         let brokers = vec![(1, BrokerKind::selected()), (2, BrokerKind::selected())];
         let mut cluster = Cluster::start(crate::kraft::under(Default::default(), brokers));
@@ -57,17 +66,23 @@ mod long {
         cluster.wait_until_says(1, "records are committed", |_| {
             (TOPICS.iter()).all(|(topic, _)| end_offset(&mut cluster[1].connect(), topic) > 100)
         });
-        cluster[1].stop();
+        let is_kafka = BrokerKind::selected() == BrokerKind::Kafka;
+        // Kafka would wait for five minutes.
+        if has_controller || is_kafka {
+            cluster[1].stop();
+        } else {
+            cluster.quorum_mut().kill();
+            cluster[1].stop();
+            cluster.quorum_mut().start_again();
+        }
         let output = cluster[1].output();
-        let is_late = ["with uncommitted records", "accepting appends again"]
-            .iter()
-            .any(|warning| output.contains(warning));
+        let is_late = output.contains("with uncommitted records")
+            || (has_controller && output.contains("accepting appends again"));
         for ((topic, _), writer) in TOPICS.into_iter().zip(writers) {
             let acknowledged = writer.join().expect("the writer ends");
             cluster.wait_for_isr(&[2], topic, 2, &[2]);
             let stored = end_offset(&mut cluster[2].connect(), topic);
             println!("{topic}: {acknowledged} acknowledged, {stored} stored; late: {is_late}");
-            let is_kafka = BrokerKind::selected() == BrokerKind::Kafka;
             assert!(stored == acknowledged || is_late || is_kafka);
         }
     }

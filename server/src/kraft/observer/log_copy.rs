@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use controller::image::{METADATA_VERSION, RegisteredBroker};
+use controller::image::METADATA_VERSION;
 use controller::{MetadataImage, MetadataRecord, record_codec};
 use engine::QuorumStateFileContents;
 use engine::append::{AppendOrigin, AppendRequest};
@@ -19,6 +19,7 @@ use protocol::ids::{BrokerId, Offset, TimestampMs};
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
 use super::errors::KraftMetadataLogCopyError;
+use super::last_served::{LastServedBrokerRegistration, ServedBrokerRegistration};
 use super::repair_copy;
 use crate::clock;
 use crate::metadata::committed_image_feed::CommittedMetadataImage;
@@ -43,22 +44,6 @@ pub struct KraftMetadataLogCopy {
     /// The end of the last batch that had more than no-op records.
     changed_at: Offset,
     last_served: LastServedBrokerRegistration,
-}
-
-/// The newest registration of a broker that some image has shown to have been unfenced.
-struct LastServedBrokerRegistration {
-    broker: BrokerId,
-    found: Option<Arc<RegisteredBroker>>,
-}
-
-impl LastServedBrokerRegistration {
-    fn update(&mut self, image: &MetadataImage) {
-        // Only an unfenced broker begins a controlled shutdown, and a snapshot still shows that after its end.
-        let own = image.broker(self.broker);
-        if let Some(own) = own.filter(|it| !it.fenced || it.in_controlled_shutdown) {
-            self.found = Some(own.clone());
-        }
-    }
 }
 
 /// The state after committed records were applied.
@@ -167,7 +152,7 @@ impl KraftMetadataLogCopy {
         failed?;
         summary.commit_to(committed);
         self.image = Arc::new(replayed.loader.image().clone());
-        self.last_served.update(&self.image);
+        self.last_served.update(&self.image, None);
         (self.replayed, self.applied) = (replayed, applied);
         (self.image_end, self.changed_at) = (applied.offset, applied.offset);
         self.apply_up_to(committed)?;
@@ -230,7 +215,7 @@ impl KraftMetadataLogCopy {
             }
         }
         self.image = Arc::new(fetched.image().clone());
-        self.last_served.update(&self.image);
+        self.last_served.update(&self.image, None);
         self.replayed = fetched.replayed;
         self.applied = fetched.end;
         (self.image_end, self.changed_at) = (id.offset, id.offset);
@@ -261,7 +246,7 @@ impl KraftMetadataLogCopy {
         self.image.clone()
     }
 
-    pub fn last_served_registration(&self) -> Option<Arc<RegisteredBroker>> {
+    pub fn last_served_registration(&self) -> Option<ServedBrokerRegistration> {
         self.last_served.found.clone()
     }
 
@@ -299,7 +284,8 @@ impl KraftMetadataLogCopy {
             };
             if self.replayed.changes != changes {
                 self.changed_at = self.applied.offset;
-                self.last_served.update(self.replayed.loader.image());
+                let image = self.replayed.loader.image();
+                self.last_served.update(image, Some(header.base_offset));
             }
             if !self.replayed.loader.in_transaction() {
                 self.image_end = self.applied.offset;

@@ -144,6 +144,12 @@ fn paused_appends_are_stored_only_if_the_leadership_stays() {
         for produced in paused {
             assert_eq!(produced.error().await, ErrorCode::NotLeaderOrFollower);
         }
-        assert_eq!(partition.log().unwrap().log_end_offset(), Offset(2));
+
+        partition.follow_metadata(ME, &metadata(5, ME, &[ME])).await;
+        partition.pause_appends();
+        let paused = append(&partition, Acks::Leader);
+        let (log, _) = partition.retire().await.unwrap();
+        assert_eq!(paused.error().await, ErrorCode::NotLeaderOrFollower);
+        assert_eq!(log.log_end_offset(), Offset(2));
     });
 }

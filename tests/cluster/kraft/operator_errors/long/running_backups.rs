@@ -1,12 +1,16 @@
 //! Shows: a last in-sync replica that is restored from a backup of the running broker does not lead, and costs its
-//! follower no records. Only the comparison with that follower can detect such a backup.
+//! follower no records. If the broker was killed, only the comparison with that follower can detect such a backup.
 
 use std::path::PathBuf;
 
-use chiplog_tests::cluster::BrokerKind;
-use chiplog_tests::records::count_missing;
+use chiplog_tests::cluster::{BrokerKind, METADATA_LOG};
+use chiplog_tests::node::Node;
+use chiplog_tests::records::{count_missing, write};
 
-use super::{BROKER, ClusterWithStoppedBroker, SHARED, back_up, move_aside, put_back};
+use super::{
+    BROKER, BrokerStartOutcome, ClusterWithStoppedBroker, RECORDS, SHARED, back_up, move_aside,
+    put_back,
+};
 
 #[test]
 fn a_running_follower_keeps_its_records() {
@@ -20,7 +24,7 @@ fn a_running_kafka_follower_keeps_its_records() {
 
 fn restore_beside_running_follower(follower: BrokerKind) {
     let mut trial = ClusterWithStoppedBroker::start();
-    let newer = trial.restore_running_backup();
+    let newer = trial.restore_running_backup(Node::kill);
     trial.cluster.replace(1, follower);
     trial.cluster[BROKER].start_again();
     trial.assert_replica_is_withheld();
@@ -32,7 +36,7 @@ fn restore_beside_running_follower(follower: BrokerKind) {
 #[test]
 fn a_follower_that_starts_later_keeps_its_records() {
     let mut trial = ClusterWithStoppedBroker::start();
-    let newer = trial.restore_running_backup();
+    let newer = trial.restore_running_backup(Node::kill);
     let cluster = &mut trial.cluster;
     cluster[BROKER].start_again();
     cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
@@ -55,7 +59,7 @@ fn a_follower_that_starts_later_keeps_its_records() {
 #[test]
 fn the_restored_replica_follows_after_an_election() {
     let mut trial = ClusterWithStoppedBroker::start();
-    trial.restore_running_backup();
+    trial.restore_running_backup(Node::kill);
     trial.cluster[1].start_again();
     trial.cluster[BROKER].start_again();
     trial.assert_replica_is_withheld();
@@ -70,10 +74,72 @@ fn the_restored_replica_follows_after_an_election() {
     assert_eq!(count_missing(&cluster[BROKER], SHARED, trial.records), 0);
 }
 
+#[test]
+fn the_restored_replica_leads_once_it_is_the_only_one() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    trial.restore_running_backup(Node::kill);
+    trial.cluster[1].start_again();
+    trial.cluster[BROKER].start_again();
+    trial.assert_replica_is_withheld();
+    let cluster = &mut trial.cluster;
+    cluster[1].kill();
+    let plan = cluster[BROKER].log_directory().with_extension("json");
+    let replicas = format!(r#"{{"topic":"{SHARED}","partition":0,"replicas":[{BROKER}]}}"#);
+    let json = format!(r#"{{"version":1,"partitions":[{replicas}]}}"#);
+    std::fs::write(&plan, json).expect("it can be written");
+    cluster.wait_until_gone(1);
+    let plan = plan.display();
+    let reassign = format!("reassign-partitions --execute --reassignment-json-file {plan}");
+    cluster.run(BROKER, &reassign).succeeded();
+    cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
+    assert_eq!(count_missing(&cluster[BROKER], SHARED, RECORDS), 0);
+}
+
+#[test]
+fn after_a_clean_stop_the_backup_is_refused_without_a_follower_until_it_is_accepted() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.restore_running_backup(|broker| _ = broker.stop());
+    if BrokerKind::selected() != BrokerKind::Kafka {
+        for _ in 0..2 {
+            trial.assert_start_is_refused("restored from a backup of the running broker");
+        }
+        let file = trial
+            .directory()
+            .join(METADATA_LOG)
+            .join("chiplog.unverified");
+        let advice = format!("remove {}", file.display());
+        assert!(trial.cluster[BROKER].output().contains(&advice));
+        std::fs::remove_file(file).expect("it exists");
+    }
+    trial.cluster[1].start_again();
+    let outcome = trial.attempt_start("the backup is accepted");
+    assert_eq!(outcome, BrokerStartOutcome::Serves);
+    trial.assert_replica_is_withheld();
+    trial.cluster[BROKER].stop();
+    put_back(&newer, &trial.directory());
+    trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn a_restart_after_an_unclean_election_is_not_taken_for_a_backup() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let cluster = &mut trial.cluster;
+    write(&cluster[1], SHARED, RECORDS..2 * RECORDS);
+    cluster[1].stop();
+    cluster[BROKER].start_again();
+    let elect = format!("leader-election --election-type unclean --topic {SHARED} --partition 0");
+    cluster.run(BROKER, &elect).succeeded();
+    cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
+    cluster[BROKER].stop();
+    cluster[1].start_again();
+    cluster[BROKER].start_again();
+    cluster.wait_for_isr(&[1, BROKER], SHARED, BROKER, &[1, BROKER]);
+}
+
 impl ClusterWithStoppedBroker {
     /// Lets the broker stop last, and replaces its directory with a backup from earlier in the same run. Both brokers
     /// are stopped. Returns the newer directory.
-    fn restore_running_backup(&mut self) -> PathBuf {
+    fn restore_running_backup(&mut self, end: fn(&mut Node)) -> PathBuf {
         let directory = self.directory();
         self.cluster[BROKER].start_again();
         self.cluster.leader_in_sync(SHARED);
@@ -84,7 +150,7 @@ impl ClusterWithStoppedBroker {
         cluster.leader_in_sync(SHARED);
         cluster[1].stop();
         cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
-        cluster[BROKER].stop();
+        end(&mut cluster[BROKER]);
         let newer = move_aside(&directory);
         put_back(&backup, &directory);
         newer
