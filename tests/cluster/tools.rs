@@ -269,6 +269,8 @@ fn tools_print_the_same_with_chiplog_as_with_kafka() {
     });
     let (kafka, kafka_only) = with_own_listener(cluster.setup(KAFKA, BrokerKind::Kafka), KAFKA);
     let (chiplog, chiplog_only) = with_own_listener(member(&cluster), CHIPLOG);
+    // Any throttle lets one fetch pass every 11 s, and the throttled copy must not be complete after a few of them.
+    let kafka = kafka.set("replica.fetch.max.bytes", "65536");
     // chiplog registers first, since it refuses to start without a listener that all others have. It responds once
     // Kafka is the controller.
     cluster.add(vec![(CHIPLOG, chiplog), (KAFKA, kafka)]);
