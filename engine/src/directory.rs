@@ -17,6 +17,7 @@ pub(crate) mod partition_files;
 pub(crate) mod partition_name;
 mod remove_metadata_log;
 pub(crate) mod replica_checkpoint;
+pub(crate) mod run_checkpoint;
 pub(crate) mod scan_partitions;
 pub(crate) mod shutdown_marker;
 pub(crate) mod space;

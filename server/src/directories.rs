@@ -268,6 +268,11 @@ impl LogDirectories {
         self.ids.iter().position(|id| *id == directory)
     }
 
+    /// The path of one of the node's directories.
+    pub fn path_of(&self, directory: Uuid) -> &Path {
+        self.all[self.index_of_own(directory)].path()
+    }
+
     /// The index of a directory whose id does not come from a client.
     fn index_of_own(&self, directory: Uuid) -> usize {
         let n = self.index_of(directory);

@@ -14,7 +14,7 @@ pub(crate) const BESIDE: &str = ".tmp";
 
 /// Replaces the file at `path` so that after a crash it has either the old or the new content.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    beside(path, |file| {
+    beside(path, |file, _| {
         disk::write_at(file, content, 0)?;
         disk::sync_all(file)
     })?;
@@ -24,15 +24,25 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 /// Replaces a file that can be rebuilt from others, without a sync: readers see the old or the new
 /// content, but a crash may leave anything.
 pub(crate) fn replace_derived(path: &Path, content: &[u8]) -> io::Result<()> {
-    beside(path, |file| disk::write_at(file, content, 0))
+    replace_derived_with(path, |_| Ok(content))
 }
 
-fn beside(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
+/// Like [`replace_derived`], for a content that depends on the new file. `content` gets its temporary path.
+pub(crate) fn replace_derived_with<T: AsRef<[u8]>>(
+    path: &Path,
+    content: impl FnOnce(&Path) -> io::Result<T>,
+) -> io::Result<()> {
+    beside(path, |file, temporary| {
+        disk::write_at(file, content(temporary)?.as_ref(), 0)
+    })
+}
+
+fn beside(path: &Path, write: impl FnOnce(&File, &Path) -> io::Result<()>) -> io::Result<()> {
     let mut beside = path.as_os_str().to_owned();
     beside.push(BESIDE);
     let beside = Path::new(&beside);
     let written = disk::create(beside)
-        .and_then(|file| write(&file))
+        .and_then(|file| write(&file, beside))
         .and_then(|()| disk::rename(beside, path));
     if written.is_err() {
         // Removes it, since the disk may be full.

@@ -13,7 +13,12 @@ const FILE: &str = "chiplog.committed";
 
 /// The offset in the file; `None` if the file is missing, or a crash has left it incomplete.
 pub fn read(directory: &Path) -> io::Result<Option<Offset>> {
-    let bytes = atomic_file::read_bytes(&directory.join(FILE))?;
+    read_offset(&directory.join(FILE))
+}
+
+/// Reads any file of this form.
+pub(super) fn read_offset(path: &Path) -> io::Result<Option<Offset>> {
+    let bytes = atomic_file::read_bytes(path)?;
     Ok(bytes.and_then(|bytes| {
         let values = properties::parse(&bytes).ok()?;
         values.get("offset")?.trim().parse().ok().map(Offset)

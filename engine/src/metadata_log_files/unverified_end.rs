@@ -2,11 +2,11 @@
 //! start fetched more. That end can show the directory to be a backup, so it is kept until a start has accepted
 //! the directory. Kafka ignores the file. Blocking.
 
+use super::committed_offset::read_offset;
 use crate::disk::atomic_file;
 use protocol::ids::Offset;
 use std::io;
 use std::path::{Path, PathBuf};
-use text::properties;
 
 /// The path of the file in the metadata log's `directory`.
 pub fn path(directory: &Path) -> PathBuf {
@@ -15,10 +15,7 @@ pub fn path(directory: &Path) -> PathBuf {
 
 /// Returns the offset in the file. If it has none, that is `log_end`, which is then stored durably.
 pub fn read_or_write(directory: &Path, log_end: Offset) -> io::Result<Offset> {
-    let stored = atomic_file::read_bytes(&path(directory))?.and_then(|bytes| {
-        let values = properties::parse(&bytes).ok()?;
-        values.get("offset")?.trim().parse().ok().map(Offset)
-    });
+    let stored = read_offset(&path(directory))?;
     if stored.is_none() {
         let text = format!("version=1\noffset={log_end}\n");
         atomic_file::replace(&path(directory), text.as_bytes())?;

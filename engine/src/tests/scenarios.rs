@@ -643,6 +643,14 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
         let found = world.step(|_| QuorumStateFileContents::read(&directory))?;
         assert_eq!(found.as_ref(), Some(&state));
     }
+    let run = crate::KraftBrokerRunCheckpoint {
+        broker_epoch: BrokerEpoch(3),
+        metadata_offset: Offset(5),
+        ran_at: None,
+    };
+    world.step(|_| run.write(&directory))?;
+    let found = world.step(|_| crate::KraftBrokerRunCheckpoint::read(&directory))?;
+    assert_eq!(found, Some((run, false)));
     let content = batch(3, 1);
     let ids = [1, 2].map(|at| MetadataSnapshotId {
         epoch: LeaderEpoch(1),

@@ -3,13 +3,17 @@
 //! Kafka notices at its next checkpoint of high watermarks, which it always writes, and takes the directory
 //! offline at once. Here a mistaken rename can be undone for a few intervals, during which readiness has the cause.
 //! A deletion cannot be undone, and gets no such time.
+//!
+//! A KRaft broker also records in each directory that it still uses it (`start/restored_directories`).
 
 use std::rc::Rc;
 use std::time::Duration;
 
+use engine::KraftBrokerRunCheckpoint;
 use protocol::ids::Uuid;
 use ring::{DiskCallKind, MountedFileSystem};
 
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
@@ -38,6 +42,7 @@ async fn check_until_offline(shard: Rc<Shard>, id: Uuid, disk: MountedFileSystem
             if std::mem::take(&mut failures) > 0 {
                 tracing::info!(directory_id = %id, "the log directory has returned");
             }
+            record_run(&shard, id, disk).await;
             continue;
         };
         let shared = directories.clone();
@@ -55,5 +60,24 @@ async fn check_until_offline(shard: Rc<Shard>, id: Uuid, disk: MountedFileSystem
             _ => {}
         }
         failures += 1;
+    }
+}
+
+async fn record_run(shard: &Shard, id: Uuid, disk: MountedFileSystem) {
+    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    let Some(status) = shard.node.kraft_broker() else {
+        return;
+    };
+    let run = KraftBrokerRunCheckpoint {
+        broker_epoch: status.epoch(),
+        metadata_offset: status.installed_offset(),
+        ran_at: None,
+    };
+    let directories = shard.node.directories.clone();
+    let write = move || run.write(directories.path_of(id));
+    if let Err(error) = disk.offload(DiskCallKind::Change, write).await
+        && let Some(suppressed) = FAILURES.due(id)
+    {
+        tracing::warn!(%error, "could not record this run; a backup of it may not be detected{suppressed}");
     }
 }

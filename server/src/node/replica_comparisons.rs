@@ -10,6 +10,7 @@ use std::time::Instant;
 use protocol::ids::BrokerId;
 use replication::LeaderEpochAndEndOffset;
 
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::partition::TopicIdAndPartitionIndex;
 
 /// The comparison of one partition with one follower.
@@ -48,11 +49,19 @@ impl ReplicaComparisons {
 
     /// Whether a follower whose log diverges has to keep it for now. Records the first time.
     pub fn hold_truncation(&self, follower: BrokerId, key: &TopicIdAndPartitionIndex) -> bool {
+        static HELD: LoggingRateLimiter = LoggingRateLimiter::few();
         let mut state = self.lock();
         let of_follower = state.pending.get_mut(&follower);
         match of_follower.and_then(|it| it.get_mut(key)) {
             Some(pending) => {
                 pending.held_since.get_or_insert_with(ring::timer::now);
+                drop(state);
+                if let Some(suppressed) = HELD.due(follower.0) {
+                    tracing::info!(
+                        "broker {follower} waits to truncate logs until they are compared with the last in-sync \
+                         replicas{suppressed}"
+                    );
+                }
                 true
             }
             None => state.incomplete.contains_key(key),

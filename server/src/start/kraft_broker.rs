@@ -141,6 +141,7 @@ pub fn prepare(
         return Err(BrokerStartOrRunError::Kraft(error.to_string()));
     }
     copy_end.forget();
+    restored_directories::begin_run(&opener, kraft.status.epoch(), offset);
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
         Err(error) => {

@@ -5,9 +5,11 @@
 //! |---|---|
 //! | its marker of a clean shutdown is older than the last registration that served | a broker removes the marker before it is unfenced |
 //! | it has no marker, and the copy of the metadata log lacks that registration or its controlled shutdown | the broker has fetched those records |
+//! | it has no marker, and its `chiplog.run` is a copy | nothing shows whether the copy was made before the crash or after it |
+//! | it has no marker, and its `chiplog.run` is minutes older than the end of the run, or from an earlier run than that of another directory | a running broker replaces the file every few seconds |
 //!
-//! A backup from a run that ended with a crash is not found here. Only `compare_replicas` protects the followers
-//! then, which cannot keep a partition from taking new records while they are down.
+//! A snapshot of a disk from the last minutes before a crash cannot be told from a power loss. Only `compare_replicas`
+//! protects the followers then, which cannot keep a partition from taking new records while they are down.
 //!
 //! The whole start is refused: once the broker was unfenced, the newer directory would look restored too.
 
@@ -15,9 +17,10 @@ use std::path::{Path, PathBuf};
 
 use controller::image::{MetadataImage, RegisteredBroker};
 use controller::replica_directories::directory_of;
+use engine::KraftBrokerRunCheckpoint;
 use engine::log::Log;
 use engine::metadata_log_files::unverified_end;
-use protocol::ids::{Offset, Uuid};
+use protocol::ids::{BrokerEpoch, Offset, Uuid};
 
 use super::lost_logs::NAMED_MAX;
 use crate::directories::KraftLogDirOpener;
@@ -26,15 +29,15 @@ use crate::kraft::observer::ServedBrokerRegistration;
 /// A log directory from an earlier time has last in-sync replicas, whose followers may have newer records.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the log directory {path} is an older copy: {evidence}. It has the last in-sync replicas of {count} partitions \
-     ({names}), whose followers would delete their newer records. No partition's log was changed. If this is the \
-     directory that you want, remove {file}. Otherwise put the newer directory back, or give these partitions other \
+    "the log directory {path} {evidence}. It has the last in-sync replicas of {count} partitions \
+     ({names}), whose followers would delete any newer records. No partition's log was changed. If this is the \
+     directory that you want, remove {files}. Otherwise put the newer directory back, or give these partitions other \
      leaders with `chiplog leader-election --election-type unclean`"
 )]
 pub(super) struct RestoredLogDirError {
     path: String,
     evidence: String,
-    file: String,
+    files: String,
     count: usize,
     names: String,
 }
@@ -44,6 +47,14 @@ pub(super) struct MetadataLogEndAtStart {
     directory: PathBuf,
     /// `None` if that shows nothing.
     end: Option<Offset>,
+}
+
+/// Why a directory is taken for a backup.
+struct BackupEvidence {
+    /// What follows the directory's name in a message.
+    finding: String,
+    /// The file that an operator removes to accept the directory.
+    file: PathBuf,
 }
 
 /// The partitions of which a directory has the last in-sync replica.
@@ -89,42 +100,118 @@ pub(super) fn check(
     if served.is_migrating_zk_broker {
         return Ok(());
     }
-    for (id, path, closed) in opener.clean_shutdown_epochs() {
-        let (evidence, file) = match (closed, copy.end) {
-            (Some(closed), _) if closed.0 >= 0 && closed < served.epoch => (
-                format!(
-                    "it was closed in broker epoch {closed}, but the broker has served in epoch {}",
-                    served.epoch
-                ),
-                path.join(".kafka_cleanshutdown"),
-            ),
-            (None, Some(end)) if end <= last.ran_at => (
-                format!(
-                    "its metadata log ended at offset {end}, but the broker still ran at offset {}",
-                    last.ran_at
-                ),
-                unverified_end::path(&copy.directory),
-            ),
-            _ => continue,
-        };
-        if served.log_dirs.contains(&id) {
-            refuse_or_report(last_in_sync(image, served, id), path, evidence, &file)?;
+    let directories = opener.clean_shutdown_epochs();
+    let directories: Vec<_> = directories.map(|it| (it, read_run(it.1))).collect();
+    // Kafka does not replace the file, so only one from the last run shows that the others should be.
+    let has_last_run = (directories.iter().filter_map(|(_, run)| *run))
+        .any(|(run, _)| run.broker_epoch == served.epoch);
+    for ((id, path, closed), run) in directories {
+        let run = run.filter(|_| has_last_run && closed.is_none());
+        let evidence = [
+            evidence_of_shutdown(path, closed, last, copy),
+            run.and_then(|(run, is_copy)| evidence_of_run(path, run, is_copy, last)),
+        ];
+        let evidence: Vec<_> = evidence.into_iter().flatten().collect();
+        if !evidence.is_empty() && served.log_dirs.contains(&id) {
+            refuse_or_report(last_in_sync(image, served, id), path, &evidence)?;
         }
     }
     Ok(())
 }
 
+/// Replaces the `chiplog.run` of the directories that a start has accepted.
+pub(super) fn begin_run(opener: &KraftLogDirOpener, broker_epoch: BrokerEpoch, offset: Offset) {
+    let run = KraftBrokerRunCheckpoint {
+        broker_epoch,
+        metadata_offset: offset,
+        ran_at: None,
+    };
+    for (_, path, _) in opener.clean_shutdown_epochs() {
+        // A power loss must not bring the former file back.
+        if let Err(error) = KraftBrokerRunCheckpoint::remove(path).and_then(|()| run.write(path)) {
+            tracing::warn!(%error, "could not record this run; a backup of it may not be detected");
+        }
+    }
+}
+
+fn read_run(directory: &Path) -> Option<(KraftBrokerRunCheckpoint, bool)> {
+    KraftBrokerRunCheckpoint::read(directory).unwrap_or_else(|error| {
+        tracing::warn!(%error, "could not check whether a log directory is a backup");
+        None
+    })
+}
+
+fn evidence_of_shutdown(
+    directory: &Path,
+    closed: Option<BrokerEpoch>,
+    last: &ServedBrokerRegistration,
+    copy: &MetadataLogEndAtStart,
+) -> Option<BackupEvidence> {
+    let served = last.registration.epoch;
+    match (closed, copy.end) {
+        (Some(closed), _) if closed.0 >= 0 && closed < served => Some(BackupEvidence {
+            finding: format!(
+                "is an older copy: it was closed in broker epoch {closed}, but the broker has served in epoch {served}"
+            ),
+            file: directory.join(".kafka_cleanshutdown"),
+        }),
+        (None, Some(end)) if end <= last.ran_at => Some(BackupEvidence {
+            finding: format!(
+                "is an older copy: its metadata log ended at offset {end}, but the broker still ran at offset {}",
+                last.ran_at
+            ),
+            file: unverified_end::path(&copy.directory),
+        }),
+        _ => None,
+    }
+}
+
+fn evidence_of_run(
+    directory: &Path,
+    run: KraftBrokerRunCheckpoint,
+    is_copy: bool,
+    last: &ServedBrokerRegistration,
+) -> Option<BackupEvidence> {
+    let (used, served) = (run.broker_epoch, last.registration.epoch);
+    let ran_at = run.ran_at.max(last.ran_long_after);
+    let finding = match ran_at.filter(|ran_at| run.metadata_offset < *ran_at) {
+        // That run was not unfenced, so it has taken no records.
+        _ if used > served => return None,
+        _ if used < served => format!(
+            "is an older copy: it was last used in broker epoch {used}, but the broker has served in epoch {served}"
+        ),
+        Some(later) => {
+            // The next attempt may begin with a snapshot that this one has written.
+            if let Err(error) = (KraftBrokerRunCheckpoint { ran_at, ..run }).write(directory) {
+                tracing::warn!(%error, "could not record that a log directory is a backup");
+            }
+            format!(
+                "is an older copy: it was last used at metadata offset {}, but the broker still ran at offset {later}",
+                run.metadata_offset
+            )
+        }
+        None if is_copy => {
+            "may be an older copy: it was copied while the broker ran, or after a crash".to_owned()
+        }
+        None => return None,
+    };
+    let file = KraftBrokerRunCheckpoint::path(directory);
+    Some(BackupEvidence { finding, file })
+}
+
+/// `evidence` is not empty, and begins with the most certain one.
 fn refuse_or_report(
     found: LastInSyncPartitionNames,
     directory: &Path,
-    evidence: String,
-    file: &Path,
+    evidence: &[BackupEvidence],
 ) -> Result<(), RestoredLogDirError> {
+    let finding = &evidence[0].finding;
     if let Some(names) = found.with_followers.chunks(NAMED_MAX).next() {
+        let files = evidence.iter().map(|it| it.file.display().to_string());
         return Err(RestoredLogDirError {
             path: directory.display().to_string(),
-            evidence,
-            file: file.display().to_string(),
+            evidence: finding.clone(),
+            files: files.collect::<Vec<_>>().join(" and "),
             count: found.with_followers.len(),
             names: names.join(", "),
         });
@@ -132,8 +219,8 @@ fn refuse_or_report(
     for names in found.unreplicated.chunks(NAMED_MAX) {
         tracing::error!(
             directory = %directory.display(),
-            "the log directory is an older copy: {evidence}. {} have no other replica, and lack any records that \
-             were written since. Keep a copy of any newer directory",
+            "the log directory {finding}. {} have no other replica, and lack any records that were written since. \
+             Keep a copy of any newer directory",
             names.join(", ")
         );
     }

@@ -116,10 +116,7 @@ impl KraftMetadataLogCopy {
             image: Arc::new(MetadataImage::new(cluster_id)),
             image_end: Offset::ZERO,
             changed_at: Offset::ZERO,
-            last_served: LastServedBrokerRegistration {
-                broker,
-                found: None,
-            },
+            last_served: LastServedBrokerRegistration::new(broker),
         };
         let summary = match copy.read_files(cluster_id) {
             Err(error) if repair_copy::is_damage(&error) => {
@@ -282,11 +279,12 @@ impl KraftMetadataLogCopy {
                 offset: header.next_offset(),
                 epoch: header.leader_epoch,
             };
+            let (image, offset) = (self.replayed.loader.image(), header.base_offset);
             if self.replayed.changes != changes {
                 self.changed_at = self.applied.offset;
-                let image = self.replayed.loader.image();
-                self.last_served.update(image, Some(header.base_offset));
+                self.last_served.update(image, Some(offset));
             }
+            (self.last_served).on_batch(image, offset, header.leader_epoch, header.max_timestamp);
             if !self.replayed.loader.in_transaction() {
                 self.image_end = self.applied.offset;
             }

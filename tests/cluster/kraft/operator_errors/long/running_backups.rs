@@ -1,16 +1,62 @@
 //! Shows: a last in-sync replica that is restored from a backup of the running broker does not lead, and costs its
-//! follower no records. If the broker was killed, only the comparison with that follower can detect such a backup.
+//! follower no records. If the broker was killed, only the comparison with that follower can detect a snapshot of
+//! its disk from the last minutes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use chiplog_tests::cluster::{BrokerKind, METADATA_LOG};
+use chiplog_tests::cluster::{BrokerKind, METADATA_LOG, POLL};
 use chiplog_tests::node::Node;
 use chiplog_tests::records::{count_missing, write};
+use chiplog_tests::state::reach_in_steps;
 
 use super::{
     BROKER, BrokerStartOutcome, ClusterWithStoppedBroker, RECORDS, SHARED, back_up, move_aside,
     put_back,
 };
+
+const RUN_CHECKPOINT: &str = "chiplog.run";
+
+#[test]
+fn a_copy_from_a_run_that_crashed_is_refused_without_a_follower() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.restore_backup_of_run(back_up, Node::kill);
+    trial.assert_backup_is_refused("a copy from a run that crashed", "may be an older copy");
+    put_back(&newer, &trial.directory());
+    trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn an_old_disk_snapshot_from_a_run_that_crashed_is_refused_without_a_follower() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.restore_running_backup(|broker| {
+        let begin = Instant::now();
+        let run = || (begin.elapsed() > Duration::from_secs(200)).then_some(());
+        reach_in_steps(POLL, "the snapshot is minutes old", Duration::MAX, run);
+        broker.kill();
+    });
+    trial.assert_backup_is_refused(
+        "an old snapshot of the disk",
+        "last used at metadata offset",
+    );
+    put_back(&newer, &trial.directory());
+    trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn a_copy_from_after_the_crash_serves_once_it_is_accepted() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.restore_running_backup(Node::kill);
+    put_back(&back_up(&newer), &trial.directory());
+    if BrokerKind::selected() != BrokerKind::Kafka {
+        trial.assert_start_is_refused("copied to another disk after a crash");
+        let file = trial.directory().join(RUN_CHECKPOINT);
+        let advice = format!("remove {}.", file.display());
+        assert!(trial.cluster[BROKER].output().contains(&advice));
+        std::fs::remove_file(file).expect("it exists");
+    }
+    trial.assert_nothing_is_lost();
+}
 
 #[test]
 fn a_running_follower_keeps_its_records() {
@@ -136,15 +182,30 @@ fn a_restart_after_an_unclean_election_is_not_taken_for_a_backup() {
     cluster.wait_for_isr(&[1, BROKER], SHARED, BROKER, &[1, BROKER]);
 }
 
+/// A backup that cannot be told from the original, like a snapshot of its disk.
+fn snapshot_of_disk(directory: &Path) -> PathBuf {
+    let backup = back_up(directory);
+    let file = backup.join(RUN_CHECKPOINT);
+    if let Ok(text) = std::fs::read_to_string(&file) {
+        let (kept, _) = text.split_once("birth.time.ns").unwrap_or((&text, ""));
+        std::fs::write(file, kept).expect("it is writable");
+    }
+    backup
+}
+
 impl ClusterWithStoppedBroker {
+    fn restore_running_backup(&mut self, end: fn(&mut Node)) -> PathBuf {
+        self.restore_backup_of_run(snapshot_of_disk, end)
+    }
+
     /// Lets the broker stop last, and replaces its directory with a backup from earlier in the same run. Both brokers
     /// are stopped. Returns the newer directory.
-    fn restore_running_backup(&mut self, end: fn(&mut Node)) -> PathBuf {
+    fn restore_backup_of_run(&mut self, copy: fn(&Path) -> PathBuf, end: fn(&mut Node)) -> PathBuf {
         let directory = self.directory();
         self.cluster[BROKER].start_again();
         self.cluster.leader_in_sync(SHARED);
         let mut backup = PathBuf::new();
-        self.cluster.pause(BROKER, || backup = back_up(&directory));
+        self.cluster.pause(BROKER, || backup = copy(&directory));
         self.write_more_while_running();
         let cluster = &mut self.cluster;
         cluster.leader_in_sync(SHARED);
@@ -154,6 +215,23 @@ impl ClusterWithStoppedBroker {
         let newer = move_aside(&directory);
         put_back(&backup, &directory);
         newer
+    }
+
+    /// The follower is down. Where the backup leads, a client writes to it, and the follower returns.
+    fn assert_backup_is_refused(&mut self, mistake: &str, finding: &str) {
+        if BrokerKind::selected() == BrokerKind::Kafka {
+            self.attempt_start(mistake);
+            write(&self.cluster[BROKER], SHARED, 100..103);
+            self.cluster[1].start_again();
+            self.cluster.leader_in_sync(SHARED);
+            self.cluster[BROKER].stop();
+            return;
+        }
+        for attempts in 1..=2 {
+            self.assert_start_is_refused(mistake);
+            let output = self.cluster[BROKER].output();
+            assert!(output.matches(finding).count() >= attempts, "{output}");
+        }
     }
 
     fn assert_replica_is_withheld(&self) {

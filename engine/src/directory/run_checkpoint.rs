@@ -1,0 +1,126 @@
+//! The file `chiplog.run`: the run of a KRaft broker that has last used a log directory, and how far it had come.
+//! It also holds its own birth time, which no copy of the file keeps. Kafka ignores it.
+//!
+//! Blocking.
+
+use crate::disk;
+use crate::disk::atomic_file;
+use protocol::ids::{BrokerEpoch, Offset};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+use text::properties;
+
+/// The content of the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KraftBrokerRunCheckpoint {
+    /// The epoch of the run's registration.
+    pub broker_epoch: BrokerEpoch,
+    /// The offset of the last metadata record that the broker had applied.
+    pub metadata_offset: Offset,
+    /// A later offset at which the broker still ran, if a start has found one. A snapshot does not show it any more.
+    pub ran_at: Option<Offset>,
+}
+
+impl KraftBrokerRunCheckpoint {
+    /// The path of the file in a log `directory`.
+    pub fn path(directory: &Path) -> PathBuf {
+        directory.join("chiplog.run")
+    }
+
+    /// Reads the file, and tells whether it is a copy of the one that was written. `None` if it is missing, or a
+    /// power loss has left it incomplete.
+    pub fn read(directory: &Path) -> io::Result<Option<(Self, bool)>> {
+        let path = Self::path(directory);
+        let bytes = atomic_file::read_bytes(&path)?;
+        let Some(values) = bytes.and_then(|bytes| properties::parse(&bytes).ok()) else {
+            return Ok(None);
+        };
+        let number = |key| values.get(key)?.trim().parse::<i64>().ok();
+        let Some((epoch, offset)) = number("broker.epoch").zip(number("metadata.offset")) else {
+            return Ok(None);
+        };
+        let checkpoint = Self {
+            broker_epoch: BrokerEpoch(epoch),
+            metadata_offset: Offset(offset),
+            ran_at: number("ran.at").map(Offset),
+        };
+        let births = number("birth.time.ns").zip(birth_time_ns(&path)?);
+        let is_copy = births.is_some_and(|(written, found)| written != found);
+        Ok(Some((checkpoint, is_copy)))
+    }
+
+    /// Replaces the file, without a sync. After a failure there is no file, since an old one would look like that of
+    /// a backup.
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        let path = Self::path(directory);
+        let written = atomic_file::replace_derived_with(&path, |new_file| {
+            let birth = birth_time_ns(new_file)?;
+            let lines = [
+                ("version", Some(1)),
+                ("broker.epoch", Some(self.broker_epoch.0)),
+                ("metadata.offset", Some(self.metadata_offset.0)),
+                ("ran.at", self.ran_at.map(|offset| offset.0)),
+                ("birth.time.ns", birth),
+            ];
+            let lines = lines.into_iter();
+            let lines = lines.filter_map(|(key, value)| Some(format!("{key}={}\n", value?)));
+            Ok(lines.collect::<String>())
+        });
+        written.or_else(|error| atomic_file::remove(&path).and(Err(error)))
+    }
+
+    /// Removes the file durably.
+    pub fn remove(directory: &Path) -> io::Result<()> {
+        atomic_file::remove(&Self::path(directory))?;
+        atomic_file::sync_directory(directory)
+    }
+}
+
+/// `None` on a file system without birth times.
+fn birth_time_ns(path: &Path) -> io::Result<Option<i64>> {
+    let birth = disk::metadata(path)?.created().ok();
+    let since_epoch = birth.and_then(|birth| birth.duration_since(UNIX_EPOCH).ok());
+    Ok(since_epoch.and_then(|it| it.as_nanos().try_into().ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHECKPOINT: KraftBrokerRunCheckpoint = KraftBrokerRunCheckpoint {
+        broker_epoch: BrokerEpoch(7),
+        metadata_offset: Offset(20),
+        ran_at: Some(Offset(90)),
+    };
+
+    #[test]
+    fn a_moved_directory_is_no_copy() {
+        let place = tempfile::tempdir().unwrap();
+        let [first, moved] = ["first", "moved"].map(|name| place.path().join(name));
+        std::fs::create_dir(&first).unwrap();
+        assert_eq!(KraftBrokerRunCheckpoint::read(&first).unwrap(), None);
+        CHECKPOINT.write(&first).unwrap();
+        std::fs::rename(first, &moved).unwrap();
+        let read = KraftBrokerRunCheckpoint::read(&moved).unwrap();
+        assert_eq!(read, Some((CHECKPOINT, false)));
+    }
+
+    #[test]
+    fn another_birth_time_shows_a_copy_and_an_incomplete_file_nothing() {
+        let place = tempfile::tempdir().unwrap();
+        let path = KraftBrokerRunCheckpoint::path(place.path());
+        let is_copy = |text: &str| {
+            std::fs::write(&path, text).unwrap();
+            let read = KraftBrokerRunCheckpoint::read(place.path()).unwrap();
+            read.map(|(_, is_copy)| is_copy)
+        };
+        let start = "broker.epoch=7\nmetadata.offset=20\n";
+        assert_eq!(is_copy(start), Some(false));
+        let has_birth_time = birth_time_ns(&path).unwrap().is_some();
+        let other = format!("{start}birth.time.ns=1\n");
+        assert_eq!(is_copy(&other), Some(has_birth_time));
+        assert_eq!(is_copy(""), None);
+        assert_eq!(is_copy("\0\0\0"), None);
+    }
+}
