@@ -51,7 +51,7 @@ pub use directory::health::LogDirectoryHealth;
 pub use directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 pub use directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 pub use directory::replica_checkpoint::ReplicaCompletenessCheckpoint;
-pub use directory::run_checkpoint::KraftBrokerRunCheckpoint;
+pub use directory::run_checkpoint::{FoundRunCheckpoint, KraftBrokerRunCheckpoint};
 pub use directory::scan_partitions::PartitionOnDisk;
 pub use directory::space::DiskSpace;
 pub use directory::zookeeper_checkpoint::ZkBrokerChangeCountCheckpoint;

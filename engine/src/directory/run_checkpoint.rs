@@ -1,5 +1,5 @@
 //! The file `chiplog.run`: the run of a KRaft broker that has last used a log directory, and how far it had come.
-//! It also holds its own birth time, which no copy of the file keeps. Kafka ignores it.
+//! It also holds its own birth time, which no copy of the file keeps, and the machine's boot id. Kafka ignores it.
 //!
 //! Blocking.
 
@@ -22,15 +22,25 @@ pub struct KraftBrokerRunCheckpoint {
     pub ran_at: Option<Offset>,
 }
 
+/// The file as a start finds it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FoundRunCheckpoint {
+    /// Its content.
+    pub run: KraftBrokerRunCheckpoint,
+    /// Whether it is a copy of the file that was written.
+    pub is_copy: bool,
+    /// Whether the machine has not been started again since, so that no power loss has removed anything.
+    pub is_of_this_boot: bool,
+}
+
 impl KraftBrokerRunCheckpoint {
     /// The path of the file in a log `directory`.
     pub fn path(directory: &Path) -> PathBuf {
         directory.join("chiplog.run")
     }
 
-    /// Reads the file, and tells whether it is a copy of the one that was written. `None` if it is missing, or a
-    /// power loss has left it incomplete.
-    pub fn read(directory: &Path) -> io::Result<Option<(Self, bool)>> {
+    /// Reads the file; `None` if it is missing, or a power loss has left it incomplete.
+    pub fn read(directory: &Path) -> io::Result<Option<FoundRunCheckpoint>> {
         let path = Self::path(directory);
         let bytes = atomic_file::read_bytes(&path)?;
         let Some(values) = bytes.and_then(|bytes| properties::parse(&bytes).ok()) else {
@@ -40,14 +50,17 @@ impl KraftBrokerRunCheckpoint {
         let Some((epoch, offset)) = number("broker.epoch").zip(number("metadata.offset")) else {
             return Ok(None);
         };
-        let checkpoint = Self {
+        let run = Self {
             broker_epoch: BrokerEpoch(epoch),
             metadata_offset: Offset(offset),
             ran_at: number("ran.at").map(Offset),
         };
         let births = number("birth.time.ns").zip(birth_time_ns(&path)?);
-        let is_copy = births.is_some_and(|(written, found)| written != found);
-        Ok(Some((checkpoint, is_copy)))
+        Ok(Some(FoundRunCheckpoint {
+            run,
+            is_copy: births.is_some_and(|(written, found)| written != found),
+            is_of_this_boot: boot_id().is_some_and(|id| number("boot.id") == Some(id)),
+        }))
     }
 
     /// Replaces the file, without a sync. After a failure there is no file, since an old one would look like that of
@@ -61,6 +74,7 @@ impl KraftBrokerRunCheckpoint {
                 ("broker.epoch", Some(self.broker_epoch.0)),
                 ("metadata.offset", Some(self.metadata_offset.0)),
                 ("ran.at", self.ran_at.map(|offset| offset.0)),
+                ("boot.id", boot_id()),
                 ("birth.time.ns", birth),
             ];
             let lines = lines.into_iter();
@@ -75,6 +89,12 @@ impl KraftBrokerRunCheckpoint {
         atomic_file::remove(&Self::path(directory))?;
         atomic_file::sync_directory(directory)
     }
+}
+
+/// The last 48 bits of the kernel's random id of this boot.
+fn boot_id() -> Option<i64> {
+    let text = atomic_file::read(Path::new("/proc/sys/kernel/random/boot_id")).ok()??;
+    i64::from_str_radix(text.trim().rsplit('-').next()?, 16).ok()
 }
 
 /// `None` on a file system without birth times.
@@ -102,8 +122,9 @@ mod tests {
         assert_eq!(KraftBrokerRunCheckpoint::read(&first).unwrap(), None);
         CHECKPOINT.write(&first).unwrap();
         std::fs::rename(first, &moved).unwrap();
-        let read = KraftBrokerRunCheckpoint::read(&moved).unwrap();
-        assert_eq!(read, Some((CHECKPOINT, false)));
+        let found = KraftBrokerRunCheckpoint::read(&moved).unwrap().unwrap();
+        assert_eq!(found.run, CHECKPOINT);
+        assert!(found.is_of_this_boot && !found.is_copy);
     }
 
     #[test]
@@ -113,7 +134,7 @@ mod tests {
         let is_copy = |text: &str| {
             std::fs::write(&path, text).unwrap();
             let read = KraftBrokerRunCheckpoint::read(place.path()).unwrap();
-            read.map(|(_, is_copy)| is_copy)
+            read.map(|found| found.is_copy)
         };
         let start = "broker.epoch=7\nmetadata.offset=20\n";
         assert_eq!(is_copy(start), Some(false));

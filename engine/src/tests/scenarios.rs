@@ -650,7 +650,7 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
     };
     world.step(|_| run.write(&directory))?;
     let found = world.step(|_| crate::KraftBrokerRunCheckpoint::read(&directory))?;
-    assert_eq!(found, Some((run, false)));
+    assert_eq!(found.map(|it| it.run), Some(run));
     let content = batch(3, 1);
     let ids = [1, 2].map(|at| MetadataSnapshotId {
         epoch: LeaderEpoch(1),

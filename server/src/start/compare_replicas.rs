@@ -1,7 +1,8 @@
 //! Keeps a KRaft broker from leading with logs that lack committed records, such as those of a backup. The controller
 //! elects the last in-sync replica whatever its log has, and the followers would delete the rest.
 //!
-//! 1. The start notes the log ends of the last in-sync replicas in `node/replica_comparisons`.
+//! 1. The start notes the log ends of the last in-sync replicas in `node/replica_comparisons`. One that ends before its own
+//!    checkpoint of the high watermark was replaced, unless the power has failed, and needs no comparison.
 //! 2. Before the broker is unfenced, it asks the other replicas that are running (`inter_broker/query_replica_logs`).
 //! 3. The others are asked once they are unfenced. The partition leads meanwhile, but they must not truncate their logs.
 //! 4. A replica that lacks records is assigned to a directory that no broker has (`metadata/assign_directories`), so
@@ -15,7 +16,7 @@ use std::time::Duration;
 use controller::image::{LeaderRecoveryState, MetadataImage};
 use controller::replica_directories::{are_recorded, directory_of};
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, LeaderEpoch, Offset};
+use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
 use replication::LeaderEpochAndEndOffset;
 use replication::missing_committed::missing_up_to;
 use ring::event::oneshot;
@@ -46,12 +47,13 @@ pub(super) fn note_log_ends(
     node: &SharedNodeState,
     image: &MetadataImage,
     logs: &[Vec<ShardAssignedLog>],
+    without_power_loss: &[Uuid],
 ) {
     // Without directories in the metadata, a single replica cannot be kept from being elected.
     if !are_recorded(image) {
         return;
     }
-    let me = node.broker_id;
+    let (me, mut replaced) = (node.broker_id, Vec::new());
     for ShardAssignedLog { key, log, .. } in logs.iter().flatten() {
         // An unclean election has given up what the others have. Its mark stays until one of them is in sync.
         let state = key
@@ -71,16 +73,35 @@ pub(super) fn note_log_ends(
             },
             held_since: None,
         };
+        let (directories, end) = (&node.directories, log.log_end_offset());
+        let committed = directories
+            .initial_high_watermark(log)
+            .filter(|it| *it > end);
+        if let Some(committed) = committed
+            && (state.replicas.len() > 1 && end > Offset::ZERO)
+            && without_power_loss.contains(&directories.id_of(log))
+        {
+            node.comparisons.mark_incomplete(&comparison);
+            let name = log.topic_partition();
+            replaced.push(format!(
+                "{name} (log end {end}, committed up to {committed})"
+            ));
+            continue;
+        }
         for follower in state.replicas.iter().filter(|id| **id != me) {
             node.comparisons.add(*follower, comparison);
         }
     }
+    report_withheld(&replaced, "this broker had");
 }
 
 /// Returns when the running followers were asked, and the controller cannot elect the replicas that lack their
 /// records. The broker must be fenced until then. The remaining comparisons continue in the background.
 pub(super) async fn compare_with_followers(shard: &Rc<Shard>, status: &Arc<KraftBrokerStatus>) {
     let (me, comparisons) = (shard.node.broker_id, &shard.node.comparisons);
+    let replaced = comparisons.incomplete().into_iter();
+    let replaced = replaced.map(|(key, log)| key.assigned_to(directory_of_incomplete_log(log.end)));
+    report_directories(shard, replaced.collect());
     let mut first_attempts = Vec::new();
     for follower in comparisons.followers() {
         let (shard, status) = (shard.clone(), status.clone());
@@ -265,14 +286,7 @@ impl ShardRequest for WithholdReplicasShardRequest {
 impl WithholdReplicasShardRequest {
     fn report(&self, withheld: &[String], conflicting: &[String]) {
         let follower = self.follower.0;
-        for names in withheld.chunks(NAMED_MAX) {
-            tracing::error!(
-                "the last in-sync replicas {} lack committed records that broker {follower} has, so their partitions \
-                 have no leader. If they are from a backup, stop this broker and put the newer logs back. Otherwise \
-                 elect another replica with `chiplog leader-election --election-type unclean`",
-                names.join(", ")
-            );
-        }
+        report_withheld(withheld, &format!("broker {follower} has"));
         for names in conflicting.chunks(NAMED_MAX) {
             tracing::error!(
                 "the replicas {} started without committed records that broker {follower} has, and have since taken \
@@ -281,5 +295,17 @@ impl WithholdReplicasShardRequest {
                 names.join(", ")
             );
         }
+    }
+}
+
+/// `holder` completes "records that".
+fn report_withheld(replicas: &[String], holder: &str) {
+    for names in replicas.chunks(NAMED_MAX) {
+        tracing::error!(
+            "the last in-sync replicas {} lack committed records that {holder}, so their partitions have no leader. \
+             If they are from a backup, stop this broker and put the newer logs back. Otherwise elect another \
+             replica with `chiplog leader-election --election-type unclean`",
+            names.join(", ")
+        );
     }
 }

@@ -141,6 +141,7 @@ pub fn prepare(
         return Err(BrokerStartOrRunError::Kraft(error.to_string()));
     }
     copy_end.forget();
+    let without_power_loss = restored_directories::without_power_loss(&opener);
     restored_directories::begin_run(&opener, kraft.status.epoch(), offset);
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
@@ -160,7 +161,7 @@ pub fn prepare(
     let node = SharedNodeState::new(config, mode, directories, &image);
     node.listener_security.set_all(security);
     let logs = found.assign_replicas(&node, &image);
-    compare_replicas::note_log_ends(&node, &image, &logs);
+    compare_replicas::note_log_ends(&node, &image, &logs, &without_power_loss);
     Ok(Some(BrokerStateBeforeShardsStart {
         listeners: bind_others(&node.config, listeners)?,
         node: Arc::new(node),

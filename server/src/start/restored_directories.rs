@@ -17,9 +17,9 @@ use std::path::{Path, PathBuf};
 
 use controller::image::{MetadataImage, RegisteredBroker};
 use controller::replica_directories::directory_of;
-use engine::KraftBrokerRunCheckpoint;
 use engine::log::Log;
 use engine::metadata_log_files::unverified_end;
+use engine::{FoundRunCheckpoint, KraftBrokerRunCheckpoint};
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
 
 use super::lost_logs::NAMED_MAX;
@@ -104,12 +104,12 @@ pub(super) fn check(
     let directories: Vec<_> = directories.map(|it| (it, read_run(it.1))).collect();
     // Kafka does not replace the file, so only one from the last run shows that the others should be.
     let has_last_run = (directories.iter().filter_map(|(_, run)| *run))
-        .any(|(run, _)| run.broker_epoch == served.epoch);
+        .any(|found| found.run.broker_epoch == served.epoch);
     for ((id, path, closed), run) in directories {
         let run = run.filter(|_| has_last_run && closed.is_none());
         let evidence = [
             evidence_of_shutdown(path, closed, last, copy),
-            run.and_then(|(run, is_copy)| evidence_of_run(path, run, is_copy, last)),
+            run.and_then(|found| evidence_of_run(path, found, last)),
         ];
         let evidence: Vec<_> = evidence.into_iter().flatten().collect();
         if !evidence.is_empty() && served.log_dirs.contains(&id) {
@@ -117,6 +117,14 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// The ids of the directories from which no power loss can have removed records. To be called before [`begin_run`].
+pub(super) fn without_power_loss(opener: &KraftLogDirOpener) -> Vec<Uuid> {
+    let directories = opener.clean_shutdown_epochs().filter(|(_, path, closed)| {
+        closed.is_some() || read_run(path).is_some_and(|found| found.is_of_this_boot)
+    });
+    directories.map(|(id, ..)| id).collect()
 }
 
 /// Replaces the `chiplog.run` of the directories that a start has accepted.
@@ -134,7 +142,7 @@ pub(super) fn begin_run(opener: &KraftLogDirOpener, broker_epoch: BrokerEpoch, o
     }
 }
 
-fn read_run(directory: &Path) -> Option<(KraftBrokerRunCheckpoint, bool)> {
+fn read_run(directory: &Path) -> Option<FoundRunCheckpoint> {
     KraftBrokerRunCheckpoint::read(directory).unwrap_or_else(|error| {
         tracing::warn!(%error, "could not check whether a log directory is a backup");
         None
@@ -157,7 +165,7 @@ fn evidence_of_shutdown(
         }),
         (None, Some(end)) if end <= last.ran_at => Some(BackupEvidence {
             finding: format!(
-                "is an older copy: its metadata log ended at offset {end}, but the broker still ran at offset {}",
+                "is an older copy: its metadata log lacks offset {}, at which the broker still ran",
                 last.ran_at
             ),
             file: unverified_end::path(&copy.directory),
@@ -168,8 +176,7 @@ fn evidence_of_shutdown(
 
 fn evidence_of_run(
     directory: &Path,
-    run: KraftBrokerRunCheckpoint,
-    is_copy: bool,
+    FoundRunCheckpoint { run, is_copy, .. }: FoundRunCheckpoint,
     last: &ServedBrokerRegistration,
 ) -> Option<BackupEvidence> {
     let (used, served) = (run.broker_epoch, last.registration.epoch);

@@ -14,12 +14,14 @@ const UNFENCED_MIN_MS: i64 = 180_000;
 /// A longer time between two batches does not count: the controller may have been paused.
 const BATCH_DISTANCE_MAX_MS: i64 = 1000;
 const SAMPLE_DISTANCE_MS: i64 = 5000;
+/// A broker that is killed right after it has asked for its shutdown may lack this many records before that one.
+const FETCH_LAG_RECORDS: i64 = 5;
 
 /// A registration that some image has shown to have been unfenced.
 #[derive(Clone)]
 pub struct ServedBrokerRegistration {
     pub registration: Arc<RegisteredBroker>,
-    /// The offset of its controlled shutdown if that is known, or else of the registration.
+    /// An offset shortly before its controlled shutdown if that is known, or else that of the registration.
     pub ran_at: Offset,
     /// The last offset after which it stayed unfenced for several minutes.
     pub ran_long_after: Option<Offset>,
@@ -64,7 +66,7 @@ impl LastServedBrokerRegistration {
             (Some(same), Some(batch))
                 if own.in_controlled_shutdown && !same.registration.in_controlled_shutdown =>
             {
-                batch
+                same.ran_at.max(Offset(batch.0 - FETCH_LAG_RECORDS))
             }
             (Some(same), _) => same.ran_at,
             (None, _) => Offset(own.epoch.0),

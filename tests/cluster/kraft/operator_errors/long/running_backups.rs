@@ -9,10 +9,11 @@ use chiplog_tests::cluster::{BrokerKind, METADATA_LOG, POLL};
 use chiplog_tests::node::Node;
 use chiplog_tests::records::{count_missing, write};
 use chiplog_tests::state::reach_in_steps;
+use rustix::process::Signal;
 
 use super::{
-    BROKER, BrokerStartOutcome, ClusterWithStoppedBroker, RECORDS, SHARED, back_up, move_aside,
-    put_back,
+    BROKER, BrokerStartOutcome, CONTROLLER, ClusterWithStoppedBroker, RECORDS, SHARED, back_up,
+    move_aside, put_back,
 };
 
 const RUN_CHECKPOINT: &str = "chiplog.run";
@@ -55,6 +56,43 @@ fn a_copy_from_after_the_crash_serves_once_it_is_accepted() {
         assert!(trial.cluster[BROKER].output().contains(&advice));
         std::fs::remove_file(file).expect("it exists");
     }
+    trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn one_restored_log_does_not_lead_without_a_follower() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.restore_running_backup(|broker| _ = broker.stop());
+    let (directory, log) = (trial.directory(), "shared-0");
+    let kept = directory.with_extension("older");
+    std::fs::rename(directory.join(log), &kept).expect("it exists");
+    put_back(&newer, &directory);
+    let newer_log = directory.with_extension("newer");
+    std::fs::rename(directory.join(log), &newer_log).expect("it exists");
+    std::fs::rename(kept, directory.join(log)).expect("it exists");
+    trial.cluster[BROKER].start_again();
+    trial.assert_replica_is_withheld_for("that this broker had");
+    trial.cluster[BROKER].stop();
+    put_back(&newer_log, &directory.join(log));
+    trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn a_kill_during_the_controlled_shutdown_is_not_taken_for_a_backup() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let cluster = &mut trial.cluster;
+    cluster[BROKER].start_again();
+    cluster.leader_in_sync(SHARED);
+    cluster[1].stop();
+    cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
+    // The controller records the shutdown when the broker cannot fetch it any more.
+    cluster.quorum()[CONTROLLER].signal(Signal::STOP);
+    cluster[BROKER].signal(Signal::TERM);
+    if BrokerKind::selected() != BrokerKind::Kafka {
+        cluster[BROKER].wait_for_line(&["waiting for the controlled shutdown"]);
+    }
+    cluster[BROKER].kill();
+    cluster.quorum()[CONTROLLER].signal(Signal::CONT);
     trial.assert_nothing_is_lost();
 }
 
@@ -235,10 +273,14 @@ impl ClusterWithStoppedBroker {
     }
 
     fn assert_replica_is_withheld(&self) {
+        self.assert_replica_is_withheld_for("that broker 1 has");
+    }
+
+    fn assert_replica_is_withheld_for(&self, records: &str) {
         if BrokerKind::selected() == BrokerKind::Kafka {
             return;
         }
-        self.cluster[BROKER].wait_for_line(&["shared-0 (log end 10,", "that broker 1 has"]);
+        self.cluster[BROKER].wait_for_line(&["shared-0 (log end 10,", records]);
         self.cluster
             .wait_until_says(BROKER, "the partition has no leader", |it| {
                 it.first_of(SHARED).is_some_and(|it| it.leader == -1)
