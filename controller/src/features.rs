@@ -112,6 +112,9 @@ fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<
         }
         _ => {}
     }
+    if let Some(reason) = unsupported_by_others(image, me, update) {
+        return reject(reason);
+    }
     let now = image.feature(feature).unwrap_or(0);
     let is_upgrade = upgrade_type == FeatureUpgradeType::Upgrade;
     if level < now && is_upgrade {
@@ -131,6 +134,33 @@ fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<
         )),
         _ => Ok(()),
     }
+}
+
+/// The reason why a registered broker or controller cannot run at the level. The registrations of `me` are skipped,
+/// since they may be those of an earlier release.
+fn unsupported_by_others(
+    image: &MetadataImage,
+    me: BrokerId,
+    update: &FeatureUpdate,
+) -> Option<String> {
+    let brokers = image.brokers().map(|broker| {
+        let claim = broker.features.iter().find(|it| it.name == update.feature);
+        ("Broker", broker.id, claim.map(|it| (it.min, it.max)))
+    });
+    let controllers = image.controllers().map(|controller| {
+        let claim = controller
+            .features
+            .iter()
+            .find(|it| it.name == update.feature);
+        let range = claim.map(|it| (it.min_supported_version, it.max_supported_version));
+        ("Controller", BrokerId(controller.controller_id), range)
+    });
+    let mut others = brokers.chain(controllers).filter(|(_, id, _)| *id != me);
+    others.find_map(|(role, id, range)| match range.unwrap_or((0, 0)) {
+        (min, max) if (min..=max).contains(&update.level) => None,
+        (_, 0) => Some(format!("{role} {id} does not support this feature.")),
+        (min, max) => Some(format!("{role} {id} only supports versions {min}-{max}")),
+    })
 }
 
 fn check_metadata_version(
@@ -168,13 +198,16 @@ fn check_metadata_version(
 mod tests {
     use super::*;
     use crate::image::TransactionalMetadataImageReplayer;
-    use crate::standalone_bootstrap::first_records;
+    use crate::kraft_control::activation::first_records;
+    use crate::record::{
+        BrokerFeature, MetadataRecord, RegisterBrokerRecord, RegisterControllerRecord,
+    };
     use crate::testing::apply;
 
     #[test]
     fn downgrades_that_lose_metadata_are_refused() {
         let mut image = MetadataImage::new("c");
-        let records = first_records(&image);
+        let records = first_records(&image, &[]);
         apply(&mut image, &records);
         let request_level = |image: &MetadataImage, level, upgrade_type| {
             let feature = METADATA_VERSION.to_owned();
@@ -248,6 +281,52 @@ mod tests {
             FeatureUpgradeType::SafeDowngrade
         ));
         assert!(!loader.image().records().contains(&written_earlier));
+    }
+
+    #[test]
+    fn levels_must_be_supported_by_all_other_nodes() {
+        let broker = MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+            broker_id: 2,
+            features: vec![BrokerFeature {
+                name: METADATA_VERSION.into(),
+                min_supported_version: 1,
+                max_supported_version: 19,
+            }],
+            ..Default::default()
+        });
+        let controller = MetadataRecord::RegisterController(RegisterControllerRecord {
+            controller_id: 2,
+            ..Default::default()
+        });
+        for (registration, me, level, reason) in [
+            (&broker, 1, 19, None),
+            (&broker, 1, 20, Some("Broker 2 only supports versions 1-19")),
+            (&broker, 2, 20, None),
+            (
+                &controller,
+                1,
+                19,
+                Some("Controller 2 does not support this feature."),
+            ),
+            (&controller, 2, 19, None),
+        ] {
+            let mut image = MetadataImage::new("c");
+            apply(
+                &mut image,
+                &[feature_record(METADATA_VERSION, 18), registration.clone()],
+            );
+            let upgrade = FeatureUpdate {
+                feature: METADATA_VERSION.to_owned(),
+                level,
+                upgrade_type: FeatureUpgradeType::Upgrade,
+            };
+            let message = check(&image, BrokerId(me), &upgrade)
+                .err()
+                .and_then(|it| it.message);
+            let text =
+                |it| format!("Invalid update version {level} for feature metadata.version. {it}");
+            assert_eq!(message, reason.map(text));
+        }
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! Decisions about cluster metadata, and the image on which they are made.
 //!
 //! A decision turns a request into records and a response (`topics`, `producer_ids`, [`acls`],
-//! `alter_configs`, `quotas`, `scram`, [`delegation_tokens`], `features`, [`replica_directories`]; in standalone mode also
-//! [`standalone_elect_leaders`], [`standalone_reassignments`] and [`standalone_unregister_broker`]).
+//! `alter_configs`, `quotas`, `scram`, [`delegation_tokens`], `features`, [`replica_directories`]; without ZooKeeper also
+//! [`elect_leaders`], [`reassignments`] and [`unregister_broker`]).
 //! The caller commits the records to the metadata log, applies them to the image, and then sends the
 //! response. A broker in ZooKeeper mode applies what its controller publishes ([`zk_broker`]).
+//! [`kraft_control`] has what only the active controller of a KRaft quorum decides.
 //!
 //! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; [`zk_control`]
 //! decides as the controller of such a cluster, which includes every leader fail-over.
@@ -21,25 +22,26 @@ pub mod config_source;
 pub mod config_values;
 pub mod decision;
 pub mod delegation_tokens;
+pub mod elect_leaders;
 pub mod features;
 pub mod image;
+pub mod kraft_control;
 pub mod metadata_version;
+pub mod partition_change;
 mod partition_invariants;
 mod placement;
 pub mod producer_ids;
 pub mod quotas;
+pub mod reassignments;
 pub mod record;
 pub mod record_codec;
 pub mod replica_directories;
 pub mod scram;
 pub mod standalone_bootstrap;
-pub mod standalone_elect_leaders;
-pub mod standalone_partition_change;
-pub mod standalone_reassignments;
-pub mod standalone_unregister_broker;
 pub mod topic_config;
 pub mod topic_name;
 pub mod topics;
+pub mod unregister_broker;
 pub mod zk_broker;
 pub mod zk_control;
 pub mod zookeeper;

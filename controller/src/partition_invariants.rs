@@ -7,7 +7,7 @@ use std::fmt::Debug;
 
 use protocol::ids::BrokerId;
 
-use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
+use crate::partition_change::TargetReplicasLeaderAndIsr;
 use crate::zookeeper::PartitionState;
 
 pub(crate) trait HasLeaderAndIsr: Debug {

@@ -49,7 +49,7 @@ pub fn encode(record: &MetadataRecord) -> Vec<u8> {
     encode_in_version(record, version(record))
 }
 
-/// Encodes a record of a snapshot as a controller does at this level of metadata.version, so that all releases
+/// Encodes a record as a controller does at this level of metadata.version, so that all releases
 /// which support the level can read it. A record with content that the level cannot hold gets a later version.
 pub fn encode_at_level(record: &MetadataRecord, level: i16) -> Vec<u8> {
     if level >= replica_directories::LEVEL_MIN {
@@ -67,6 +67,13 @@ pub fn encode_at_level(record: &MetadataRecord, level: i16) -> Vec<u8> {
                 ..partition.clone()
             });
             encode_in_version(&without_directories, 0)
+        }
+        MetadataRecord::PartitionChange(change)
+            if change.directories.iter().flatten().all(is_unset) =>
+        {
+            let mut without_directories = change.clone();
+            without_directories.directories = None;
+            encode_in_version(&MetadataRecord::PartitionChange(without_directories), 0)
         }
         _ => encode(record),
     }

@@ -7,8 +7,8 @@ use protocol::ids::{BrokerId, Uuid};
 
 use crate::decision::MetadataRecordsAndResponse;
 use crate::image::{METADATA_VERSION, MetadataImage, PartitionImage};
+use crate::partition_change::TopicIdPartition;
 use crate::record::{MetadataRecord, PartitionChangeRecord};
-use crate::standalone_partition_change::TopicIdPartition;
 
 /// The lowest metadata.version whose records have directories: 3.7-IV2.
 pub(crate) const LEVEL_MIN: i16 = 17;
@@ -17,9 +17,12 @@ pub(crate) const LEVEL_MIN: i16 = 17;
 pub fn directory_of(partition: &PartitionImage, broker: BrokerId) -> Option<Uuid> {
     let mut replicas = partition.replicas.iter().zip(&partition.directories);
     let directory = *replicas.find(|(replica, _)| **replica == broker)?.1;
-    // Low ids are reserved for directories that are unassigned, lost or not reported.
-    let is_known = directory.0[..8] != [0; 8] || directory.0[8..] >= [0, 0, 0, 0, 0, 0, 0, 100][..];
-    is_known.then_some(directory)
+    (!is_reserved(directory)).then_some(directory)
+}
+
+/// Low ids are reserved for directories that are unassigned, lost or not reported.
+pub(crate) fn is_reserved(directory: Uuid) -> bool {
+    u128::from_be_bytes(directory.0) < 100
 }
 
 /// Whether records can contain log directories. Kafka does not start if a record contains them although

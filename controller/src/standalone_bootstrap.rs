@@ -1,14 +1,12 @@
-//! The records a standalone node writes about itself: the first ones of a new log, and its
-//! registration at every start.
+//! The records a standalone node writes about itself: its registration at every start, and its changes.
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 use crate::features::SUPPORTED;
-use crate::image::{AdvertisedEndpoint, METADATA_VERSION, MetadataImage};
+use crate::image::{AdvertisedEndpoint, MetadataImage};
 use crate::record::{
-    BeginTransactionRecord, BrokerFeature, BrokerRegistrationChangeRecord, EndTransactionRecord,
-    MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord, ZkMigrationStateRecord,
-    feature_record,
+    BrokerFeature, BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord,
+    RegisterBrokerRecord,
 };
 
 /// The metadata.version in whose format records are written: 3.9-IV0.
@@ -32,23 +30,6 @@ pub struct StandaloneBrokerRegistration {
     pub rack: Option<String>,
     /// The ids of its log directories.
     pub log_dirs: Vec<Uuid>,
-}
-
-/// Returns the records that begin a new metadata log: the metadata.version, and that no migration
-/// is in progress. Returns none if the log has them.
-pub fn first_records(image: &MetadataImage) -> Vec<MetadataRecord> {
-    if image.feature(METADATA_VERSION).is_some() {
-        return Vec::new();
-    }
-    let name = Some("Bootstrap records".into());
-    vec![
-        MetadataRecord::BeginTransaction(BeginTransactionRecord { name }),
-        feature_record(METADATA_VERSION, METADATA_VERSION_LEVEL),
-        MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
-            zk_migration_state: 0,
-        }),
-        MetadataRecord::EndTransaction(EndTransactionRecord {}),
-    ]
 }
 
 /// The registration of a starting node, which is fenced until it is ready.

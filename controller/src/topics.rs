@@ -16,9 +16,9 @@ use protocol::ids::{BrokerId, Uuid};
 
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
+use crate::partition_change::TargetReplicasLeaderAndIsr;
 use crate::partition_invariants::assert_valid;
 use crate::record::{MetadataRecord, PartitionRecord, raw_ids};
-use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 
 /// The maximum number of records of a request; larger requests are rejected.
 pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
@@ -119,23 +119,6 @@ fn isr_of_assigned(
              are fenced or in controlled shutdown."
         );
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
-    }
-    Ok(isr)
-}
-
-/// The ISR of a new partition whose replicas the controller chose.
-fn isr_of_placed(
-    image: &MetadataImage,
-    replicas: &[BrokerId],
-    replication_factor: i16,
-) -> Result<Vec<BrokerId>, ApiError> {
-    let isr = active(image, replicas);
-    if isr.is_empty() {
-        let text = format!(
-            "Unable to replicate the partition {replication_factor} time(s): \
-             All brokers are currently fenced or in controlled shutdown."
-        );
-        return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
     }
     Ok(isr)
 }

@@ -1,7 +1,7 @@
 //! The decisions of the controller of a cluster with ZooKeeper: who leads each partition, which
 //! replicas are in sync, and what brokers are sent about it. The rules are Kafka 3.9's for
-//! ZooKeeper; those for KRaft are in [`crate::standalone_partition_change`], [`crate::standalone_elect_leaders`] and
-//! [`crate::standalone_reassignments`].
+//! ZooKeeper; those for KRaft are in [`crate::partition_change`], [`crate::elect_leaders`] and
+//! [`crate::reassignments`].
 //!
 //! A [`ActiveZkControllerStateMachine`] lasts from the election of the controller to its resignation. It is given [`ControllerEvent`]s
 //! and returns [`ControllerAction`]s:

@@ -128,7 +128,7 @@ fn write_log(steps: &[Step]) -> (Vec<MetadataRecord>, MetadataImage) {
     };
     commit(
         &mut loader,
-        standalone_bootstrap::first_records(&MetadataImage::default()),
+        crate::kraft_control::activation::first_records(&MetadataImage::default(), &[]),
     );
     let broker = image_with(1).broker(BrokerId(0)).unwrap().clone();
     let registration = standalone_bootstrap::StandaloneBrokerRegistration {

@@ -6,8 +6,8 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
 use super::{
-    CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
-    new_partition, too_large, zk_assignment,
+    CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, new_partition,
+    too_large, zk_assignment,
 };
 use crate::config_source::{BrokerConfigSources, ConfigEntry};
 use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource, draw_uuid};
@@ -229,11 +229,8 @@ fn place_partitions(
         let text = format!("Unable to replicate the partition {factor} time(s): {reason}");
         ApiError::new(ErrorCode::InvalidReplicationFactor, text)
     })?;
-    let with_isr = placed.into_iter().map(|replicas| {
-        let isr = isr_of_placed(image, &replicas, factor)?;
-        Ok((replicas, isr))
-    });
-    with_isr.collect()
+    let with_isr = |replicas: &Vec<_>| (replicas.clone(), active(image, replicas));
+    Ok(placed.iter().map(with_isr).collect())
 }
 
 fn assigned_partitions(

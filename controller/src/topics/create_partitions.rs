@@ -4,8 +4,8 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::{
-    CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
-    new_partition, too_large, zk_assignment,
+    CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, new_partition,
+    too_large, zk_assignment,
 };
 use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource};
 use crate::image::MetadataImage;
@@ -83,7 +83,9 @@ fn grow_one(
         let text = format!("Invalid state: topic {name} appears to have no partitions.");
         return Err(ApiError::new(ErrorCode::UnknownServerError, text));
     };
-    let factor = first.replicas.len();
+    // During a reassignment, the list has both the former and the new replicas.
+    let stays = |id: &&BrokerId| !first.removing.contains(id);
+    let factor = first.replicas.iter().filter(stays).count();
     let placed = match &increase.assignments {
         Some(assignments) => assignments.clone(),
         None => place(image, additional as i32, factor as i16, draw)
@@ -92,7 +94,7 @@ fn grow_one(
     let records = (present as i32..).zip(placed).map(|(index, replicas)| {
         let isr = match increase.assignments {
             Some(_) => isr_of_assigned(image, index, &replicas, Some(factor))?,
-            None => isr_of_placed(image, &replicas, factor as i16)?,
+            None => active(image, &replicas),
         };
         Ok(new_partition(image, topic.id, index, &replicas, &isr))
     });

@@ -2,6 +2,7 @@
 
 use protocol::ids::BrokerId;
 
+use crate::partition_change::first_eligible;
 use crate::zookeeper::ReplicaAssignment;
 
 /// The reason for an election.
@@ -60,7 +61,7 @@ pub fn choose(
     } = among;
     let replicas = &assignment.replicas;
     let is_online = |id: &BrokerId| online.contains(id);
-    let is_eligible = |id: &BrokerId| online.contains(id) && isr.contains(id);
+    let first_of = |ids: &[BrokerId]| first_eligible(ids, isr, |id| online.contains(&id));
     let only = |ids: &[BrokerId], keep: &dyn Fn(&BrokerId) -> bool| -> Vec<BrokerId> {
         ids.iter().copied().filter(|id| keep(id)).collect()
     };
@@ -74,7 +75,7 @@ pub fn choose(
     match election {
         ElectionStrategy::Offline { unclean } => {
             let recipients = only(replicas, &is_online);
-            if let Some(leader) = replicas.iter().copied().find(is_eligible) {
+            if let Some(leader) = first_of(replicas) {
                 return Some(clean(leader, only(isr, &is_online), recipients));
             }
             let leader = replicas.iter().copied().find(is_online);
@@ -89,15 +90,15 @@ pub fn choose(
         }
         ElectionStrategy::Reassigned => {
             let targets = only(replicas, &|id| !assignment.removing.contains(id));
-            let leader = targets.iter().copied().find(is_eligible)?;
+            let leader = first_of(&targets)?;
             Some(clean(leader, isr.to_vec(), targets))
         }
         ElectionStrategy::Preferred => {
-            let leader = replicas.first().copied().filter(is_eligible)?;
+            let leader = first_of(replicas.get(..1)?)?;
             Some(clean(leader, isr.to_vec(), replicas.clone()))
         }
         ElectionStrategy::ControlledShutdown => {
-            let leader = replicas.iter().copied().find(is_eligible)?;
+            let leader = first_of(replicas)?;
             let isr = only(isr, &|id| !shutting_down.contains(id));
             let recipients = only(replicas, &|id| {
                 online.contains(id) || shutting_down.contains(id)

@@ -1,12 +1,12 @@
-//! UnregisterBroker in standalone mode: removes a broker that will not return (KIP-500).
+//! UnregisterBroker: removes a broker that will not return (KIP-500).
 
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
+use crate::partition_change::TargetReplicasLeaderAndIsr;
 use crate::record::{MetadataRecord, UnregisterBrokerRecord};
-use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 
 /// Removes `broker` from the metadata and from every ISR, and elects other leaders.
 pub fn unregister(
@@ -17,28 +17,24 @@ pub fn unregister(
         let text = format!("Broker ID {broker} is not currently registered");
         return Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, text));
     };
+    let removal = MetadataRecord::UnregisterBroker(UnregisterBrokerRecord {
+        broker_id: broker.0,
+        broker_epoch: registered.epoch.0,
+    });
+    let mut after = image.clone();
+    after.apply(&removal).expect("the broker is registered");
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, now) in &topic.partitions {
             let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-            target.isr.retain(|id| *id != broker);
-            if target.isr.is_empty() {
-                // The last replica in sync stays in the ISR: no other has all records.
-                target.isr.clone_from(&now.isr);
-            }
+            target.remove_from_isr(broker);
             if target.leader == Some(broker) {
-                let mut others = target.clone();
-                others.replicas.retain(|id| *id != broker);
-                others.elect(image);
-                target.leader = others.leader;
+                target.elect_as_configured(&after, now, &topic.name, false);
             }
             records.extend(target.record(image, topic.id, *index, now));
         }
     }
-    records.push(MetadataRecord::UnregisterBroker(UnregisterBrokerRecord {
-        broker_id: broker.0,
-        broker_epoch: registered.epoch.0,
-    }));
+    records.push(removal);
     Ok(MetadataRecordsAndResponse {
         records,
         outcome: (),

@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments and ListPartitionReassignments in standalone mode: change the replicas
+//! AlterPartitionReassignments and ListPartitionReassignments without ZooKeeper: change the replicas
 //! of partitions (KIP-455). A change is completed at once if no broker has to catch up.
 
 use protocol::error::ErrorCode;
@@ -6,8 +6,8 @@ use protocol::ids::{BrokerId, PartitionIndex};
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{MetadataImage, PartitionImage};
+use crate::partition_change::TargetReplicasLeaderAndIsr;
 use crate::record::MetadataRecord;
-use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 use crate::topics::{check_assignment, within_limit};
 
 /// The index of a partition and its new replicas; `None` cancels the reassignment in progress.
@@ -21,14 +21,20 @@ pub fn reassign(
     image: &MetadataImage,
     topics: &[(String, Vec<ReassignmentTarget>)],
 ) -> Result<MetadataRecordsAndResponse<ReassignmentResults>, ApiError> {
-    let mut records = Vec::new();
+    // A request may name a partition twice, so each change is decided on the result of those before.
+    let (mut image, mut records) = (image.clone(), Vec::new());
     let mut outcome = ReassignmentResults::new();
     let mut messages = ErrorMessageBudget::default();
     for (name, requests) in topics {
         let results = requests.iter().map(|(index, replicas)| {
-            let result = reassign_one(image, name, *index, replicas.as_deref());
-            let result = messages.admit(result);
-            (*index, result.map(|record| records.extend(record)))
+            let result = reassign_one(&image, name, *index, replicas.as_deref());
+            if let Ok(Some(record)) = &result {
+                image.apply(record).expect("the partition exists");
+            }
+            (
+                *index,
+                messages.admit(result).map(|record| records.extend(record)),
+            )
         });
         outcome.push((name.clone(), results.collect()));
     }
@@ -53,15 +59,15 @@ fn reassign_one(
             check_assignment(image, replicas, None)?;
             changed(now, replicas)
         }
-        None => reverted(now, name, index)?,
+        None => reverted(image, now, name, index)?,
     };
-    complete(&mut target);
-    target.elect(image);
+    target.complete_reassignment();
+    target.elect(image, now);
     Ok(target.record(image, topic.id, PartitionIndex(index), now))
 }
 
 /// The state during a reassignment. Replicas to remove come last and stay until the others are in
-/// sync.
+/// sync. One that replaces another starts from the same original replicas, so that it can be cancelled.
 fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderAndIsr {
     let without = |all: &[BrokerId], some: &[BrokerId]| {
         let mut rest = all.to_vec();
@@ -69,8 +75,10 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
         rest.sort_unstable();
         rest
     };
-    let removing = without(&now.replicas, replicas);
-    let adding = without(replicas, &now.replicas);
+    let original = without(&now.replicas, &now.adding);
+    let not_caught_up = without(&now.adding, &now.isr);
+    let removing = without(&without(&now.replicas, &not_caught_up), replicas);
+    let adding = without(replicas, &original);
     TargetReplicasLeaderAndIsr {
         replicas: replicas.iter().chain(&removing).copied().collect(),
         removing,
@@ -79,8 +87,9 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
     }
 }
 
-/// The state before the reassignment.
+/// The state before the reassignment. If none of its replicas is in sync, that needs an unclean election.
 fn reverted(
+    image: &MetadataImage,
     now: &PartitionImage,
     name: &str,
     index: i32,
@@ -92,6 +101,9 @@ fn reverted(
     target.replicas.retain(|id| !now.adding.contains(id));
     target.isr.retain(|id| !now.adding.contains(id));
     if target.isr.is_empty() {
+        target.elect_as_configured(image, now, name, false);
+    }
+    if target.isr.is_empty() {
         let text = format!(
             "Unable to revert partition assignment for {name}:{index} because it would require \
              an unclean leader election."
@@ -101,19 +113,6 @@ fn reverted(
     target.removing.clear();
     target.adding.clear();
     Ok(target)
-}
-
-/// Completes the reassignment if all remaining replicas are in sync.
-fn complete(target: &mut TargetReplicasLeaderAndIsr) {
-    let stays = |id: &BrokerId| !target.removing.contains(id);
-    let replicas: Vec<_> = target.replicas.iter().copied().filter(stays).collect();
-    let isr: Vec<_> = target.isr.iter().copied().filter(stays).collect();
-    if !isr.is_empty() && replicas.iter().all(|id| isr.contains(id)) {
-        target.replicas = replicas;
-        target.isr = isr;
-        target.removing.clear();
-        target.adding.clear();
-    }
 }
 
 /// The reassignments in progress, of these partitions or of all.
@@ -234,6 +233,30 @@ mod tests {
         let now = state(&image);
         assert_eq!((&now.replicas, &now.isr), (&ids(&[0]), &ids(&[0])));
         assert!(in_progress(&image, None).is_empty());
+    }
+
+    #[test]
+    fn a_repeated_or_replaced_reassignment_can_be_cancelled() {
+        for second in [2, 1] {
+            let mut image = image(&[0], &[0]);
+            let both = [2, second].map(|id| (0, Some(ids(&[id]))));
+            let decision = reassign(&image, &[("t".to_owned(), both.into())]).unwrap();
+            apply(&mut image, &decision.records);
+            let now = state(&image);
+            assert_eq!(
+                (now.replicas, now.adding),
+                (ids(&[second, 0]), ids(&[second]))
+            );
+            assert_eq!(request_replicas(&mut image, None), Ok(1));
+            assert_eq!(state(&image).replicas, ids(&[0]));
+        }
+    }
+
+    #[test]
+    fn fewer_replicas_must_all_be_in_sync() {
+        let mut image = image(&[0, 1, 2], &[0, 1]);
+        assert_eq!(request_replicas(&mut image, Some(&[1, 2])), Ok(1));
+        assert_eq!(state(&image).removing, ids(&[0]));
     }
 
     #[test]

@@ -1,15 +1,22 @@
-//! Changes of a partition's replicas, ISR and leader in standalone mode. In ZooKeeper mode,
+//! Changes of a partition's replicas, ISR and leader in a metadata log. In ZooKeeper mode,
 //! [`crate::zk_control`] decides them.
 //!
-//! The reasons for a change are in [`crate::standalone_elect_leaders`], [`crate::standalone_reassignments`] and
-//! [`crate::standalone_unregister_broker`]. Invariants: a leader is active and, unless elected uncleanly, in sync; a
-//! record contains only fields that change.
+//! The reasons for a change are in [`crate::elect_leaders`], [`crate::reassignments`],
+//! [`crate::unregister_broker`] and [`crate::kraft_control`]. Invariants: a leader is active and, unless
+//! elected uncleanly, in sync; a record contains only fields that change.
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use crate::image::{LeaderRecoveryState, MetadataImage, PartitionImage};
+use crate::image::{
+    ConfigResourceType, LeaderRecoveryState, METADATA_VERSION, MetadataImage, PartitionImage,
+};
 use crate::partition_invariants::assert_valid;
 use crate::record::{MetadataRecord, PartitionChangeRecord, raw_ids};
+
+/// Below this level of metadata.version (3.6-IV0), brokers need a new leader epoch to notice that the ISR has shrunk.
+const SHRINK_KEEPS_EPOCH_LEVEL_MIN: i16 = 12;
+
+const UNCLEAN_ELECTIONS: &str = "unclean.leader.election.enable";
 
 /// A partition of a topic, by topic id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,12 +53,64 @@ impl TargetReplicasLeaderAndIsr {
         }
     }
 
+    /// Removes a replica from the ISR, unless it is the last one: no other has all records.
+    pub fn remove_from_isr(&mut self, broker: BrokerId) {
+        if self.isr.iter().any(|id| *id != broker) {
+            self.isr.retain(|id| *id != broker);
+        }
+    }
+
+    /// Completes the reassignment if the added replicas are in sync. The others that remain must be in sync only if
+    /// the number of replicas falls (KAFKA-15665), so that one that is not moved cannot block it (KAFKA-19975).
+    pub fn complete_reassignment(&mut self) {
+        let stays = |id: &BrokerId| !self.removing.contains(id);
+        let replicas: Vec<_> = self.replicas.iter().copied().filter(stays).collect();
+        let isr: Vec<_> = self.isr.iter().copied().filter(stays).collect();
+        let awaited = match self.removing.len() > self.adding.len() {
+            true => &replicas,
+            false => &self.adding,
+        };
+        if !isr.is_empty() && awaited.iter().all(|id| isr.contains(id)) {
+            (self.replicas, self.isr) = (replicas, isr);
+            self.removing.clear();
+            self.adding.clear();
+        }
+    }
+
     /// Keeps the leader if it is eligible; otherwise elects the first eligible replica.
-    pub fn elect(&mut self, image: &MetadataImage) {
-        let may_lead = |id: &BrokerId| self.isr.contains(id) && image.is_active(*id);
-        let is_replica = |id: &BrokerId| self.replicas.contains(id);
-        let stays = self.leader.filter(is_replica).filter(may_lead);
-        self.leader = stays.or_else(|| self.replicas.iter().copied().find(may_lead));
+    pub fn elect(&mut self, image: &MetadataImage, now: &PartitionImage) {
+        let present = self.leader.filter(|id| self.replicas.contains(id));
+        let candidates = present.iter().chain(&self.replicas);
+        self.leader = first_eligible(candidates, &self.isr, |id| is_available(image, now, id));
+    }
+
+    /// Like [`Self::elect`], with an unclean election as the last resort if the topic allows it.
+    pub fn elect_as_configured(
+        &mut self,
+        image: &MetadataImage,
+        now: &PartitionImage,
+        topic: &str,
+        allows_unclean_by_default: bool,
+    ) {
+        self.elect(image, now);
+        if self.leader.is_none()
+            && unclean_override(image, topic).unwrap_or(allows_unclean_by_default)
+        {
+            self.elect_unclean(image, now);
+        }
+    }
+
+    /// Elects the first available replica, if there is one, and gives up the records that it lacks.
+    pub fn elect_unclean(&mut self, image: &MetadataImage, now: &PartitionImage) {
+        if let Some(id) = self
+            .replicas
+            .iter()
+            .copied()
+            .find(|id| is_available(image, now, *id))
+        {
+            (self.leader, self.isr) = (Some(id), vec![id]);
+            self.recovery = LeaderRecoveryState::Recovering;
+        }
     }
 
     /// The record of the change; `None` if nothing changes.
@@ -71,7 +130,11 @@ impl TargetReplicasLeaderAndIsr {
         // The epoch also rises when a replica is removed, since that replica may believe it is the
         // leader.
         let removes_replica = now.replicas.iter().any(|id| !self.replicas.contains(id));
-        let raises_epoch = self.leader != now.leader || removes_replica;
+        let level = image.feature(METADATA_VERSION).unwrap_or(i16::MAX);
+        let shrinks = now.isr.iter().any(|id| !self.isr.contains(id));
+        let raises_epoch = self.leader != now.leader
+            || removes_replica
+            || (shrinks && level < SHRINK_KEEPS_EPOCH_LEVEL_MIN);
         let directories =
             (self.replicas != now.replicas).then(|| directories(image, &self.replicas, now));
         let mut record = PartitionChangeRecord {
@@ -94,6 +157,40 @@ impl TargetReplicasLeaderAndIsr {
     }
 }
 
+/// The leader of a clean election, with ZooKeeper too: the first candidate that is in sync and available.
+pub(crate) fn first_eligible<'a>(
+    candidates: impl IntoIterator<Item = &'a BrokerId>,
+    isr: &[BrokerId],
+    is_available: impl Fn(BrokerId) -> bool,
+) -> Option<BrokerId> {
+    let mut candidates = candidates.into_iter().copied();
+    candidates.find(|id| isr.contains(id) && is_available(*id))
+}
+
+/// Whether a replica may lead and stay in the ISR: its broker is active, and has its directory online.
+pub(crate) fn is_available(
+    image: &MetadataImage,
+    partition: &PartitionImage,
+    id: BrokerId,
+) -> bool {
+    let mut replicas = partition.replicas.iter().zip(&partition.directories);
+    let directory = replicas
+        .find(|(replica, _)| **replica == id)
+        .map(|(_, it)| *it);
+    let broker = image.broker(id).filter(|broker| broker.is_active());
+    broker.is_some_and(|broker| directory.is_none_or(|it| broker.has_online_directory(it)))
+}
+
+/// `unclean.leader.election.enable` of the topic, or else the cluster's default, if one of them is set.
+fn unclean_override(image: &MetadataImage, topic: &str) -> Option<bool> {
+    let levels = [
+        image.topic_overrides(topic),
+        image.overrides(ConfigResourceType::Broker, ""),
+    ];
+    let given = levels.iter().find_map(|it| it.get(UNCLEAN_ELECTIONS))?;
+    Some(given.trim().eq_ignore_ascii_case("true"))
+}
+
 /// The directories of all replicas; new replicas get their broker's default.
 fn directories(image: &MetadataImage, replicas: &[BrokerId], now: &PartitionImage) -> Vec<Uuid> {
     let directory = |id: &BrokerId| {
@@ -107,11 +204,11 @@ fn directories(image: &MetadataImage, replicas: &[BrokerId], now: &PartitionImag
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::elect_leaders::{ElectLeadersType, elect};
+    use crate::reassignments::reassign;
     use crate::record::{PartitionRecord, TopicRecord};
-    use crate::standalone_elect_leaders::{ElectLeadersType, elect};
-    use crate::standalone_reassignments::reassign;
-    use crate::standalone_unregister_broker::unregister;
     use crate::testing::{apply, image_with};
+    use crate::unregister_broker::unregister;
 
     /// Broker 9 is not registered.
     const LISTS: [&[i32]; 7] = [&[], &[0], &[1], &[9], &[0, 1], &[1, 0], &[9, 0]];

@@ -1,13 +1,13 @@
-//! ElectLeaders in standalone mode: elects the preferred replica, or as a last resort any replica (KIP-183,
+//! ElectLeaders without ZooKeeper: elects the preferred replica, or as a last resort any replica (KIP-183,
 //! KIP-460). In ZooKeeper mode, [`crate::zk_control`] elects leaders.
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, PartitionIndex};
+use protocol::ids::PartitionIndex;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{LeaderRecoveryState, MetadataImage};
+use crate::partition_change::{TargetReplicasLeaderAndIsr, is_available};
 use crate::record::MetadataRecord;
-use crate::standalone_partition_change::TargetReplicasLeaderAndIsr;
 use crate::topics::within_limit;
 
 /// The type of an election.
@@ -78,24 +78,21 @@ fn elect_one(
         return Err(ApiError::silent(ErrorCode::ElectionNotNeeded));
     }
     let mut target = TargetReplicasLeaderAndIsr::unchanged(partition);
-    let in_sync = |id: &BrokerId| partition.isr.contains(id);
-    let replicas = partition.replicas.iter().copied();
-    let mut active = replicas.filter(|id| image.is_active(*id));
     match election {
         ElectLeadersType::Preferred => {
-            target.leader = preferred.filter(|id| in_sync(id) && image.is_active(*id));
+            target.leader = preferred
+                .filter(|id| partition.isr.contains(id) && is_available(image, partition, *id));
             if target.leader.is_none() {
                 return Err(ApiError::silent(ErrorCode::PreferredLeaderNotAvailable));
             }
         }
         ElectLeadersType::Unclean => {
-            target.leader = active.clone().find(in_sync);
+            target.elect(image, partition);
             if target.leader.is_none() {
-                let last_resort = active.next();
-                let none = || ApiError::silent(ErrorCode::EligibleLeadersNotAvailable);
-                target.isr = vec![last_resort.ok_or_else(none)?];
-                target.leader = last_resort;
-                target.recovery = LeaderRecoveryState::Recovering;
+                target.elect_unclean(image, partition);
+            }
+            if target.leader.is_none() {
+                return Err(ApiError::silent(ErrorCode::EligibleLeadersNotAvailable));
             }
         }
     }

@@ -1,0 +1,54 @@
+//! The first records of a controller that has become active.
+
+use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
+use crate::record::{
+    AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, MetadataRecord,
+    ZkMigrationStateRecord, feature_record,
+};
+use crate::record_codec::MIGRATION_LEVEL_MIN;
+use crate::standalone_bootstrap::METADATA_VERSION_LEVEL;
+
+/// The level of metadata.version that added metadata transactions (3.6-IV1).
+const TRANSACTIONS_LEVEL_MIN: i16 = 13;
+
+/// Ends the metadata transaction that a former leader has left open.
+pub fn abort_transaction() -> MetadataRecord {
+    let reason = Some("the former leader did not finish it".into());
+    MetadataRecord::AbortTransaction(AbortTransactionRecord { reason })
+}
+
+/// The records that begin a new log, from those of `bootstrap.checkpoint`; none if the log has begun. Without a
+/// metadata.version among them, the log gets the highest.
+pub fn first_records(image: &MetadataImage, bootstrap: &[MetadataRecord]) -> Vec<MetadataRecord> {
+    if image.feature(METADATA_VERSION).is_some() {
+        return Vec::new();
+    }
+    let level_of = |record: &MetadataRecord| match record {
+        MetadataRecord::FeatureLevel(it) if it.name == METADATA_VERSION => Some(it.feature_level),
+        _ => None,
+    };
+    let level = bootstrap
+        .iter()
+        .find_map(level_of)
+        .unwrap_or(METADATA_VERSION_LEVEL);
+    let mut records = vec![feature_record(METADATA_VERSION, level)];
+    let is_copied = |record: &&MetadataRecord| match record {
+        MetadataRecord::FeatureLevel(it) => ![METADATA_VERSION, KRAFT_VERSION].contains(&&*it.name),
+        _ => true,
+    };
+    records.extend(bootstrap.iter().filter(is_copied).cloned());
+    if level >= MIGRATION_LEVEL_MIN {
+        records.push(MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
+            zk_migration_state: 0,
+        }));
+    }
+    if level >= TRANSACTIONS_LEVEL_MIN {
+        let name = Some("Bootstrap records".into());
+        records.insert(
+            0,
+            MetadataRecord::BeginTransaction(BeginTransactionRecord { name }),
+        );
+        records.push(MetadataRecord::EndTransaction(EndTransactionRecord {}));
+    }
+    records
+}

@@ -1,0 +1,162 @@
+//! BrokerHeartbeat and the end of sessions: unfences and fences brokers, and leads their controlled shutdown.
+//!
+//! | The broker is | and | then |
+//! |---|---|---|
+//! | fenced | wants to shut down | it may |
+//! | fenced | is ready, and has applied its registration | it is unfenced, and elected where a leader is missing |
+//! | unfenced | wants to be fenced, or its session ends | it leaves all ISRs, and is fenced |
+//! | unfenced | wants to shut down, and leads | it leaves all ISRs, and is in controlled shutdown |
+//! | unfenced | wants to shut down, leads nothing, and all active brokers know that | it is fenced, and may shut down |
+
+use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
+use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+
+use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
+use super::{KraftBrokerSessions, KraftDecisionContext, registered};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
+use crate::image::RegisteredBroker;
+use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
+use crate::standalone_bootstrap::{RegisteredBrokerState, advance};
+
+/// Decides on a heartbeat.
+pub fn heartbeat(
+    context: &KraftDecisionContext<'_>,
+    sessions: &mut KraftBrokerSessions,
+    request: &BrokerHeartbeatRequest,
+) -> Result<MetadataRecordsAndResponse<BrokerHeartbeatResponse>, ApiError> {
+    let (id, epoch) = (
+        BrokerId(request.broker_id),
+        BrokerEpoch(request.broker_epoch),
+    );
+    let broker = registered(context.image, id, epoch).map_err(ApiError::silent)?;
+    sessions.extended(broker, context.now).offset = Offset(request.current_metadata_offset);
+    let mut records = after_failed_directories(context, broker, &request.offline_log_dirs);
+    let image = &context.image_after(&records);
+    let context = &KraftDecisionContext {
+        image,
+        next_offset: context.next_offset + records.len() as i64,
+        ..*context
+    };
+    // Its own registration counts, and not the log's end, which moves (KAFKA-13959).
+    let is_caught_up = request.current_metadata_offset >= epoch.0;
+    let has_directory = broker.log_dirs.is_empty()
+        || broker
+            .log_dirs
+            .iter()
+            .any(|it| !request.offline_log_dirs.contains(it));
+    let wants_to_serve = !request.want_fence && has_directory;
+    // A heartbeat from before the shutdown may arrive after it.
+    let is_ready = wants_to_serve && is_caught_up && !broker.in_controlled_shutdown;
+    let (changes, is_fenced) = match (broker.fenced, request.want_shut_down) {
+        (true, false) if is_ready => (unfence(context, broker), false),
+        (true, _) => (Vec::new(), true),
+        (false, true) => shut_down(context, sessions, broker),
+        (false, false) if wants_to_serve => (Vec::new(), false),
+        (false, false) => (fence(context, broker), true),
+    };
+    records.extend(changes);
+    let outcome = BrokerHeartbeatResponse {
+        is_caught_up,
+        is_fenced,
+        should_shut_down: is_fenced && request.want_shut_down,
+        ..BrokerHeartbeatResponse::default()
+    };
+    Ok(MetadataRecordsAndResponse { records, outcome })
+}
+
+/// Fences one broker whose session has ended, and returns it. The next one is decided on the result, so that the last
+/// of several stays in the ISRs.
+pub fn fence_expired(
+    context: &KraftDecisionContext<'_>,
+    sessions: &KraftBrokerSessions,
+) -> MetadataRecordsAndResponse<Option<BrokerId>> {
+    let expired = sessions
+        .next_expiry(context.image)
+        .filter(|(end, _)| *end <= context.now);
+    let broker = expired.and_then(|(_, id)| context.image.broker(id));
+    MetadataRecordsAndResponse {
+        records: broker.map_or(Vec::new(), |broker| fence(context, broker)),
+        outcome: broker.map(|broker| broker.id),
+    }
+}
+
+/// The broker's own record is the last: if only some batches are committed, the next controller fences it again.
+pub(super) fn fence(
+    context: &KraftDecisionContext<'_>,
+    broker: &RegisteredBroker,
+) -> Vec<MetadataRecord> {
+    let fenced = [advance(
+        broker.id,
+        broker.epoch,
+        RegisteredBrokerState::Stopped,
+    )];
+    let mut records = after_loss_of(context, broker.id, &fenced);
+    records.extend(fenced);
+    records
+}
+
+fn unfence(context: &KraftDecisionContext<'_>, broker: &RegisteredBroker) -> Vec<MetadataRecord> {
+    let mut records = vec![advance(
+        broker.id,
+        broker.epoch,
+        RegisteredBrokerState::Ready,
+    )];
+    let image = &context.image_after(&records);
+    records.extend(elect_missing_leaders(&KraftDecisionContext {
+        image,
+        ..*context
+    }));
+    records
+}
+
+/// Returns the records, and whether they fence the broker.
+fn shut_down(
+    context: &KraftDecisionContext<'_>,
+    sessions: &mut KraftBrokerSessions,
+    broker: &RegisteredBroker,
+) -> (Vec<MetadataRecord>, bool) {
+    let (id, session) = (broker.id, sessions.extended(broker, context.now));
+    if leads_any(context.image, id) {
+        let begun = (!broker.in_controlled_shutdown)
+            .then(|| advance(id, broker.epoch, RegisteredBrokerState::ShuttingDown));
+        let mut records = Vec::from_iter(begun);
+        records.extend(after_loss_of(context, id, &records));
+        session.shutdown_offset = Some(context.next_offset + (records.len() as i64 - 1));
+        return (records, false);
+    }
+    // The offset is set once, or the other brokers would never reach it (KAFKA-14292).
+    let due = *session
+        .shutdown_offset
+        .get_or_insert(Offset(context.next_offset.0 - 1));
+    let mut active = context.image.brokers().filter(|it| it.is_active());
+    let all_know = active.all(|it| sessions.of(it).is_some_and(|it| it.offset >= due));
+    match all_know || !broker.in_controlled_shutdown {
+        true => (fence(context, broker), true),
+        false => (Vec::new(), false),
+    }
+}
+
+/// A record cannot leave a broker without any directory; that one is fenced instead.
+fn after_failed_directories(
+    context: &KraftDecisionContext<'_>,
+    broker: &RegisteredBroker,
+    failed: &[Uuid],
+) -> Vec<MetadataRecord> {
+    let mut log_dirs = broker.log_dirs.clone();
+    log_dirs.retain(|id| !failed.contains(id));
+    if log_dirs.is_empty() || log_dirs.len() == broker.log_dirs.len() {
+        return Vec::new();
+    }
+    let remaining = [MetadataRecord::BrokerRegistrationChange(
+        BrokerRegistrationChangeRecord {
+            broker_id: broker.id.0,
+            broker_epoch: broker.epoch.0,
+            fenced: 0,
+            in_controlled_shutdown: 0,
+            log_dirs,
+        },
+    )];
+    let mut records = after_loss_of(context, broker.id, &remaining);
+    records.extend(remaining);
+    records
+}

@@ -1,0 +1,131 @@
+//! Changes ISRs and leaders when replicas become available or unavailable, and in the periodic elections.
+
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
+
+use super::{KraftDecisionContext, registered};
+use crate::decision::{ApiError, MetadataRecordsAndResponse};
+use crate::image::{MetadataImage, PartitionImage, TopicImage};
+use crate::partition_change::{TargetReplicasLeaderAndIsr, is_available};
+use crate::record::MetadataRecord;
+use crate::replica_directories::{self, AssignedDirectory};
+
+/// The number of partitions whose lead one periodic election moves, as in Kafka.
+pub const PREFERRED_ELECTIONS_MAX: usize = 1000;
+
+/// Elects a leader for each partition that has none and can have one. A controller that becomes active must call it,
+/// since the former one may have committed only a part of a fencing or unfencing.
+pub fn elect_missing_leaders(context: &KraftDecisionContext<'_>) -> Vec<MetadataRecord> {
+    let leaderless = partitions(context.image).filter(|(.., now)| now.leader.is_none());
+    leaderless
+        .filter_map(|partition| change(context, partition, None))
+        .collect()
+}
+
+/// Returns the lead to preferred replicas that are in sync.
+pub fn elect_preferred_leaders(image: &MetadataImage) -> Vec<MetadataRecord> {
+    let elected = partitions(image).filter_map(|(topic, index, now)| {
+        let preferred = now.replicas.first().copied();
+        let leader = preferred.filter(|id| {
+            now.leader != preferred && now.isr.contains(id) && is_available(image, now, *id)
+        })?;
+        let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
+        target.leader = Some(leader);
+        target.record(image, topic.id, index, now)
+    });
+    elected.take(PREFERRED_ELECTIONS_MAX).collect()
+}
+
+/// AssignReplicasToDirs. A replica whose new directory is not online leaves the ISR, and one whose directory is online
+/// again may be elected. The outcome has an error for each replica.
+pub fn assign_directories(
+    context: &KraftDecisionContext<'_>,
+    (broker, epoch): (BrokerId, BrokerEpoch),
+    assigned: &[AssignedDirectory],
+) -> Result<MetadataRecordsAndResponse<Vec<ErrorCode>>, ApiError> {
+    if !replica_directories::are_recorded(context.image) {
+        return Err(ApiError::silent(ErrorCode::UnsupportedVersion));
+    }
+    registered(context.image, broker, epoch).map_err(ApiError::silent)?;
+    let (mut image, mut records) = (context.image.clone(), Vec::new());
+    let mut assign = |one: &AssignedDirectory| {
+        let topic = image
+            .topic_by_id(one.partition.topic)
+            .ok_or(ErrorCode::UnknownTopicId)?;
+        let now = topic
+            .partition(one.partition.index)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        if !now.replicas.contains(&broker) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        for record in replica_directories::assign(&image, broker, &[*one]).records {
+            image.apply(&record).expect("the partition exists");
+            records.push(record);
+        }
+        let topic = &image
+            .topic_by_id(one.partition.topic)
+            .ok_or(ErrorCode::UnknownTopicId)?;
+        let now = topic
+            .partition(one.partition.index)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let after = KraftDecisionContext {
+            image: &image,
+            ..*context
+        };
+        if let Some(record) = change(&after, (topic, one.partition.index, now), Some(broker)) {
+            image.apply(&record).expect("the partition exists");
+            records.push(record);
+        }
+        Ok(())
+    };
+    let outcome = assigned
+        .iter()
+        .map(|one| assign(one).err().unwrap_or(ErrorCode::None))
+        .collect();
+    Ok(MetadataRecordsAndResponse { records, outcome })
+}
+
+/// The changes of partitions that follow from `records`, which make replicas of `broker` unavailable.
+pub(super) fn after_loss_of(
+    context: &KraftDecisionContext<'_>,
+    broker: BrokerId,
+    records: &[MetadataRecord],
+) -> Vec<MetadataRecord> {
+    let image = &context.image_after(records);
+    let after = KraftDecisionContext { image, ..*context };
+    let affected = partitions(image)
+        .filter(|(.., now)| now.isr.contains(&broker) || now.leader == Some(broker));
+    affected
+        .filter_map(|partition| change(&after, partition, Some(broker)))
+        .collect()
+}
+
+pub(super) fn leads_any(image: &MetadataImage, broker: BrokerId) -> bool {
+    partitions(image).any(|(.., now)| now.leader == Some(broker))
+}
+
+type PartitionOfTopic<'a> = (&'a TopicImage, PartitionIndex, &'a PartitionImage);
+
+fn partitions(image: &MetadataImage) -> impl Iterator<Item = PartitionOfTopic<'_>> {
+    image.topics().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(move |(index, now)| (&**topic, *index, now))
+    })
+}
+
+/// Takes `suspect` out of the ISR if its replica is not available, and elects a leader if one is needed.
+fn change(
+    context: &KraftDecisionContext<'_>,
+    (topic, index, now): PartitionOfTopic<'_>,
+    suspect: Option<BrokerId>,
+) -> Option<MetadataRecord> {
+    let image = context.image;
+    let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
+    if let Some(broker) = suspect.filter(|id| !is_available(image, now, *id)) {
+        target.remove_from_isr(broker);
+    }
+    target.elect_as_configured(image, now, &topic.name, context.allows_unclean_by_default);
+    target.record(image, topic.id, index, now)
+}
