@@ -1,5 +1,5 @@
-//! What the decisions need to know about the local log: where it ends, how much of it is committed, the epochs of
-//! the rest, and the voters.
+//! What the decisions need to know about the local log: where it begins and ends, how much of it is committed, its
+//! epochs, and the voters.
 //!
 //! Invariants: batches follow each other without gaps, their epochs never fall, the committed offset is the end of
 //! a batch or of a snapshot, and nothing below it is truncated.
@@ -11,7 +11,7 @@ use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::ids::{LeaderEpoch, Offset};
 use protocol::wire::DecodeError;
 
-use crate::voter_set::{RaftVoterSet, RaftVoterSetHistory};
+use crate::voter_set::{RaftReplicaKey, RaftVoterSet, RaftVoterSetHistory};
 
 /// The end of a log, of an epoch or of a snapshot. The default is the end of an empty log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -85,6 +85,10 @@ impl RaftBatchIdentity {
 /// A summary of the local copy of the metadata log. The default describes an empty log without a snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct RaftLogSummary {
+    /// Earlier records are only sent as a snapshot.
+    start: RaftOffsetAndEpoch,
+    /// The end of each epoch that has batches after `start`.
+    epoch_ends: Vec<RaftOffsetAndEpoch>,
     committed: RaftOffsetAndEpoch,
     /// The batch that ends at `committed`, unless only a snapshot has its records.
     last_committed: Option<RaftBatchIdentity>,
@@ -97,6 +101,7 @@ impl RaftLogSummary {
     /// to [`Self::append`].
     pub fn after_snapshot(snapshot: RaftOffsetAndEpoch) -> RaftLogSummary {
         RaftLogSummary {
+            start: snapshot,
             committed: snapshot,
             ..RaftLogSummary::default()
         }
@@ -157,6 +162,7 @@ impl RaftLogSummary {
         }
         self.voters.append(batch)?;
         self.uncommitted.push_back(identity);
+        self.end_epoch_at(identity.end);
         Ok(())
     }
 
@@ -167,6 +173,37 @@ impl RaftLogSummary {
             .partition_point(|it| it.end.offset <= offset);
         self.uncommitted.truncate(count);
         self.voters.truncate_to(self.end().offset);
+        self.end_epoch_at(self.end());
+    }
+
+    fn end_epoch_at(&mut self, end: RaftOffsetAndEpoch) {
+        while self.epoch_ends.pop_if(|it| it.epoch >= end.epoch).is_some() {}
+        if end.offset > self.start.offset {
+            self.epoch_ends.push(end);
+        }
+    }
+
+    /// The records below `offset`, which is committed and the end of a batch, are deleted.
+    pub(crate) fn advance_start(&mut self, offset: Offset) {
+        let epoch = self
+            .epoch_ends
+            .iter()
+            .find(|it| it.offset >= offset)
+            .map(|it| it.epoch);
+        if let Some(epoch) = epoch.filter(|_| offset > self.start.offset) {
+            self.start = RaftOffsetAndEpoch { offset, epoch };
+            self.epoch_ends.retain(|it| it.offset > offset);
+        }
+    }
+
+    pub(crate) fn start(&self) -> RaftOffsetAndEpoch {
+        self.start
+    }
+
+    /// The end of the last epoch up to `epoch`; `None` if that lies before the start.
+    pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<RaftOffsetAndEpoch> {
+        let ends = self.epoch_ends.iter().rev().chain([&self.start]);
+        ends.copied().find(|end| end.epoch <= epoch)
     }
 
     /// Where to truncate if the leader's last epoch up to this log's ends at `leaders`; `None` if that would
@@ -192,6 +229,14 @@ impl RaftLogSummary {
 
     pub(crate) fn last_batch(&self) -> Option<RaftBatchIdentity> {
         self.uncommitted.back().copied().or(self.last_committed)
+    }
+
+    pub(crate) fn may_be_voter(&self, replica: RaftReplicaKey) -> bool {
+        self.voters.may_include(replica)
+    }
+
+    pub(crate) fn has_uncommitted_voters(&self) -> bool {
+        self.voters.has_uncommitted()
     }
 
     pub(crate) fn voter_set(&self) -> &RaftVoterSet {

@@ -18,6 +18,7 @@ mod actions;
 mod fetch;
 mod fetch_snapshot;
 mod find_leader;
+mod for_replica;
 mod requests;
 
 use std::time::Duration;
@@ -26,6 +27,8 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
 
 pub use self::actions::{RaftLogConflict, RaftObserverAction, RaftObserverReport};
 use self::fetch_snapshot::RaftSnapshotDownload;
+pub(crate) use self::find_leader::error_of;
+pub(crate) use self::requests::METADATA_TOPIC_NAME;
 pub use self::requests::{RaftObserverRequest, RaftObserverRequestBody};
 use crate::log_summary::{RaftBatchIdentity, RaftLogSummary, RaftOffsetAndEpoch};
 use crate::quorum_state::{RaftLeader, RaftQuorumState};
@@ -91,6 +94,7 @@ pub struct RaftObserver {
     failures: u32,
     /// The number of responses since the log or the high watermark has last changed.
     idle_fetches: u32,
+    polls_for_commits: bool,
 }
 
 impl RaftObserver {
@@ -121,6 +125,7 @@ impl RaftObserver {
             delay: Duration::ZERO,
             failures: 0,
             idle_fetches: 0,
+            polls_for_commits: true,
         };
         if let Some(endpoint) = observer
             .stored
@@ -187,7 +192,7 @@ impl RaftObserver {
         in_log.unwrap_or_else(|| self.settings.static_voters.clone())
     }
 
-    fn next_body(&self) -> RaftObserverRequestBody {
+    pub(crate) fn next_body(&self) -> RaftObserverRequestBody {
         if let (RaftReplicationStep::FetchSnapshot, Some(download)) = (self.step, &self.download) {
             return RaftObserverRequestBody::FetchSnapshot {
                 snapshot: download.snapshot,

@@ -2,7 +2,7 @@
 
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use crate::voter_set::RaftEndpoint;
+use crate::voter_set::{RaftEndpoint, RaftReplicaKey};
 
 /// The leader of a KRaft quorum, which is the active controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct RaftQuorumState {
     pub epoch: LeaderEpoch,
     /// The leader of that epoch, if it is known.
     pub leader: Option<BrokerId>,
+    /// The candidate that this node has voted for in that epoch.
+    pub voted: Option<RaftReplicaKey>,
     /// The voters of a static quorum.
     pub voters: Vec<BrokerId>,
 }

@@ -6,8 +6,10 @@ use std::fmt;
 
 use protocol::batch::BatchView;
 use protocol::batch::control::ControlRecordType;
-use protocol::ids::{BrokerId, Offset};
-use protocol::records::raft::{KRaftVersionRecord, VotersRecord};
+use protocol::ids::{BrokerId, Offset, Uuid};
+use protocol::records::raft::{
+    Endpoint, KRaftVersionFeature, KRaftVersionRecord, VotersRecord, VotersRecordVoter,
+};
 use protocol::wire::WireDecoder;
 
 use crate::log_summary::RaftBatchError;
@@ -39,6 +41,132 @@ pub struct RaftVoter {
     pub endpoint: RaftEndpoint,
 }
 
+/// The lowest and highest level of kraft.version that this crate implements.
+pub(crate) const KRAFT_VERSIONS: (i16, i16) = (0, 1);
+
+/// Identifies a node's copy of the log. A node with a new disk has another key, and has made none of the old one's promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RaftReplicaKey {
+    /// `node.id`.
+    pub id: BrokerId,
+    /// The id of the directory with the metadata log; zero where a static quorum or an old version lacks it.
+    pub directory: Uuid,
+}
+
+impl RaftReplicaKey {
+    pub(crate) fn without_directory(id: BrokerId) -> Self {
+        Self {
+            id,
+            directory: Uuid::ZERO,
+        }
+    }
+
+    /// Whether `replica` is the node that this key names. Without a directory it names any of the id.
+    pub(crate) fn matches(self, replica: RaftReplicaKey) -> bool {
+        self.id == replica.id && (self.directory.is_zero() || self.directory == replica.directory)
+    }
+}
+
+impl fmt::Display for RaftReplicaKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "ReplicaKey(id={}, directoryId={})",
+            self.id, self.directory
+        )
+    }
+}
+
+/// An advertised controller listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RaftListener {
+    /// Its name, in upper case.
+    pub name: String,
+    /// Its address.
+    pub endpoint: RaftEndpoint,
+}
+
+impl RaftListener {
+    /// A listener from the fields of a message.
+    pub fn new(name: &str, host: &str, port: u16) -> Self {
+        let host = host.to_owned();
+        Self {
+            name: name.to_uppercase(),
+            endpoint: RaftEndpoint { host, port },
+        }
+    }
+}
+
+pub(crate) fn address_on<'a>(
+    listeners: &'a [RaftListener],
+    name: &str,
+) -> Option<&'a RaftEndpoint> {
+    let found = listeners
+        .iter()
+        .find(|it| it.name.eq_ignore_ascii_case(name));
+    found.map(|it| &it.endpoint)
+}
+
+/// A voter with all that a `VotersRecord` has of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RaftVoterEntry {
+    /// Its node and directory.
+    pub key: RaftReplicaKey,
+    /// Its controller listeners.
+    pub listeners: Vec<RaftListener>,
+    /// The lowest and highest level of kraft.version that it supports.
+    pub kraft_versions: (i16, i16),
+}
+
+impl RaftVoterEntry {
+    pub(crate) fn of_static(id: BrokerId, listeners: Vec<RaftListener>) -> Self {
+        Self {
+            key: RaftReplicaKey::without_directory(id),
+            listeners,
+            kraft_versions: (0, 0),
+        }
+    }
+
+    /// Its address on a listener.
+    pub fn address(&self, listener_name: &str) -> Option<&RaftEndpoint> {
+        address_on(&self.listeners, listener_name)
+    }
+
+    pub(crate) fn record(&self) -> VotersRecordVoter<'_> {
+        let endpoints = self.listeners.iter().map(|it| Endpoint {
+            name: it.name.as_str().into(),
+            host: it.endpoint.host.as_str().into(),
+            port: it.endpoint.port,
+        });
+        let (min_supported_version, max_supported_version) = self.kraft_versions;
+        VotersRecordVoter {
+            voter_id: self.key.id.0,
+            voter_directory_id: self.key.directory,
+            endpoints: endpoints.collect(),
+            kraft_version_feature: KRaftVersionFeature {
+                min_supported_version,
+                max_supported_version,
+            },
+        }
+    }
+
+    fn of_record(voter: &VotersRecordVoter<'_>) -> Self {
+        let listeners = voter
+            .endpoints
+            .iter()
+            .map(|it| RaftListener::new(&it.name, &it.host, it.port));
+        let range = &voter.kraft_version_feature;
+        Self {
+            key: RaftReplicaKey {
+                id: BrokerId(voter.voter_id),
+                directory: voter.voter_directory_id,
+            },
+            listeners: listeners.collect(),
+            kraft_versions: (range.min_supported_version, range.max_supported_version),
+        }
+    }
+}
+
 /// What the control records up to some offset say about the quorum.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct RaftVoterSet {
@@ -50,18 +178,20 @@ pub(crate) struct RaftVoterSet {
 impl RaftVoterSet {
     /// The voters that have a listener of this name; `None` in a static quorum.
     pub fn voters_on(&self, listener_name: &str) -> Option<Vec<RaftVoter>> {
-        let voters = self.record.as_ref()?.voters.iter().filter_map(|voter| {
-            let mut endpoints = voter.endpoints.iter();
-            let found = endpoints.find(|it| it.name.eq_ignore_ascii_case(listener_name))?;
+        let voters = self.entries()?.into_iter().filter_map(|voter| {
+            let endpoint = voter.address(listener_name)?.clone();
             Some(RaftVoter {
-                id: BrokerId(voter.voter_id),
-                endpoint: RaftEndpoint {
-                    host: found.host.to_string(),
-                    port: found.port,
-                },
+                id: voter.key.id,
+                endpoint,
             })
         });
         Some(voters.collect())
+    }
+
+    /// All voters; `None` in a static quorum.
+    pub fn entries(&self) -> Option<Vec<RaftVoterEntry>> {
+        let voters = self.record.as_ref()?.voters.iter();
+        Some(voters.map(RaftVoterEntry::of_record).collect())
     }
 
     /// The set after a batch, if the batch changes it.
@@ -121,6 +251,18 @@ impl RaftVoterSetHistory {
         if let Some((_, set)) = self.uncommitted.drain(..count).next_back() {
             self.committed = set;
         }
+    }
+
+    /// Whether any of the sets has the node. After a start, those since the snapshot all count as uncommitted.
+    pub fn may_include(&self, replica: RaftReplicaKey) -> bool {
+        let uncommitted = self.uncommitted.iter().map(|(_, set)| set);
+        let sets = uncommitted.chain([&self.committed]);
+        let mut voters = sets.filter_map(RaftVoterSet::entries).flatten();
+        voters.any(|voter| voter.key.matches(replica))
+    }
+
+    pub fn has_uncommitted(&self) -> bool {
+        !self.uncommitted.is_empty()
     }
 
     pub fn latest(&self) -> &RaftVoterSet {

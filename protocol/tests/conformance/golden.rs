@@ -5,6 +5,8 @@ use crate::layout;
 use std::collections::BTreeSet;
 
 const MESSAGES: &str = include_str!("../golden/messages.txt");
+/// The request and the response of Vote in version 2, which Kafka 3.9.1 cannot write.
+const LATER_VERSIONS: usize = 2;
 
 pub fn from_hex(hex: &str) -> Vec<u8> {
     let digits: Vec<u8> = hex
@@ -44,8 +46,8 @@ fn frames_of_kafka_round_trip() {
         .map(|layout| usize::try_from(layout.versions.high - layout.versions.low + 1).unwrap())
         .sum();
     assert_eq!(
-        seen.len(),
+        seen.len() + LATER_VERSIONS,
         versions,
-        "every version of every message is tested"
+        "every version that Kafka 3.9.1 has of a message is tested"
     );
 }

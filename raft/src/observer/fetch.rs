@@ -42,7 +42,8 @@ impl RaftObserver {
 
     /// The delay before a fetch that only asks for the high watermark; `None` if the fetch should wait for records.
     pub(super) fn commit_poll_delay(&self) -> Option<Duration> {
-        let is_polling = self.log.committed() != self.log.end()
+        let is_polling = self.polls_for_commits
+            && self.log.committed() != self.log.end()
             && self.step == RaftReplicationStep::FetchRecords
             && self.idle_fetches <= COMMIT_POLLS_MAX;
         is_polling.then(|| match self.idle_fetches.checked_sub(1) {

@@ -24,7 +24,7 @@ pub(super) struct RaftResponseLeadership {
     pub leader_endpoint: Option<RaftEndpoint>,
 }
 
-pub(super) fn error_of(code: i16) -> ErrorCode {
+pub(crate) fn error_of(code: i16) -> ErrorCode {
     ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }
 
@@ -108,6 +108,7 @@ impl RaftObserver {
             version: u8::from(is_dynamic),
             epoch: leader.epoch,
             leader: Some(leader.id),
+            voted: None,
             voters: static_voters.filter(|_| !is_dynamic).collect(),
         }
     }
@@ -159,7 +160,7 @@ impl RaftObserver {
         error != ErrorCode::None
     }
 
-    pub(super) fn destination(&self) -> RaftEndpoint {
+    pub(crate) fn destination(&self) -> RaftEndpoint {
         match &self.state {
             RaftElectionState::Follower(endpoint) => endpoint.clone(),
             RaftElectionState::Unattached => {
@@ -175,7 +176,7 @@ impl RaftObserver {
     }
 
     /// Never empty. It has the voters of the log too, since the configured ones may all have been replaced.
-    fn known_controllers(&self) -> Vec<RaftEndpoint> {
+    pub(super) fn known_controllers(&self) -> Vec<RaftEndpoint> {
         let mut controllers = self.settings.bootstrap_servers.clone();
         if controllers.is_empty() {
             let configured = self.settings.static_voters.iter();

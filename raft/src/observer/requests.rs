@@ -13,9 +13,9 @@ use protocol::messages::fetch_snapshot::{
 use protocol::wire::{EncodeError, WireEncoder};
 
 use crate::log_summary::RaftOffsetAndEpoch;
-use crate::voter_set::RaftEndpoint;
+use crate::voter_set::{RaftEndpoint, RaftReplicaKey};
 
-pub(super) const METADATA_TOPIC_NAME: &str = "__cluster_metadata";
+pub(crate) const METADATA_TOPIC_NAME: &str = "__cluster_metadata";
 
 /// The size of Kafka's largest batch of metadata records.
 const FETCH_BYTES_MAX: i32 = 8 << 20;
@@ -59,47 +59,78 @@ pub enum RaftObserverRequestBody {
     },
 }
 
+/// The cluster id, the sender and its epoch.
+type RaftFetchSender<'a> = (&'a str, RaftReplicaKey, LeaderEpoch);
+
+impl RaftObserverRequestBody {
+    pub(crate) fn api(self) -> ApiKey {
+        match self {
+            Self::Fetch { .. } => ApiKey::Fetch,
+            Self::FetchSnapshot { .. } => ApiKey::FetchSnapshot,
+        }
+    }
+
+    pub(crate) fn versions(self) -> RangeInclusive<i16> {
+        match self {
+            // Controllers find the partition by its topic id, which earlier versions lack.
+            Self::Fetch { .. } => 13..=17,
+            Self::FetchSnapshot { .. } => 0..=1,
+        }
+    }
+}
+
 impl RaftObserverRequest {
     /// The API of the request.
     pub fn api(&self) -> ApiKey {
-        match self.body {
-            RaftObserverRequestBody::Fetch { .. } => ApiKey::Fetch,
-            RaftObserverRequestBody::FetchSnapshot { .. } => ApiKey::FetchSnapshot,
-        }
+        self.body.api()
     }
 
     /// The versions in which it can be sent. The highest one that the controller has too is best.
     pub fn versions(&self) -> RangeInclusive<i16> {
-        match self.body {
-            // Controllers find the partition by its topic id, which earlier versions lack.
-            RaftObserverRequestBody::Fetch { .. } => 13..=17,
-            RaftObserverRequestBody::FetchSnapshot { .. } => 0..=1,
-        }
+        self.body.versions()
     }
 
     /// Writes the message, without a request header.
     pub fn encode(&self, out: &mut WireEncoder, version: i16) -> Result<(), EncodeError> {
-        match self.body {
+        let key = RaftReplicaKey {
+            id: self.node_id,
+            directory: self.directory_id,
+        };
+        Self::encode_body(self.body, (&self.cluster_id, key, self.epoch), out, version)
+    }
+
+    pub(crate) fn encode_body(
+        body: RaftObserverRequestBody,
+        sender: RaftFetchSender<'_>,
+        out: &mut WireEncoder,
+        version: i16,
+    ) -> Result<(), EncodeError> {
+        match body {
             RaftObserverRequestBody::Fetch { from, wait_max } => {
-                self.fetch(from, wait_max, version).encode(out, version)
+                Self::fetch(sender, from, wait_max, version).encode(out, version)
             }
             RaftObserverRequestBody::FetchSnapshot { snapshot, position } => {
-                self.fetch_snapshot(snapshot, position).encode(out, version)
+                Self::fetch_snapshot(sender, snapshot, position).encode(out, version)
             }
         }
     }
 
-    fn fetch(&self, from: RaftOffsetAndEpoch, wait: Duration, version: i16) -> FetchRequest<'_> {
+    fn fetch(
+        (cluster_id, key, epoch): RaftFetchSender<'_>,
+        from: RaftOffsetAndEpoch,
+        wait: Duration,
+        version: i16,
+    ) -> FetchRequest<'_> {
         let partition = FetchPartition {
-            current_leader_epoch: self.epoch.0,
+            current_leader_epoch: epoch.0,
             fetch_offset: from.offset.0,
             last_fetched_epoch: from.epoch.0,
             partition_max_bytes: FETCH_BYTES_MAX,
-            replica_directory_id: self.directory_id,
+            replica_directory_id: key.directory,
             ..FetchPartition::default()
         };
         let mut request = FetchRequest {
-            cluster_id: Some(Cow::Borrowed(&self.cluster_id)),
+            cluster_id: Some(Cow::Borrowed(cluster_id)),
             max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
             max_bytes: FETCH_BYTES_MAX,
             topics: vec![FetchTopic {
@@ -110,26 +141,30 @@ impl RaftObserverRequest {
             ..FetchRequest::default()
         };
         match version >= FETCH_VERSION_WITH_REPLICA_STATE {
-            true => request.replica_state.replica_id = self.node_id.0,
-            false => request.replica_id = self.node_id.0,
+            true => request.replica_state.replica_id = key.id.0,
+            false => request.replica_id = key.id.0,
         }
         request
     }
 
-    fn fetch_snapshot(&self, id: RaftOffsetAndEpoch, position: u64) -> FetchSnapshotRequest<'_> {
+    fn fetch_snapshot(
+        (cluster_id, key, epoch): RaftFetchSender<'_>,
+        id: RaftOffsetAndEpoch,
+        position: u64,
+    ) -> FetchSnapshotRequest<'_> {
         let partition = RequestPartitionSnapshot {
             partition: 0,
-            current_leader_epoch: self.epoch.0,
+            current_leader_epoch: epoch.0,
             snapshot_id: RequestSnapshotId {
                 end_offset: id.offset.0,
                 epoch: id.epoch.0,
             },
             position: i64::try_from(position).unwrap_or(i64::MAX),
-            replica_directory_id: self.directory_id,
+            replica_directory_id: key.directory,
         };
         FetchSnapshotRequest {
-            cluster_id: Some(Cow::Borrowed(&self.cluster_id)),
-            replica_id: self.node_id.0,
+            cluster_id: Some(Cow::Borrowed(cluster_id)),
+            replica_id: key.id.0,
             max_bytes: SNAPSHOT_CHUNK_BYTES_MAX,
             topics: vec![RequestTopicSnapshot {
                 name: Cow::Borrowed(METADATA_TOPIC_NAME),

@@ -1,0 +1,169 @@
+//! Carries requests and responses as bytes. They may be lost, late or doubled, and each direction of a link may be cut.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use protocol::api::ApiKey;
+use protocol::ids::Offset;
+use protocol::wire::{WireDecoder, WireEncoder};
+use raft::{RaftEndpoint, RaftRequest, RaftRequestFailure, RaftResponse};
+
+use crate::cluster::SimulatedRaftCluster;
+use crate::node::REQUEST_TIMEOUT_MS;
+
+/// A request on its way, or being served.
+#[derive(Clone, Debug)]
+pub struct SimulatedRaftCall {
+    pub number: u64,
+    pub from: usize,
+    pub to: usize,
+    pub api: ApiKey,
+    pub version: i16,
+    pub bytes: Vec<u8>,
+    /// What the sender had applied when it sent the request.
+    pub applied: Offset,
+}
+
+pub enum SimulatedRaftEvent {
+    Request(SimulatedRaftCall),
+    Response(SimulatedRaftCall, Vec<u8>),
+    /// With the sender and the number of its call.
+    Failure(usize, u64, RaftRequestFailure),
+    Start(usize),
+}
+
+#[derive(Default)]
+pub struct SimulatedRaftNetwork {
+    /// By time and number.
+    pub events: BTreeMap<(u64, u64), SimulatedRaftEvent>,
+    /// Nothing arrives from the first node at the second.
+    pub cuts: BTreeSet<(usize, usize)>,
+    /// No request of this API arrives.
+    pub blocked: Option<ApiKey>,
+    /// The share of the messages that is lost. As many are late, and as many are doubled.
+    pub fault_percent: usize,
+}
+
+impl SimulatedRaftCluster {
+    pub fn schedule(&mut self, delay_ms: u64, event: SimulatedRaftEvent) {
+        let key = (self.now_ms + delay_ms, self.next_number());
+        self.network.events.insert(key, event);
+    }
+
+    /// Cuts both directions between these nodes and all others.
+    pub fn isolate(&mut self, group: &[usize]) {
+        for other in (0..self.nodes.len()).filter(|it| !group.contains(it)) {
+            self.network
+                .cuts
+                .extend(group.iter().flat_map(|it| [(*it, other), (other, *it)]));
+        }
+    }
+
+    /// Sends a request in the highest version that both nodes have.
+    pub fn send(
+        &mut self,
+        (from, id): (usize, u64),
+        destination: &RaftEndpoint,
+        (api, versions): (ApiKey, RangeInclusive<i16>),
+        encode: impl FnOnce(&mut WireEncoder, i16),
+    ) {
+        let (to, number) = (usize::from(destination.port), self.next_number());
+        self.process(from).calls.insert(number, id);
+        let failure = |failure| SimulatedRaftEvent::Failure(from, number, failure);
+        self.schedule(REQUEST_TIMEOUT_MS, failure(RaftRequestFailure::NoResponse));
+        let [own, other] = [from, to].map(|it| self.nodes[it].release.version_max(api));
+        let version = own.min(other).min(*versions.end());
+        let cuts = &self.network.cuts;
+        let is_connected = !cuts.contains(&(from, to)) && !cuts.contains(&(to, from));
+        let is_running = self.nodes[to].process.is_some();
+        if own < *versions.start() || (version < *versions.start() && is_connected && is_running) {
+            self.schedule(1, failure(RaftRequestFailure::UnsupportedVersion));
+        } else if is_connected && !is_running {
+            self.schedule(1, failure(RaftRequestFailure::NoResponse));
+        } else if versions.contains(&version) {
+            let mut out = WireEncoder::new();
+            encode(&mut out, version);
+            let (bytes, applied) = (out.finish().bytes, self.process(from).applied);
+            let call = SimulatedRaftCall {
+                number,
+                from,
+                to,
+                api,
+                version,
+                bytes,
+                applied,
+            };
+            self.check_request(&call);
+            self.transmit(|| SimulatedRaftEvent::Request(call.clone()));
+        }
+    }
+
+    pub fn respond(&mut self, node: usize, token: u64, response: &RaftResponse) {
+        let call = self.process(node).serving.remove(&token);
+        let call = call.expect("one response for each request");
+        let content = self.nodes[node]
+            .disk
+            .read(response.source(), self.response_units_max);
+        let mut out = WireEncoder::new();
+        response.encode(&content, &mut out, call.version).unwrap();
+        let bytes = out.finish().bytes;
+        self.check_response(&call, &bytes);
+        self.transmit(|| SimulatedRaftEvent::Response(call.clone(), bytes.clone()));
+    }
+
+    pub fn deliver(&mut self, event: SimulatedRaftEvent) {
+        match event {
+            SimulatedRaftEvent::Request(call) => {
+                let is_lost = self.network.cuts.contains(&(call.from, call.to))
+                    || self.network.blocked == Some(call.api);
+                if is_lost || self.nodes[call.to].replica().is_none() {
+                    return;
+                }
+                let mut body = WireDecoder::new(&call.bytes);
+                let request = RaftRequest::decode(call.api, &mut body, call.version);
+                let request = request.unwrap().expect("a request about the metadata log");
+                let (node, token) = (call.to, self.next_number());
+                self.process(node).serving.insert(token, call);
+                self.step(node, |replica| replica.on_request(token, request));
+            }
+            SimulatedRaftEvent::Response(call, bytes) => {
+                if self.network.cuts.contains(&(call.to, call.from)) {
+                    return;
+                }
+                let mut body = WireDecoder::new(&bytes);
+                match self.end_call(call.from, call.number) {
+                    Some(_) if call.from == self.broker() => {
+                        self.on_broker_response(&call, &mut body)
+                    }
+                    Some(id) => self.step(call.from, |it| {
+                        it.on_response(id, &mut body, call.version).unwrap()
+                    }),
+                    None => {}
+                }
+            }
+            SimulatedRaftEvent::Failure(node, number, failure) => match self.end_call(node, number)
+            {
+                Some(_) if node == self.broker() => self.on_broker_failure(),
+                Some(id) => self.step(node, |it| it.on_request_failed(id, failure)),
+                None => {}
+            },
+            SimulatedRaftEvent::Start(node) => self.start(node),
+        }
+    }
+
+    /// The sender's id of a call, unless the call has had a result or its process has ended.
+    fn end_call(&mut self, node: usize, number: u64) -> Option<u64> {
+        self.nodes[node].process.as_mut()?.calls.remove(&number)
+    }
+
+    fn transmit(&mut self, event: impl Fn() -> SimulatedRaftEvent) {
+        let percent = self.network.fault_percent;
+        let copies =
+            usize::from(!self.rng.percent(percent)) + usize::from(self.rng.percent(percent));
+        for copy in 0..copies {
+            let is_late = copy > 0 || self.rng.percent(percent);
+            let delay_ms = 1 + self.rng.below(if is_late { 3000_u64 } else { 8 });
+            self.schedule(delay_ms, event());
+        }
+    }
+}
