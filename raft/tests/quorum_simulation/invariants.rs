@@ -278,6 +278,10 @@ impl SimulatedRaftCluster {
             replica.committed() >= process.applied,
             "the high watermark has fallen"
         );
+        if let Some(voters) = disk.end().voter_keys() {
+            let in_use: Vec<_> = replica.voters().iter().map(|it| it.key).collect();
+            assert_eq!(in_use, voters, "its voters are not those of its log");
+        }
         if !self.leads(node) {
             assert!(
                 process.serving.is_empty() && process.voter_changes.is_empty(),
