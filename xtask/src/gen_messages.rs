@@ -8,6 +8,7 @@
 
 mod emit;
 mod jars;
+mod later_versions;
 mod layouts;
 mod names;
 mod schema;
@@ -46,7 +47,8 @@ pub fn run(purpose: CodegenMode, directory: Option<&str>) -> Result<(), XtaskErr
     let messages = jars::schemas(&directory, KAFKA_VERSION)?
         .iter()
         .map(|(path, text)| {
-            schema::parse(text).map_err(|e| XtaskError::new(format!("{path}: {e}")))
+            schema::parse(&later_versions::added_to(path, text))
+                .map_err(|e| XtaskError::new(format!("{path}: {e}")))
         })
         .collect::<Result<Vec<MessageSchema>, XtaskError>>()?;
     let modules = modules(messages)?;

@@ -607,7 +607,7 @@ pub static API_TABLE: [ApiSpec; 88] = [
         key: ApiKey::Vote,
         name: "Vote",
         version_min: 0,
-        version_max: 1,
+        version_max: 2,
         flexible_from: 0,
         on_zookeeper_broker: false,
     },

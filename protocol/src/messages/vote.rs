@@ -14,11 +14,11 @@ use std::borrow::Cow;
 /// The request of API 52, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct VoteRequest<'a> {
-    /// Versions 0 to 1; nullable in 0 to 1; default null.
+    /// Versions 0 to 2; nullable in 0 to 2; default null.
     pub cluster_id: Option<Cow<'a, str>>,
-    /// Version 1; default -1.
+    /// Versions 1 to 2; default -1.
     pub voter_id: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topics: Vec<RequestTopicData<'a>>,
 }
 
@@ -38,7 +38,7 @@ impl<'a> VoteRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -94,9 +94,9 @@ impl<'a> VoteRequest<'a> {
 /// Part of `VoteRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RequestTopicData<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topic_name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partitions: Vec<RequestPartitionData>,
 }
 
@@ -129,20 +129,22 @@ impl<'a> RequestTopicData<'a> {
 /// Part of `VoteRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RequestPartitionData {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partition_index: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub candidate_epoch: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub candidate_id: i32,
-    /// Version 1.
+    /// Versions 1 to 2.
     pub candidate_directory_id: Uuid,
-    /// Version 1.
+    /// Versions 1 to 2.
     pub voter_directory_id: Uuid,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub last_offset_epoch: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub last_offset: i64,
+    /// Version 2.
+    pub pre_vote: bool,
 }
 
 impl RequestPartitionData {
@@ -154,6 +156,7 @@ impl RequestPartitionData {
         let voter_directory_id = if version >= 1 { d.uuid() } else { Uuid::ZERO };
         let last_offset_epoch = d.i32();
         let last_offset = d.i64();
+        let pre_vote = if version >= 2 { d.bool() } else { false };
         d.skip_tags();
         Self {
             partition_index,
@@ -163,6 +166,7 @@ impl RequestPartitionData {
             voter_directory_id,
             last_offset_epoch,
             last_offset,
+            pre_vote,
         }
     }
 
@@ -178,6 +182,11 @@ impl RequestPartitionData {
         }
         e.i32(self.last_offset_epoch);
         e.i64(self.last_offset);
+        if version >= 2 {
+            e.bool(self.pre_vote);
+        } else if self.pre_vote {
+            e.not_in_version("pre_vote", version);
+        }
         e.no_tags();
     }
 }
@@ -185,11 +194,11 @@ impl RequestPartitionData {
 /// The response of API 52, versions 0 and up, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct VoteResponse<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topics: Vec<ResponseTopicData<'a>>,
-    /// Versions 1 as tag 0.
+    /// Versions 1 to 2 as tag 0.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -199,7 +208,7 @@ impl<'a> VoteResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 2;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -299,9 +308,9 @@ impl<'a> VoteResponse<'a> {
 /// Part of `VoteResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ResponseTopicData<'a> {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub topic_name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partitions: Vec<ResponsePartitionData>,
 }
 
@@ -346,15 +355,15 @@ impl<'a> ResponseTopicData<'a> {
 /// Part of `VoteResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ResponsePartitionData {
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub partition_index: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub error_code: i16,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub leader_id: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub leader_epoch: i32,
-    /// Versions 0 to 1.
+    /// Versions 0 to 2.
     pub vote_granted: bool,
 }
 
@@ -386,14 +395,14 @@ impl ResponsePartitionData {
     }
 }
 
-/// Part of `VoteResponse`, versions 1.
+/// Part of `VoteResponse`, versions 1 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Version 1.
+    /// Versions 1 to 2.
     pub node_id: i32,
-    /// Version 1.
+    /// Versions 1 to 2.
     pub host: Cow<'a, str>,
-    /// Version 1.
+    /// Versions 1 to 2.
     pub port: u16,
 }
 
