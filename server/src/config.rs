@@ -9,7 +9,8 @@
 //! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
 //! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
 //! run time, `zookeeper` has the settings of ZooKeeper mode and `zookeeper_tls` those of its connections,
-//! `kraft` has those of KRaft mode, `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
+//! `kraft` has those of KRaft mode and `kraft_controller` those of its controller role,
+//! `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
 //!
 //! Nothing here opens a socket or a data directory. Invariant: a `ServerConfig` is completely validated; no
 //! later step rejects a value.
@@ -26,6 +27,7 @@ mod file;
 pub mod http;
 pub(crate) mod keys;
 pub(crate) mod kraft;
+pub(crate) mod kraft_controller;
 pub(crate) mod listener_security;
 pub(crate) mod listeners;
 pub(crate) mod load;
@@ -65,7 +67,7 @@ pub(crate) use connections::ConnectionLimitSettings;
 pub(crate) use coordinators::{ConsumerGroupAndOffsetSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;
 pub(crate) use kraft::KraftBrokerSettings;
-pub use kraft::is_kraft_broker;
+pub use kraft::is_in_kraft_mode;
 pub(crate) use listeners::ListenerEndpoint;
 pub use load::ConfigError;
 pub use logging_format::LogLineFormat;

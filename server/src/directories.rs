@@ -101,7 +101,8 @@ pub struct PartitionCheckpointOffsets {
     pub cleaned_to: Option<Offset>,
 }
 
-/// The log directories in use.
+/// The log directories in use. The default has none, like a KRaft controller.
+#[derive(Default)]
 pub struct LogDirectories {
     all: Vec<LogDirectory>,
     ids: Vec<Uuid>,

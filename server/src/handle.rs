@@ -8,6 +8,7 @@ pub(crate) mod authorized_operations;
 mod change_chunks;
 mod cluster;
 mod configs;
+mod controller;
 mod duplicates;
 mod enabled_apis;
 mod error_fields;
@@ -29,4 +30,5 @@ pub use cluster::api_versions::{
     names_valid_software, response as api_versions_response,
     unsupported as api_versions_unsupported,
 };
+pub use controller::own_api as controller_api;
 pub use enabled_apis::is_enabled;

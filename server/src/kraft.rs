@@ -1,15 +1,21 @@
-//! KRaft mode: this node as a broker under the controllers of a KRaft quorum.
+//! KRaft mode: this node as a broker under the controllers of a KRaft quorum, or as one of those.
 //!
 //! Controllers send brokers nothing. On the thread `kraft`, the `observer` copies their metadata log and builds
 //! images of its committed records, and `lifecycle` registers the broker and sends its heartbeats. On the metadata
 //! shard, `publish_images` gives the images to the shards, which take their roles from them, and
 //! `watch_registrations` finds what the controller must be told. Both sides share `node/kraft_status`.
+//!
+//! With the controller role, the `voter` takes the observer's place, on the thread `controller`. The active controller's
+//! decisions are written through `quorum_store`, and `controller_timers` makes those that no request asks for.
 
+pub(crate) mod controller_timers;
 mod heartbeats;
 pub(crate) mod lifecycle;
 mod lifecycle_connection;
 pub(crate) mod observer;
 pub(crate) mod publish_images;
+pub(crate) mod quorum_store;
 pub(crate) mod registration;
 pub(crate) mod reload_controller_stores;
+pub(crate) mod voter;
 pub(crate) mod watch_registrations;

@@ -4,6 +4,7 @@
 pub(crate) mod connection_limits;
 pub(crate) mod event_counters;
 pub(crate) mod integer_hash_map;
+pub(crate) mod kraft_controller_status;
 pub(crate) mod kraft_statistics;
 pub(crate) mod kraft_status;
 pub(crate) mod listener_names;
@@ -201,7 +202,9 @@ impl SharedNodeState {
     /// The node's state as a broker in ZooKeeper mode; `None` in the other modes.
     pub fn zk_broker(&self) -> Option<&ZkBrokerStatus> {
         match &self.metadata_mode {
-            MetadataMode::Standalone | MetadataMode::Kraft(_) => None,
+            MetadataMode::Standalone
+            | MetadataMode::Kraft(_)
+            | MetadataMode::KraftController(_) => None,
             MetadataMode::ZooKeeper(member) => Some(member),
         }
     }
@@ -209,7 +212,9 @@ impl SharedNodeState {
     /// The node's state as a broker in a KRaft cluster; `None` in the other modes.
     pub fn kraft_broker(&self) -> Option<&Arc<KraftBrokerStatus>> {
         match &self.metadata_mode {
-            MetadataMode::Standalone | MetadataMode::ZooKeeper(_) => None,
+            MetadataMode::Standalone
+            | MetadataMode::ZooKeeper(_)
+            | MetadataMode::KraftController(_) => None,
             MetadataMode::Kraft(status) => Some(status),
         }
     }
@@ -218,7 +223,7 @@ impl SharedNodeState {
     /// controller has taken over in a migration. Requests for the controller go to the quorum then.
     pub fn kraft_control(&self) -> Option<&Arc<KraftBrokerStatus>> {
         match &self.metadata_mode {
-            MetadataMode::Standalone => None,
+            MetadataMode::Standalone | MetadataMode::KraftController(_) => None,
             MetadataMode::ZooKeeper(member) => member.kraft_control(),
             MetadataMode::Kraft(status) => Some(status),
         }
@@ -227,7 +232,7 @@ impl SharedNodeState {
     /// Whether the broker hands its leaderships over, and stops afterwards.
     pub fn is_leaving(&self) -> bool {
         match &self.metadata_mode {
-            MetadataMode::Standalone => false,
+            MetadataMode::Standalone | MetadataMode::KraftController(_) => false,
             MetadataMode::ZooKeeper(member) => member.is_leaving(),
             MetadataMode::Kraft(status) => status.is_leaving(),
         }
@@ -244,6 +249,7 @@ impl SharedNodeState {
                 None => member.epoch(),
             },
             MetadataMode::Kraft(status) => status.epoch(),
+            MetadataMode::KraftController(_) => BrokerEpoch::NONE,
         }
     }
 
@@ -253,6 +259,7 @@ impl SharedNodeState {
             MetadataMode::Standalone => true,
             MetadataMode::ZooKeeper(member) => member.is_elected(),
             MetadataMode::Kraft(_) => false,
+            MetadataMode::KraftController(status) => status.led_epoch().is_some(),
         }
     }
 
@@ -261,8 +268,13 @@ impl SharedNodeState {
         match &self.metadata_mode {
             MetadataMode::Standalone => Some(self.broker_id),
             MetadataMode::ZooKeeper(member) => member.controller(),
-            MetadataMode::Kraft(_) => None,
+            MetadataMode::Kraft(_) | MetadataMode::KraftController(_) => None,
         }
+    }
+
+    /// Whether this is the state of a KRaft controller, and not that of a broker.
+    pub fn is_kraft_controller(&self) -> bool {
+        matches!(self.metadata_mode, MetadataMode::KraftController(_))
     }
 
     /// The effective settings of a topic.

@@ -48,8 +48,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use controller::image::{MetadataImage, PartitionImage};
+use controller::partition_change::TopicIdPartition;
 use controller::replica_directories::AssignedDirectory;
-use controller::standalone_partition_change::TopicIdPartition;
 use engine::TopicPartition;
 use engine::append::RecordError;
 use engine::log::Log;

@@ -105,6 +105,7 @@ impl Shard {
         let metadata_offset = match &node.metadata_mode {
             MetadataMode::Standalone => node.broker_epoch(&image).0,
             MetadataMode::ZooKeeper(_) => 0,
+            MetadataMode::KraftController(_) => -1,
             MetadataMode::Kraft(status) => status.installed_offset().0,
         };
         let quotas = ShardQuotas::new(node.quota_buckets.clone(), config.quota_windows, &image);

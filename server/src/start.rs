@@ -6,6 +6,7 @@ mod compare_replicas;
 mod errors;
 mod kernel_interface;
 mod kraft_broker;
+mod kraft_controller;
 mod load_listener_security;
 mod load_logs;
 pub(crate) mod log_loss_check;
@@ -56,7 +57,7 @@ struct BrokerStateBeforeShardsStart {
     /// The logs of each shard.
     logs: Vec<Vec<ShardAssignedLog>>,
     /// `None` in KRaft mode, where the controllers change the metadata.
-    store: Option<Box<dyn MetadataStore>>,
+    store: Option<Box<dyn MetadataStore + Send>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode.
     joined: Option<OwnZkSessionAndRegistration>,
     kraft: Option<KraftThreadHandles>,
@@ -91,6 +92,9 @@ fn start_and_run(
     let prepared = match (config.zookeeper.clone(), config.kraft.clone()) {
         (None, None) => standalone::prepare(config, credentials, monitor)?,
         (None, Some(settings)) => {
+            if let Some(own) = settings.controller.as_ref().filter(|it| !it.is_combined) {
+                return kraft_controller::run_alone(&config, (&settings, own), interface, monitor);
+            }
             match kraft_broker::prepare(config, &settings, interface, credentials, monitor)? {
                 Some(prepared) => prepared,
                 None => return Ok(()),

@@ -21,6 +21,8 @@ pub struct QuorumStateFileContents {
     pub leader: Option<BrokerId>,
     /// The latest epoch.
     pub leader_epoch: LeaderEpoch,
+    /// The candidate that the node has voted for in that epoch. Version 0 does not have its directory.
+    pub voted: Option<(BrokerId, Uuid)>,
     /// The voters; version 1 does not list them.
     pub voters: Vec<BrokerId>,
 }
@@ -47,7 +49,16 @@ impl QuorumStateFileContents {
         let version = *numbers(text, "data_version").first()?;
         let leader = *numbers(text, "leaderId").first()?;
         let voters = numbers(text, "voterId").into_iter();
+        let voted = numbers(text, "votedId")
+            .first()
+            .copied()
+            .filter(|id| *id >= 0);
+        let directory = text
+            .split_once("\"votedDirectoryId\"")
+            .and_then(|(_, rest)| rest.split('"').nth(1));
+        let directory = directory.map_or(Some(Uuid::ZERO), |it| it.parse().ok())?;
         Some(Self {
+            voted: voted.map(|id| (BrokerId(id), directory)),
             version: u8::try_from(version).ok().filter(|v| *v <= 1)?,
             leader: (leader >= 0).then_some(BrokerId(leader)),
             leader_epoch: LeaderEpoch(*numbers(text, "leaderEpoch").first()?),
@@ -58,11 +69,13 @@ impl QuorumStateFileContents {
     fn print(&self) -> String {
         let leader = self.leader.map_or(-1, |leader| leader.0);
         let epoch = self.leader_epoch;
+        let (voted, directory) = self
+            .voted
+            .map_or((-1, Uuid::ZERO), |(id, directory)| (id.0, directory));
         if self.version > 0 {
             return format!(
-                "{{\"leaderId\":{leader},\"leaderEpoch\":{epoch},\"votedId\":-1,\
-                 \"votedDirectoryId\":\"{}\",\"data_version\":{}}}",
-                Uuid::ZERO,
+                "{{\"leaderId\":{leader},\"leaderEpoch\":{epoch},\"votedId\":{voted},\
+                 \"votedDirectoryId\":\"{directory}\",\"data_version\":{}}}",
                 self.version
             );
         }
@@ -72,7 +85,7 @@ impl QuorumStateFileContents {
             .map(|voter| format!("{{\"voterId\":{voter}}}"))
             .collect();
         format!(
-            "{{\"clusterId\":\"\",\"leaderId\":{leader},\"leaderEpoch\":{epoch},\"votedId\":-1,\
+            "{{\"clusterId\":\"\",\"leaderId\":{leader},\"leaderEpoch\":{epoch},\"votedId\":{voted},\
              \"appliedOffset\":0,\"currentVoters\":[{}],\"data_version\":0}}",
             voters.join(",")
         )
@@ -104,6 +117,7 @@ mod tests {
         let text = "{\"clusterId\":\"\",\"leaderId\":1,\"leaderEpoch\":7,\"votedId\":-1,\
                     \"appliedOffset\":0,\"currentVoters\":[{\"voterId\":1}],\"data_version\":0}";
         let state = QuorumStateFileContents {
+            voted: None,
             version: 0,
             leader: Some(BrokerId(1)),
             leader_epoch: LeaderEpoch(7),

@@ -87,6 +87,20 @@ pub fn size_bytes(directory: &Path, id: MetadataSnapshotId) -> io::Result<u64> {
     Ok(disk::metadata(&id.path(directory, SUFFIX))?.len())
 }
 
+/// Reads up to `bytes_max` bytes of a snapshot's file from `position` on. Also returns the file's size.
+pub fn read_part(
+    directory: &Path,
+    id: MetadataSnapshotId,
+    position: u64,
+    bytes_max: usize,
+) -> io::Result<(Vec<u8>, u64)> {
+    let file = disk::open_to_read(&id.path(directory, SUFFIX))?;
+    let size = disk::length(&file)?;
+    let mut part = vec![0; size.saturating_sub(position).min(bytes_max as u64) as usize];
+    disk::read_exact_at(&file, &mut part, position.min(size))?;
+    Ok((part, size))
+}
+
 /// Calls `each` with every batch of a snapshot, until `each` returns `Break`.
 pub fn read(
     directory: &Path,

@@ -31,6 +31,7 @@ const SNAPSHOT: MetadataSnapshotId = MetadataSnapshotId {
 
 fn quorum_state() -> QuorumStateFileContents {
     QuorumStateFileContents {
+        voted: None,
         version: 0,
         leader: Some(BrokerId(1)),
         leader_epoch: LeaderEpoch(1),

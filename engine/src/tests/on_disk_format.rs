@@ -273,6 +273,7 @@ fn metadata_log_files_are_documented() {
 
 fn quorum(version: u8) -> QuorumStateFileContents {
     QuorumStateFileContents {
+        voted: None,
         version,
         leader: Some(BrokerId(3)),
         leader_epoch: LeaderEpoch(7),

@@ -632,6 +632,7 @@ fn open_old_format(world: &mut World) -> Result<(), Stop> {
 fn metadata_files(world: &mut World) -> Result<(), Stop> {
     let directory = world.root.path().to_owned();
     let mut state = QuorumStateFileContents {
+        voted: None,
         version: 0,
         leader: Some(BrokerId(1)),
         leader_epoch: LeaderEpoch(1),
@@ -668,6 +669,8 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
     assert_eq!(listed, ids);
     let bytes = world.step(|_| snapshot::size_bytes(&directory, ids[0]))?;
     assert_eq!(bytes, content.len() as u64);
+    let part = world.step(|_| snapshot::read_part(&directory, ids[0], 5, 7))?;
+    assert_eq!(part, (content[5..12].to_vec(), bytes));
     world.step(|_| -> io::Result<()> {
         let mut batches = 0;
         snapshot::read(&directory, ids[0], &mut |_| {

@@ -153,7 +153,7 @@ fn kind_of(
     );
     let (kind, other, mode) = match values.text("zookeeper.connect") {
         Some(_) => (zookeeper, standard, "a broker with zookeeper.connect"),
-        None if super::kraft::is_kraft_broker(values.given()) => {
+        None if super::kraft::is_in_kraft_mode(values.given()) => {
             (standard, zookeeper, "a broker in KRaft mode")
         }
         None => (standard, zookeeper, "a standalone node"),

@@ -110,7 +110,7 @@ fn name_node_both_ways(given: &mut BTreeMap<String, String>) {
     let is_named = joins(given) || given.contains_key("node.id") || given.contains_key("broker.id");
     if !is_named {
         given.insert("node.id".into(), "0".into());
-        if kraft::is_kraft_broker(given) {
+        if kraft::is_in_kraft_mode(given) {
             given.remove("node.id");
         }
     }

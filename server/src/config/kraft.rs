@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use protocol::ids::BrokerId;
 
+use super::kraft_controller::{self, KraftControllerSettings, ONLY_OF_CONTROLLERS};
 use super::listener_security::ListenerSecuritySettings;
 use super::listeners::{SecurityProtocol, comma_separated, parse_protocol_map};
 use super::load::{configured_id, joins, reject};
 use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, misspelled_keys};
 
-const VOTERS: &str = "controller.quorum.voters";
-const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
-const LISTENER_NAMES: &str = "controller.listener.names";
+pub(super) const VOTERS: &str = "controller.quorum.voters";
+pub(super) const BOOTSTRAP_SERVERS: &str = "controller.quorum.bootstrap.servers";
+pub(super) const LISTENER_NAMES: &str = "controller.listener.names";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// The keys that only a broker with controllers reads.
@@ -65,12 +66,14 @@ pub struct KraftBrokerSettings {
     pub registration_timeout: Duration,
     /// `log.dir.failure.timeout.ms`.
     pub failed_directory_timeout: Duration,
+    /// `None` unless the node has the controller role.
+    pub controller: Option<KraftControllerSettings>,
 }
 
 impl KraftBrokerSettings {
     /// Reads the settings; `None` unless the node is a broker in KRaft mode.
     pub(super) fn of(values: &ValidatedConfigValues) -> Result<Option<Self>, ConfigError> {
-        if !is_kraft_broker(values.given()) {
+        if !is_in_kraft_mode(values.given()) {
             return Ok(None);
         }
         if let Some(name) = values.text("control.plane.listener.name") {
@@ -102,6 +105,7 @@ impl KraftBrokerSettings {
         Ok(Self {
             voters,
             bootstrap_servers,
+            controller: KraftControllerSettings::of(values)?,
             controller_security: ListenerSecuritySettings::for_controllers(values, &listener)?,
             controller_listener: listener.name,
             request_timeout: positive("controller.quorum.request.timeout.ms")?,
@@ -147,19 +151,22 @@ impl fmt::Display for KraftControllerAddress {
     }
 }
 
-/// Whether the node is a broker in KRaft mode: it has the role `broker` alone, and names controllers other
-/// than itself. As in Kafka, `zookeeper.connect` does not count then.
-pub fn is_kraft_broker(given: &BTreeMap<String, String>) -> bool {
+/// Whether the node is in KRaft mode: it is a controller of a quorum, or only a broker of one.
+pub fn is_in_kraft_mode(given: &BTreeMap<String, String>) -> bool {
+    is_only_broker(given) || kraft_controller::is_controller(given)
+}
+
+/// Whether the node has the role `broker` alone, and names controllers other than itself. As in Kafka,
+/// `zookeeper.connect` does not count then.
+fn is_only_broker(given: &BTreeMap<String, String>) -> bool {
     let text = |key: &str| given.get(key).map_or("", |text| text.trim());
-    let own = text("node.id").parse::<i32>().ok().map(|id| id.to_string());
-    let is_other = |voter: &str| voter.split('@').next() != own.as_deref();
     text("process.roles") == "broker"
-        && (!text(BOOTSTRAP_SERVERS).is_empty() || comma_separated(text(VOTERS)).any(is_other))
+        && (!text(BOOTSTRAP_SERVERS).is_empty() || kraft_controller::names_other_voter(given))
 }
 
 /// Removes the keys that would put a broker in KRaft mode into ZooKeeper mode, and returns a warning about each.
 pub(super) fn remove_zookeeper_keys(given: &mut BTreeMap<String, String>) -> Vec<String> {
-    if !is_kraft_broker(given) || !joins(given) {
+    if !is_only_broker(given) || !joins(given) {
         return Vec::new();
     }
     let keys = ["zookeeper.connect", "zookeeper.metadata.migration.enable"].into_iter();
@@ -171,7 +178,7 @@ pub(super) fn remove_zookeeper_keys(given: &mut BTreeMap<String, String>) -> Vec
 
 /// For a node with the role `broker` alone that is not in KRaft mode: what its settings lack.
 pub(crate) fn why_no_controllers(values: &ValidatedConfigValues) -> Option<String> {
-    if values.words("process.roles") != ["broker"] || is_kraft_broker(values.given()) {
+    if values.words("process.roles") != ["broker"] || is_in_kraft_mode(values.given()) {
         return None;
     }
     let voters = values.given().get(VOTERS).map_or("", |text| text.trim());
@@ -201,7 +208,7 @@ pub(super) fn check_quorum_of_broker(
     if let Some(why) = why_no_controllers(values) {
         return reject(format!("process.roles=broker needs controllers, but {why}"));
     }
-    if is_kraft_broker(values.given()) {
+    if is_only_broker(values.given()) {
         read_voters(values, own)?;
         read_list(values, BOOTSTRAP_SERVERS, "host:port", parse_address)?;
     }
@@ -210,13 +217,14 @@ pub(super) fn check_quorum_of_broker(
 
 /// Whether the node connects to KRaft controllers: in KRaft mode, or during a migration from ZooKeeper.
 pub(super) fn has_controllers(values: &ValidatedConfigValues) -> bool {
-    is_kraft_broker(values.given())
+    is_in_kraft_mode(values.given())
         || (joins(values.given()) && values.flag("zookeeper.metadata.migration.enable"))
 }
 
 /// Whether a key has no effect because the node has no KRaft controllers.
 pub(super) fn is_unused_key(values: &ValidatedConfigValues, name: &str) -> bool {
-    ONLY_WITH_CONTROLLERS.contains(&name) && !has_controllers(values)
+    (ONLY_WITH_CONTROLLERS.contains(&name) && !has_controllers(values))
+        || (ONLY_OF_CONTROLLERS.contains(&name) && !kraft_controller::is_controller(values.given()))
 }
 
 /// The name and the protocol of the controllers' listener. It has no address on this node.
@@ -273,7 +281,13 @@ fn read_voters(
     if let Some(again) = voters.iter().find(|voter| !ids.insert(voter.id)) {
         return reject(format!("{VOTERS} has the id {} twice", again.id));
     }
-    if ids.contains(&own) {
+    let is_controller = kraft_controller::is_controller(values.given());
+    if is_controller && !ids.is_empty() && !ids.contains(&own) {
+        return reject(format!(
+            "the node id {own} must be included in {VOTERS}, since this node has the controller role"
+        ));
+    }
+    if !is_controller && ids.contains(&own) {
         return reject(format!(
             "the node id {own} must not be included in {VOTERS}, since this node is only a broker: \
              brokers and controllers need different ids"
@@ -298,7 +312,7 @@ fn read_list<T>(
 }
 
 /// Parses `host:port`. Like Kafka, it ignores a listener's name before it.
-fn parse_address(text: &str) -> Option<KraftControllerAddress> {
+pub(super) fn parse_address(text: &str) -> Option<KraftControllerAddress> {
     let text = text.split_once("://").map_or(text, |(_, address)| address);
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
@@ -336,7 +350,7 @@ mod tests {
             ("", false),
         ] {
             let config = load(&[BROKER, quorum]).unwrap();
-            assert_eq!(config.is_kraft_broker(), expected, "{quorum}");
+            assert_eq!(config.is_in_kraft_mode(), expected, "{quorum}");
         }
     }
 
@@ -344,7 +358,7 @@ mod tests {
     fn zookeeper_connect_is_ignored_only_beside_a_quorum() {
         let left = "zookeeper.connect=a:2181\nzookeeper.metadata.migration.enable=true";
         let config = load(&[BROKER, STATIC, left]).unwrap();
-        assert!(config.is_kraft_broker() && config.zookeeper.is_none());
+        assert!(config.is_in_kraft_mode() && config.zookeeper.is_none());
         assert_eq!(config.warnings.len(), 2, "{:?}", config.warnings);
         assert!(config.warnings[0].starts_with("zookeeper.connect is ignored"));
         let rejected = load(&[BROKER, left]).unwrap_err();
@@ -430,7 +444,7 @@ mod tests {
                 "broker.heartbeat.interval.ms=0",
                 "broker.heartbeat.interval.ms must be",
             ),
-            ("process.roles=broker,controller", "cannot be a voter"),
+            ("process.roles=broker,controller", "must be included"),
         ] {
             let rejected = load(&[BROKER, STATIC, line]).unwrap_err();
             assert!(rejected.contains(expected), "{line}: {rejected}");

@@ -10,6 +10,7 @@ use security::properties_file::ConfigKeySourceLocations;
 use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
 use security::tls::TlsSettings;
 
+use super::kraft_controller::is_only_controller;
 use super::listeners::SecurityProtocol;
 use super::load::has_other_brokers;
 use super::{ConfigError, ListenerEndpoint, ValidatedConfigValues, http, keys, kraft};
@@ -124,7 +125,7 @@ pub(super) fn read(
     listeners: &[ListenerEndpoint],
     inter_broker: &str,
 ) -> Result<ListenerSecurityMap, ConfigError> {
-    let is_in_cluster = has_other_brokers(values.given());
+    let is_in_cluster = has_other_brokers(values.given()) && !is_only_controller(values.given());
     let control_plane = values.text("control.plane.listener.name");
     let control_plane = control_plane.unwrap_or_default().to_uppercase();
     let of_listener = |listener: &ListenerEndpoint| {

@@ -1,7 +1,7 @@
 //! Creates a validated [`ServerConfig`] from the given settings.
 //!
-//! If ignoring an unsupported feature would be unsafe, the node does not start (`unsupported_features`): a
-//! voter in a quorum of several nodes, tiered storage.
+//! If ignoring an unsupported feature would be unsafe, the node does not start (`unsupported_features`): tiered
+//! storage, Java's policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,6 +15,7 @@ use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, ConsumerGroupAndOffsetSettings, TransactionSettings};
 use super::delegation_tokens::DelegationTokenSettings;
 use super::http::HttpPortSettings;
+use super::kraft_controller::{advertised_by_controller, is_only_controller};
 use super::listener_security;
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::stored_passwords::DynamicConfigPasswordCodec;
@@ -75,8 +76,8 @@ impl ServerConfig {
         }
     }
 
-    /// Whether the node is a broker in KRaft mode.
-    pub fn is_kraft_broker(&self) -> bool {
+    /// Whether the node is a broker or a controller of a KRaft quorum.
+    pub fn is_in_kraft_mode(&self) -> bool {
         self.kraft.is_some()
     }
 
@@ -107,7 +108,10 @@ impl ServerConfig {
         check_together(&values)?;
         let kraft = KraftBrokerSettings::of(&values)?;
         let (listeners, advertised) = read_listeners(&values)?;
-        let inter_broker = inter_broker_listener(&values, &advertised)?;
+        let inter_broker = match &kraft {
+            Some(kraft) if is_only_controller(values.given()) => kraft.controller_listener.clone(),
+            _ => inter_broker_listener(&values, &advertised)?,
+        };
         if has_other_brokers(values.given()) {
             check_broker_of_cluster(&values, &advertised)?;
         }
@@ -126,7 +130,7 @@ pub(super) fn joins(given: &BTreeMap<String, String>) -> bool {
 
 /// Whether the node is a broker of a cluster, with ZooKeeper or with KRaft controllers.
 pub(super) fn has_other_brokers(given: &BTreeMap<String, String>) -> bool {
-    joins(given) || kraft::is_kraft_broker(given)
+    joins(given) || kraft::is_in_kraft_mode(given)
 }
 
 /// An error with this text.
@@ -206,8 +210,8 @@ fn check_broker_of_cluster(
     Ok(())
 }
 
-/// Returns the listeners to bind and those to advertise, without the listeners of a KRaft
-/// controller.
+/// Returns the listeners to bind and those to advertise: those of the broker, or those of a node that is only a
+/// KRaft controller.
 fn read_listeners(
     values: &ValidatedConfigValues,
 ) -> Result<(Vec<ListenerEndpoint>, Vec<ListenerEndpoint>), ConfigError> {
@@ -228,7 +232,7 @@ fn read_listeners(
                 "Error creating broker listeners from '{text}': {reason}"
             ))
         })?;
-        found.retain(|listener| !controllers.contains(&listener.name));
+        found.retain(|it| controllers.contains(&it.name) == is_only_controller(values.given()));
         Ok(found)
     };
     let text = values.text("listeners").unwrap_or_default();
@@ -238,6 +242,10 @@ fn read_listeners(
         Some(text) => parse(&text)?,
         None => bound.clone(),
     };
+    if is_only_controller(values.given()) {
+        let advertised = advertised_by_controller(&controllers, &bound, &advertised)?;
+        return Ok((bound, advertised));
+    }
     check_advertised(&bound, &advertised)?;
     Ok((bound, advertised))
 }

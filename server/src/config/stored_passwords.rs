@@ -44,7 +44,7 @@ pub fn is_password(name: &str) -> bool {
 pub(super) fn warning(values: &ValidatedConfigValues) -> Option<String> {
     if values.text("zookeeper.connect").is_none() {
         let mut given = values.given().keys();
-        let mode = match super::kraft::is_kraft_broker(values.given()) {
+        let mode = match super::kraft::is_in_kraft_mode(values.given()) {
             true => "in KRaft mode",
             false => "on a standalone node",
         };

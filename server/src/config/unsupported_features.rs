@@ -7,7 +7,7 @@ use super::{ConfigError, ValidatedConfigValues, kraft, zookeeper};
 pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     match values.text("zookeeper.connect") {
         Some(_) => zookeeper::check(values)?,
-        None if kraft::is_kraft_broker(values.given()) => {}
+        None if kraft::is_in_kraft_mode(values.given()) => {}
         None => check_stands_alone(values)?,
     }
     check_values_are_written_out(values)?;
@@ -37,24 +37,16 @@ fn check_values_are_written_out(values: &ValidatedConfigValues) -> Result<(), Co
     }
 }
 
-/// Rejects the role of a controller in a larger cluster. The node would start a cluster of its own in
+/// Rejects the voters of a larger cluster on a node without roles. It would start a cluster of its own in
 /// directories that belong to the other one.
 fn check_stands_alone(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
-    let roles = values.words("process.roles");
-    if !roles.is_empty() && !roles.iter().any(|role| role == "broker") {
-        return reject(format!(
-            "process.roles={}: this version is broker and controller in one and cannot be a \
-             controller alone yet; add broker to start a standalone node",
-            roles.join(",")
-        ));
-    }
     let voters = values.words("controller.quorum.voters");
     let this = values.whole("node.id").to_string();
     let is_this = |voter: &String| voter.split('@').next() == Some(this.as_str());
     if !voters.iter().all(is_this) {
         return reject(format!(
-            "controller.quorum.voters={}: this version cannot be a voter beside other nodes yet; set \
-             process.roles=broker to be a broker of their cluster, or name node {this} alone, or remove \
+            "controller.quorum.voters={}: a node of their cluster needs process.roles; set that, \
+             or name node {this} alone, or remove \
              the key, to start a standalone node",
             voters.join(",")
         ));

@@ -152,7 +152,8 @@ fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, ApiDispatchTableEntry), String>
     let code = i16::from_be_bytes([key_high, key_low]);
     let version = i16::from_be_bytes([version_high, version_low]);
     let key = ApiKey::from_code(code).ok_or_else(|| format!("unknown API key {code}"))?;
-    let mut api = handle::api(key).ok_or_else(|| disabled(key))?;
+    let api = handle::api(key).or_else(|| handle::controller_api(key));
+    let mut api = api.ok_or_else(|| disabled(key))?;
     if !key.spec().has_version(version) {
         if key != ApiKey::ApiVersions {
             return Err(format!("{key:?} version {version} is not supported"));
@@ -176,6 +177,11 @@ fn parse(
     if !handle::is_enabled(key, &shard.node) {
         return Err(disabled(key));
     }
+    let of_controller = shard
+        .node
+        .is_kraft_controller()
+        .then(|| handle::controller_api(key));
+    let api = of_controller.flatten().unwrap_or(api);
     let mut decoder = WireDecoder::new(&frame);
     let header = RequestHeader::decode(&mut decoder, key.spec().request_header_version(version))
         .map_err(|error| format!("the header of {key:?} cannot be decoded: {error}"))?;

@@ -78,7 +78,11 @@ impl KraftLogDirOpener {
     pub fn begin(config: &ServerConfig) -> Result<Self, LogDirectoriesError> {
         let survey = survey(config);
         let (cluster_id, of_metadata) = survey.check_formatted()?;
-        survey.reject_standalone_metadata_log()?;
+        // As the only voter, a standalone node continues its log. Other static voters would not know it.
+        let voters = config.kraft.iter().flat_map(|it| &it.voters);
+        if !config.is_kraft_controller() || voters.count() > 1 {
+            survey.reject_standalone_metadata_log()?;
+        }
         let (mut all, mut ids) = (Vec::new(), Vec::new());
         let (mut metadata, mut for_partitions) = (0, 0);
         for (n, found) in survey.directories.iter().enumerate() {

@@ -75,6 +75,7 @@ impl LogDirectories {
             let log = created.map_err(std::io::Error::other).map_err(at(path))?;
             // So that it is known as a copy, also if no controller ever responds.
             let state = QuorumStateFileContents {
+                voted: None,
                 version: 0,
                 leader: None,
                 leader_epoch: LeaderEpoch(0),
@@ -170,6 +171,7 @@ mod tests {
             assert_eq!(ids, [created.directory_id]);
             let log = created.log.directory().to_owned();
             let state = QuorumStateFileContents {
+                voted: None,
                 version: 1,
                 leader: Some(BrokerId(leader)),
                 leader_epoch: LeaderEpoch(1),

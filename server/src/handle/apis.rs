@@ -133,7 +133,9 @@ macro_rules! authorized {
     };
 }
 
-/// Returns the row of an API, or `None` if no node serves it.
+pub(super) use authorized;
+
+/// Returns the row of an API, or `None` if no broker serves it.
 pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
     macro_rules! api {
         ($handler:path, $order:ident, $access:ident $(($($right:tt)*))? $(, $in_frame:path)?) => {
@@ -440,7 +442,7 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ApiKey::DescribeDelegationToken => {
             api!(security::delegation_tokens::describe, Reads, Resources)
         }
-        // APIs between brokers and controllers, and those that Kafka 3.9 does not enable.
+        // APIs of `handle/controller`, and those that Kafka 3.9 does not enable.
         ApiKey::Vote
         | ApiKey::BeginQuorumEpoch
         | ApiKey::EndQuorumEpoch

@@ -10,6 +10,9 @@ use crate::node::SharedNodeState;
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
 /// other nodes those of a KRaft broker.
 pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
+    if node.is_kraft_controller() {
+        return super::controller::serves(key);
+    }
     let needs_zookeeper = matches!(
         key,
         ApiKey::LeaderAndIsr

@@ -31,6 +31,10 @@ top_level_errors! {
     add_raft_voter: AddRaftVoterResponse { error_message: None },
     allocate_producer_ids: AllocateProducerIdsResponse {},
     alter_partition: AlterPartitionResponse {},
+    assign_replicas_to_dirs: AssignReplicasToDirsResponse {},
+    broker_heartbeat: BrokerHeartbeatResponse {},
+    broker_registration: BrokerRegistrationResponse {},
+    controller_registration: ControllerRegistrationResponse { error_message: None },
     controlled_shutdown: ControlledShutdownResponse {},
     describe_acls: DescribeAclsResponse { error_message: None },
     describe_client_quotas: DescribeClientQuotasResponse { error_message: None, entries: None },
@@ -46,6 +50,14 @@ top_level_errors! {
     stop_replica: StopReplicaResponse {},
     unregister_broker: UnregisterBrokerResponse { error_message: None },
     update_features: UpdateFeaturesResponse { error_message: None },
+}
+
+/// For any request between the nodes of a quorum.
+pub fn raft_request(request: &ApiRequest, error: ErrorCode) -> RequestOutcome {
+    let response = raft::RaftResponse::refusal(request.api, error);
+    request.respond(&response, |it, out, version| {
+        it.encode(&Default::default(), out, version)
+    })
 }
 
 pub fn update_metadata(request: &ApiRequest, error: ErrorCode) -> RequestOutcome {

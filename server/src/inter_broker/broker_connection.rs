@@ -325,6 +325,16 @@ impl BrokerConnectionWithApiVersions {
         (version >= api.spec().version_min.max(*theirs.start())).then_some(version)
     }
 
+    /// The lowest and highest level of a feature that the other node supports.
+    pub fn supported_levels(&self, feature: &str) -> Option<(i16, i16)> {
+        let found = self
+            .versions
+            .supported_features
+            .iter()
+            .find(|it| it.name == feature);
+        found.map(|it| (it.min_version, it.max_version))
+    }
+
     /// All APIs of the other node.
     pub fn api_versions(&self) -> &[ApiVersion] {
         &self.versions.api_keys

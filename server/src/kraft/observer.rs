@@ -7,11 +7,12 @@
 //! Invariants: the feed gets no image before a leader has confirmed the copy. After an action has failed, or a
 //! committed record did not apply, nothing more is applied and the broker stops.
 
-mod errors;
+pub(super) mod errors;
+mod install_snapshot;
 mod last_served;
-mod log_copy;
-mod maintenance;
-mod quorum_connection;
+pub(super) mod log_copy;
+pub(super) mod maintenance;
+pub(super) mod quorum_connection;
 mod repair_copy;
 mod snapshot_history;
 #[cfg(test)]
@@ -35,7 +36,7 @@ use ring::{DiskCallKind, MountedFileSystem};
 
 use self::errors::{KraftMetadataLogCopyError, KraftObserverError, remedy_for_other_history};
 pub use self::last_served::ServedBrokerRegistration;
-use self::log_copy::{FetchedMetadataSnapshot, KraftMetadataLogCopy, KraftMetadataProgress};
+use self::log_copy::{KraftMetadataLogCopy, KraftMetadataProgress};
 use self::maintenance::KraftMetadataLogMaintenance;
 use self::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
 use crate::config::MetadataLogSettings;
@@ -43,8 +44,8 @@ use crate::config::kraft::{KraftBrokerSettings, KraftControllerAddress};
 use crate::inter_broker::broker_connection::UndecodedInterBrokerResponse;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::committed_image_feed::CommittedMetadataImageFeed;
-use crate::metadata::kraft::replay::MetadataReplayError;
 use crate::metadata::kraft::snapshots::MetadataSnapshotGenerator;
+use crate::node::kraft_controller_status::KraftControllerStatus;
 use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
 
 /// Attempts are repeated several times a second. The subject is the controller with the kind of the line.
@@ -56,11 +57,29 @@ pub struct SharedKraftMetadataLogCopy {
     disk: MountedFileSystem,
     /// `None` once the log was taken.
     copy: Arc<Mutex<Option<KraftMetadataLogCopy>>>,
+    /// With the controller role.
+    controller: Option<Arc<KraftControllerStatus>>,
 }
 
 impl SharedKraftMetadataLogCopy {
-    /// Ends the observer. Returns the log for the caller to close, unless it was taken before.
+    pub(super) fn new(
+        disk: MountedFileSystem,
+        copy: KraftMetadataLogCopy,
+        controller: Option<Arc<KraftControllerStatus>>,
+    ) -> Self {
+        let copy = Arc::new(Mutex::new(Some(copy)));
+        Self {
+            disk,
+            copy,
+            controller,
+        }
+    }
+
+    /// Ends the observer or the voter. Returns the log for the caller to close, unless it was taken before.
     pub async fn take_log(&self) -> Option<Log> {
+        if let Some(controller) = &self.controller {
+            controller.stop().await;
+        }
         let copy = self.copy.clone();
         let take = move || copy.lock().expect("lock poisoned").take();
         // In the queue of snapshots, so that one which is being written is completed.
@@ -74,7 +93,7 @@ impl SharedKraftMetadataLogCopy {
         found.await.ok().flatten()
     }
 
-    async fn with_copy<T: Send + 'static>(
+    pub(super) async fn with_copy<T: Send + 'static>(
         &self,
         kind: DiskCallKind,
         call: impl FnOnce(&mut KraftMetadataLogCopy) -> Result<T, KraftMetadataLogCopyError>
@@ -123,10 +142,7 @@ impl KraftMetadataObserver {
         Ok(Self {
             raft: raft.ok_or(KraftObserverError::NoController)?,
             status,
-            copy: SharedKraftMetadataLogCopy {
-                disk,
-                copy: Arc::new(Mutex::new(Some(copy))),
-            },
+            copy: SharedKraftMetadataLogCopy::new(disk, copy, None),
             snapshots: MetadataSnapshotGenerator::new(&directory, log_settings),
             directory,
             feed: Arc::default(),
@@ -185,7 +201,12 @@ impl KraftMetadataObserverTask {
         if !request.delay.is_zero() {
             ring::timer::sleep(request.delay).await;
         }
-        match self.connection.send(&self.status, &request).await {
+        let (to, api) = (
+            (&request.destination, request.timeout),
+            (request.api(), request.versions()),
+        );
+        let encode = |out: &mut _, version| request.encode(out, version);
+        match self.connection.send(&self.status, to, api, encode).await {
             Ok(response) => self.on_response(&request, &response).await?,
             Err(error) => self.on_failure(&request.destination, &error),
         }
@@ -303,47 +324,14 @@ impl KraftMetadataObserverTask {
         id: RaftOffsetAndEpoch,
         state: RaftQuorumState,
     ) -> Result<(), KraftObserverError> {
-        let (content, cluster_id) = (
-            std::mem::take(&mut self.download),
-            self.status.cluster_id.clone(),
-        );
-        let read = ring::compute(move || FetchedMetadataSnapshot::read(&cluster_id, id, content));
-        let (snapshot, summary) = match read.await {
-            Ok(read) => read,
-            Err(KraftMetadataLogCopyError::Replay(
-                error @ (MetadataReplayError::Batch { .. } | MetadataReplayError::Incomplete(_)),
-            )) => {
-                if let Some(more) = QUORUM_PROBLEMS.due((endpoint, "damaged snapshot")) {
-                    tracing::error!(
-                        %endpoint,
-                        %error,
-                        "the controller's snapshot of the metadata log is damaged; fetching it again{more}"
-                    );
-                }
-                return Ok(());
-            }
-            Err(error) => return Err(error.into()),
-        };
-        let image = self
+        let snapshot = (id, std::mem::take(&mut self.download));
+        let installed = self
             .copy
-            .with_copy(DiskCallKind::Write, |it| Ok(it.image()));
-        let (before, me) = (image.await?, (self.status.broker_id, self.status.epoch()));
-        if let Err(conflict) = snapshot_history::check(&before, snapshot.image(), me) {
-            // A registered broker ends too: it would fetch this snapshot again and again.
-            return Err(self.other_history(endpoint, conflict.to_string()));
+            .install(&self.status, endpoint, snapshot, Some(state.clone()));
+        if let Some((progress, summary)) = installed.await? {
+            self.raft.on_snapshot_installed(summary, state);
+            self.publish(progress);
         }
-        // After a snapshot of this broker that is being written.
-        let stored = state.clone();
-        let installed = self.copy.with_copy(DiskCallKind::Change, |it| {
-            it.store_quorum_state(stored)?;
-            it.install(snapshot)
-        });
-        let progress = installed.await?;
-        tracing::info!(%endpoint, offset = id.offset.0, "loaded the controller's snapshot of the metadata log");
-        self.raft.on_snapshot_installed(summary, state);
-        let statistics = &self.status.observer_statistics;
-        statistics.update(|it| it.snapshots_loaded += 1);
-        self.publish(progress);
         Ok(())
     }
 
@@ -424,7 +412,7 @@ fn names_as_leader(response: &FetchResponse<'_>, id: BrokerId) -> bool {
     partitions.any(|it| it.current_leader.leader_id == id.0)
 }
 
-fn raft_settings(
+pub(super) fn raft_settings(
     status: &KraftBrokerStatus,
     settings: &KraftBrokerSettings,
     directory_id: Uuid,

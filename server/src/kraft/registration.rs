@@ -255,7 +255,7 @@ impl KraftBrokerRegistration {
 }
 
 /// The features that the broker claims, each with its lowest and highest level.
-fn supported_features(migrating_zk_level: Option<i16>) -> [(&'static str, i16, i16); 2] {
+pub(super) fn supported_features(migrating_zk_level: Option<i16>) -> [(&'static str, i16, i16); 2] {
     let all = (METADATA_VERSION_LEVEL_MIN, METADATA_VERSION_LEVEL);
     let (min, max) = migrating_zk_level.map_or(all, |level| (level, level));
     [(KRAFT_VERSION, 0, 1), (METADATA_VERSION, min, max)]

@@ -202,7 +202,7 @@ pub fn report_directories(shard: &Rc<Shard>, assigned: Vec<AssignedDirectory>) {
     match shard.node.metadata_mode {
         MetadataMode::Standalone => write_records(shard, assigned),
         // Metadata in ZooKeeper has no log directories.
-        MetadataMode::ZooKeeper(_) => {}
+        MetadataMode::ZooKeeper(_) | MetadataMode::KraftController(_) => {}
         MetadataMode::Kraft(_) if !replica_directories::are_recorded(&shard.image()) => {}
         MetadataMode::Kraft(_) => shard.post_to(METADATA_SHARD, move |there| {
             let unsent = there.metadata_service::<UnsentReplicaDirectoryAssignments>();

@@ -2,7 +2,7 @@
 //! KRaft broker replays its copy, and writes snapshots of it.
 
 pub(crate) mod batches;
-mod bootstrap;
+pub(crate) mod bootstrap;
 pub(crate) mod format_files;
 pub(super) mod log;
 pub(super) mod quorum;

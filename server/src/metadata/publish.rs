@@ -42,6 +42,12 @@ pub async fn publish_image(shard: &Rc<Shard>, image: Arc<MetadataImage>, offset:
     if Arc::ptr_eq(&before, &image) {
         return;
     }
+    if shard.node.is_kraft_controller() {
+        // It has no partitions, and only the settings of its file.
+        shard.node.address_rates.set_image(&image);
+        shard.set_image(image, shard.live());
+        return shard.metadata_offset.set(offset);
+    }
     let differences = image.differences(&before);
     let mode = &shard.node.metadata_mode;
     if !mode.has_other_brokers() {

@@ -96,8 +96,8 @@ fn commit<T>(
 mod tests {
     use std::sync::Arc;
 
+    use controller::partition_change::TopicIdPartition;
     use controller::record::{MetadataRecord, PartitionChangeRecord, PartitionRecord, TopicRecord};
-    use controller::standalone_partition_change::TopicIdPartition;
     use protocol::ids::{LeaderEpoch, PartitionIndex, Uuid};
 
     use super::*;

@@ -60,7 +60,7 @@ pub type MetadataStoreFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// A store of metadata. Writes run one after another; the records of each were decided on the image that
 /// [`MetadataStore::image`] returned when the write began.
-pub trait MetadataStore: Send {
+pub trait MetadataStore {
     fn image(&self) -> Arc<MetadataImage>;
 
     /// Stores all of the records, or none if it returns an error.
@@ -91,7 +91,7 @@ pub trait MetadataStore: Send {
 }
 
 /// The store of a standalone node, which is also written at startup, before any shard runs.
-pub trait StandaloneMetadataStore: MetadataStore {
+pub trait StandaloneMetadataStore: MetadataStore + Send {
     /// Registers the node with an epoch greater than all earlier ones, and unfences it. Blocking;
     /// called once, before any write.
     fn register(

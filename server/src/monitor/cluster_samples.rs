@@ -77,7 +77,7 @@ pub(super) fn add_controller(
     health: &ClusterHealthCounts,
 ) {
     let (counts, unclean_elections, broker_changes) = match &node.metadata_mode {
-        MetadataMode::Kraft(_) => return,
+        MetadataMode::Kraft(_) | MetadataMode::KraftController(_) => return,
         MetadataMode::ZooKeeper(broker) => {
             let statistics = &broker.controller_statistics;
             let broker_changes = statistics.broker_changes.durations(Instant::now());

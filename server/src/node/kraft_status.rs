@@ -291,7 +291,8 @@ impl KraftBrokerStatus {
         }
     }
 
-    fn wake(&self) {
+    /// Has all that wait look again.
+    pub(super) fn wake(&self) {
         let waiting = std::mem::take(&mut *locked(&self.waiting));
         waiting.into_values().for_each(Waker::wake);
     }

@@ -10,6 +10,7 @@ use controller::zookeeper::BrokerLogDataLossStatuses;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
 use super::event_counters::ZkControllerStatistics;
+use super::kraft_controller_status::KraftControllerStatus;
 use super::kraft_status::KraftBrokerStatus;
 
 /// Where the metadata is kept, and so who assigns the roles of this node's partitions.
@@ -23,6 +24,8 @@ pub enum MetadataMode {
     /// The node is a broker under a quorum of KRaft controllers: its partitions have the roles that the image says,
     /// and the image follows the quorum's metadata log.
     Kraft(Arc<KraftBrokerStatus>),
+    /// The node is a controller of a KRaft quorum. It has no partitions: a broker in the same process is a node of its own.
+    KraftController(Arc<KraftControllerStatus>),
 }
 
 impl MetadataMode {
@@ -30,14 +33,16 @@ impl MetadataMode {
     pub fn roles_come_from_image(&self) -> bool {
         match self {
             MetadataMode::Standalone | MetadataMode::Kraft(_) => true,
-            MetadataMode::ZooKeeper(_) => false,
+            MetadataMode::ZooKeeper(_) | MetadataMode::KraftController(_) => false,
         }
     }
 
     /// Whether other brokers may lead partitions, or have replicas of them.
     pub fn has_other_brokers(&self) -> bool {
         match self {
-            MetadataMode::ZooKeeper(_) | MetadataMode::Kraft(_) => true,
+            MetadataMode::ZooKeeper(_)
+            | MetadataMode::Kraft(_)
+            | MetadataMode::KraftController(_) => true,
             MetadataMode::Standalone => false,
         }
     }
@@ -45,7 +50,9 @@ impl MetadataMode {
     /// Whether this node decides and stores changes of the metadata. Otherwise it asks the active controller.
     pub fn decides_changes(&self) -> bool {
         match self {
-            MetadataMode::Standalone | MetadataMode::ZooKeeper(_) => true,
+            MetadataMode::Standalone
+            | MetadataMode::ZooKeeper(_)
+            | MetadataMode::KraftController(_) => true,
             MetadataMode::Kraft(_) => false,
         }
     }

@@ -75,7 +75,7 @@ pub fn follow_next_leaders(shard: &Rc<Shard>) {
 /// Whether there is a controller that can be told of an offline replica.
 fn can_report_offline(shard: &Shard) -> bool {
     match shard.node.metadata_mode {
-        MetadataMode::Standalone => false,
+        MetadataMode::Standalone | MetadataMode::KraftController(_) => false,
         // During a migration the KRaft controller ignores offline replicas of brokers in ZooKeeper mode.
         MetadataMode::ZooKeeper(_) => shard.node.kraft_control().is_none(),
         MetadataMode::Kraft(_) => replica_directories::are_recorded(&shard.image()),

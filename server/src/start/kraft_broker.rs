@@ -1,7 +1,8 @@
 //! Prepares a broker in KRaft mode, and runs its tasks on the metadata shard.
 //!
 //! 1. `directories/open_kraft` checks and locks the formatted directories.
-//! 2. The thread `kraft` begins to observe the metadata log, and registers the broker, which stays fenced.
+//! 2. The thread `kraft` begins to observe the metadata log, and registers the broker, which stays fenced. With the
+//!    controller role, `kraft_controller` has the log instead.
 //! 3. The start waits for an image with that registration. Older ones may name the former process as a leader, or
 //!    lack topics whose logs are here, so no log is loaded or renamed before.
 //! 4. The logs are loaded and the listeners bound; then `start` starts the shards, with their roles.
@@ -21,8 +22,8 @@ use ring::signal::TerminationSignal;
 
 use super::load_logs::{self, is_kept_by_kraft_broker};
 use super::{
-    BrokerStartOrRunError, BrokerStateBeforeShardsStart, compare_replicas, load_listener_security,
-    restored_directories,
+    BrokerStartOrRunError, BrokerStateBeforeShardsStart, compare_replicas, kraft_controller,
+    load_listener_security, restored_directories,
 };
 use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::directories::KraftLogDirOpener;
@@ -179,39 +180,66 @@ pub(super) fn start_thread(
     interface: ring::KernelIoInterfaceKind,
     args: KraftThreadStartArgs<'_>,
 ) -> Result<(DedicatedNonShardThread, KraftThreadHandles), BrokerStartOrRunError> {
-    let security = ListenerSecurity::load_for_controllers(settings);
-    let security = security.map_err(|error| BrokerStartOrRunError::ListenerSecurity {
-        error: error.with_origin(&config.origins),
-        is_dynamic: false,
-    })?;
+    let status = new_status(config, settings, args.cluster_id)?;
     let thread = DedicatedNonShardThread::start("kraft", interface);
     let thread = thread.map_err(|source| BrokerStartOrRunError::System {
         what: "could not start a thread",
         source,
     })?;
-    let (cluster, log, registration) = (args.cluster_id, args.log, args.registration);
+    let (log, directory, registration) = (args.log, args.directory_id, args.registration);
+    let handles = match &settings.controller {
+        Some(own) => kraft_controller::start(
+            config,
+            (settings, own),
+            interface,
+            (log, directory),
+            status.clone(),
+        )?,
+        None => {
+            let observer = KraftMetadataObserver::open(
+                log,
+                directory,
+                status.clone(),
+                settings,
+                config.metadata_log.clone(),
+            );
+            let observer =
+                observer.map_err(|error| BrokerStartOrRunError::Kraft(error.to_string()))?;
+            let handles = KraftThreadHandles {
+                status: status.clone(),
+                feed: observer.feed(),
+                log_copy: observer.log_copy(),
+            };
+            thread.spawn(move || observer.run());
+            handles
+        }
+    };
+    let settings = settings.clone();
+    thread.spawn(move || lifecycle::run(status, settings, registration));
+    Ok((thread, handles))
+}
+
+/// The state of a node that begins to join its quorum, with the certificates and the login for controllers.
+pub(super) fn new_status(
+    config: &ServerConfig,
+    settings: &KraftBrokerSettings,
+    cluster: &str,
+) -> Result<Arc<KraftBrokerStatus>, BrokerStartOrRunError> {
+    let security = ListenerSecurity::load_for_controllers(settings);
+    let security = security.map_err(|error| BrokerStartOrRunError::ListenerSecurity {
+        error: error.with_origin(&config.origins),
+        is_dynamic: false,
+    })?;
     tracing::info!(
         cluster,
         "joining the KRaft cluster of {}",
         settings.describe_quorum_setting()
     );
-    let status = Arc::new(KraftBrokerStatus::new(
+    Ok(Arc::new(KraftBrokerStatus::new(
         config.node_id,
         cluster.to_owned(),
         security,
-    ));
-    let (directory, of_log) = (args.directory_id, config.metadata_log.clone());
-    let observer = KraftMetadataObserver::open(log, directory, status.clone(), settings, of_log);
-    let observer = observer.map_err(|error| BrokerStartOrRunError::Kraft(error.to_string()))?;
-    let handles = KraftThreadHandles {
-        status: status.clone(),
-        feed: observer.feed(),
-        log_copy: observer.log_copy(),
-    };
-    let settings = settings.clone();
-    thread.spawn(move || observer.run());
-    thread.spawn(move || lifecycle::run(status, settings, registration));
-    Ok((thread, handles))
+    )))
 }
 
 /// Waits for the first image in which this process is registered. After a failure of the observer, the
@@ -290,7 +318,7 @@ fn abandon(
     close_directories(opener, log);
 }
 
-fn close_directories(opener: KraftLogDirOpener, metadata_log: Option<Log>) {
+pub(super) fn close_directories(opener: KraftLogDirOpener, metadata_log: Option<Log>) {
     if let Err(error) = opener.abandon(metadata_log) {
         tracing::error!(%error, "could not close the metadata log; the next start recovers the logs");
     }

@@ -14,6 +14,7 @@ use crate::inter_broker::controller_client::alter_partition::AlterPartitionManag
 use crate::inter_broker::forwarding::KraftRequestForwarder;
 use crate::inter_broker::forwarding::auto_topic_creation::PendingAutoTopicCreations;
 use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
+use crate::kraft::voter::KraftVoterHandle;
 use crate::log_dir_moves::LogDirMoves;
 use crate::maintenance::checkpoints::CheckpointWritersByLogDir;
 use crate::metadata::assign_directories::UnsentReplicaDirectoryAssignments;
@@ -40,12 +41,14 @@ macro_rules! services {
     }};
 }
 
-/// Only the metadata shard has a `store`, except in KRaft mode, and in ZooKeeper mode `joined`.
+/// Only the metadata shard has a `store`, except in KRaft mode, and in ZooKeeper mode `joined`. A KRaft controller's
+/// shard has a `store` and a `voter`.
 pub fn of_shard(
     id: ShardId,
     node: &SharedNodeState,
     store: Option<Box<dyn MetadataStore>>,
     joined: Option<&OwnZkSessionAndRegistration>,
+    voter: Option<Rc<KraftVoterHandle>>,
 ) -> PerShardServiceRegistry {
     // Each shard of a follower has a session, so the sessions of followers on a shard do not get fewer with more shards.
     let follower_slots = node.config.max_incremental_fetch_session_cache_slots;
@@ -75,6 +78,7 @@ pub fn of_shard(
         Option<TlsKeystoreReloader> = is_metadata_shard.then(TlsKeystoreReloader::default);
         Option<CheckpointWritersByLogDir> = is_metadata_shard.then(CheckpointWritersByLogDir::default);
         Option<Rc<MetadataChangeQueue>> = store.map(MetadataChangeQueue::new);
+        Option<Rc<KraftVoterHandle>> = voter;
         // On the metadata shard of a broker with ZooKeeper.
         Option<ControlRequestQueue> = joined.map(OwnZkSessionAndRegistration::control_queue);
         Option<Rc<ZkModeBrokerComponents>> = joined.map(OwnZkSessionAndRegistration::broker_state);

@@ -50,7 +50,7 @@ pub(super) struct ShardThreadStartArgs {
     pub senders: Vec<ring::mailbox::MailboxSender<ShardMessage>>,
     pub mailbox: MailboxReceiver<ShardMessage>,
     /// The metadata store, for [`METADATA_SHARD`].
-    pub store: Option<Box<dyn MetadataStore>>,
+    pub store: Option<Box<dyn MetadataStore + Send>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
     pub joined: Option<OwnZkSessionAndRegistration>,
     /// In KRaft mode and during a migration, for [`METADATA_SHARD`].
@@ -185,7 +185,8 @@ pub(super) fn build(
     joined: Option<&OwnZkSessionAndRegistration>,
 ) -> (Rc<Shard>, MailboxReceiver<ShardMessage>) {
     let outbox = ShardOutbox::new(setup.id, setup.senders);
-    let parts = shard_service_list::of_shard(setup.id, &setup.node, setup.store, joined);
+    let store = setup.store.map(|it| it as Box<dyn MetadataStore>);
+    let parts = shard_service_list::of_shard(setup.id, &setup.node, store, joined, None);
     let image = setup.image.clone();
     let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
     for ShardAssignedLog { key, log, copy } in setup.logs {

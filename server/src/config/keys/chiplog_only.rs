@@ -21,7 +21,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("chiplog.lost.log.dirs", List, Some(""), Any, READ_ONLY,
         "Ids of log directories whose records are lost: their partitions are created again, empty."),
     row("chiplog.standalone", Boolean, Some("false"), Any, READ_ONLY,
-        "Starts a node without zookeeper.connect although its settings or log directories are those of a member of a cluster."),
+        "Starts a node without zookeeper.connect although its settings or log directories are those of a member of a cluster. Set to false, it makes a node with both roles a quorum that can grow."),
     row("chiplog.cluster.id", Text, None, Any, READ_ONLY,
         "The cluster id that a standalone node takes at its first start; a random one if not set. A KRaft broker in a container is formatted with it."),
     row("chiplog.logging.format", Text, Some("text"), OneOf(&["text", "json"]), READ_ONLY,

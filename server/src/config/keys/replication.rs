@@ -35,7 +35,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("unclean.leader.election.enable", Boolean, Some("false"), Any, CLUSTER_WIDE,
         "In a cluster: whether a replica that is not in sync may lead as the last resort, which loses records."),
     row("unclean.leader.election.interval.ms", Long, Some("300000"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How often partitions are checked for such an election."),
+        "Controller role: how often partitions are checked for such an election."),
     row("auto.leader.rebalance.enable", Boolean, Some("true"), Any, READ_ONLY,
         "In a cluster: whether leadership returns to preferred replicas by itself."),
     row("leader.imbalance.check.interval.seconds", Long, Some("300"), AtLeast(1), READ_ONLY,

@@ -79,7 +79,7 @@ fn supported(shard: &Shard, version: i16) -> Vec<SupportedFeatureKey<'static>> {
     known
         .map(|(name, min, max)| SupportedFeatureKey {
             name: Cow::Borrowed(name),
-            min_version: match *name == METADATA_VERSION && shard.node.kraft_broker().is_some() {
+            min_version: match *name == METADATA_VERSION && shard.config.is_in_kraft_mode() {
                 true => registration::METADATA_VERSION_LEVEL_MIN,
                 false => *min,
             },

@@ -20,7 +20,7 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version with the addresses of the voters (KIP-853).
-const NODES_SINCE: i16 = 2;
+pub const NODES_SINCE: i16 = 2;
 
 /// Requests the leader epoch and the end offset of the metadata log.
 struct MetadataLogEndShardRequest;
@@ -36,23 +36,7 @@ impl ShardRequest for MetadataLogEndShardRequest {
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeQuorumRequest::decode)?;
-    let is_valid = matches!(&body.topics[..], [topic]
-        if topic.topic_name == topic_name::CLUSTER_METADATA
-            && matches!(&topic.partitions[..], [part] if part.partition_index == 0));
-    if !is_valid {
-        let unknown = |part: &RequestPartitionData| ResponsePartitionData {
-            partition_index: part.partition_index,
-            error_code: ErrorCode::UnknownTopicOrPartition.code(),
-            ..Default::default()
-        };
-        let topics = body.topics.iter().map(|topic| ResponseTopicData {
-            topic_name: topic.topic_name.clone(),
-            partitions: topic.partitions.iter().map(unknown).collect(),
-        });
-        let response = DescribeQuorumResponse {
-            topics: topics.collect(),
-            ..Default::default()
-        };
+    if let Some(response) = response_for_other_partitions(&body) {
         return request.respond(&response, DescribeQuorumResponse::encode);
     }
     let end = shard
@@ -70,6 +54,28 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         ..Default::default()
     };
     request.respond(&response, DescribeQuorumResponse::encode)
+}
+
+/// `None` if the request names the metadata log alone.
+pub fn response_for_other_partitions<'a>(
+    body: &DescribeQuorumRequest<'a>,
+) -> Option<DescribeQuorumResponse<'a>> {
+    let is_valid = matches!(&body.topics[..], [topic]
+        if topic.topic_name == topic_name::CLUSTER_METADATA
+            && matches!(&topic.partitions[..], [part] if part.partition_index == 0));
+    let unknown = |part: &RequestPartitionData| ResponsePartitionData {
+        partition_index: part.partition_index,
+        error_code: ErrorCode::UnknownTopicOrPartition.code(),
+        ..Default::default()
+    };
+    let topics = body.topics.iter().map(|topic| ResponseTopicData {
+        topic_name: topic.topic_name.clone(),
+        partitions: topic.partitions.iter().map(unknown).collect(),
+    });
+    (!is_valid).then(|| DescribeQuorumResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    })
 }
 
 fn partition(

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::ErrorMessageBudget;
-use controller::standalone_elect_leaders::{ElectLeadersType, PartitionsToElect, elect};
+use controller::elect_leaders::{ElectLeadersType, PartitionsToElect, elect};
 use protocol::error::ErrorCode;
 use protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,

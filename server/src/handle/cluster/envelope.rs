@@ -1,4 +1,5 @@
-//! Envelope: serves a client's request that another broker has forwarded (KIP-590). Kafka's brokers with
+//! Envelope: serves a client's request that another broker has forwarded (KIP-590), at a KRaft controller.
+//! Kafka's brokers with
 //! `zookeeper.metadata.migration.enable` forward to the ZooKeeper controller too, until a KRaft controller takes over.
 
 use std::borrow::Cow;
@@ -29,9 +30,10 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         &config.replication.inter_broker_listener,
         &config.controller.listener,
     ];
-    if !between_brokers
-        .iter()
-        .any(|it| it.eq_ignore_ascii_case(&listener))
+    if !shard.node.is_kraft_controller()
+        && !between_brokers
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(&listener))
     {
         let reason = "Envelope is only accepted on the inter-broker and control plane listeners";
         return Err(ConnectionCloseReason(reason.to_owned()));
@@ -67,7 +69,10 @@ async fn serve(
     }
     let request = inner_request(shard, outer, envelope)?;
     let (api, version) = (request.api, request.version());
-    let row = apis::api(api).ok_or(ErrorCode::InvalidRequest)?;
+    let own = crate::handle::controller_api(api).filter(|_| shard.node.is_kraft_controller());
+    let row = own
+        .or_else(|| apis::api(api))
+        .ok_or(ErrorCode::InvalidRequest)?;
     // At this error the other broker closes its client's connection, as this one would.
     let response = (row.handler)(shard.clone(), request).await;
     let response = response.map_err(|_| ErrorCode::UnsupportedVersion)?;

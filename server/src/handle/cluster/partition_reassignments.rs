@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::standalone_reassignments::{ReassignmentTarget, in_progress, reassign};
+use controller::reassignments::{ReassignmentTarget, in_progress, reassign};
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;

@@ -30,14 +30,34 @@ use crate::zk::controller::handler_requests::{decide, inspect};
 /// The first version of AlterPartition that identifies topics by id.
 const BY_ID_SINCE: i16 = 2;
 
+type IsrProposals = Vec<(TopicNameOrId, PartitionIndex, LeaderIsrProposal)>;
+/// The states are without their indexes.
+type AlteredPartitions = Vec<Result<ResponsePartitionData, ErrorCode>>;
+
 /// Handles an AlterPartition request (KIP-497).
 pub async fn alter_partition(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    serve_alter_partition(&request, async |sender, partitions| {
+        altered(&shard, sender, partitions).await
+    })
+    .await
+}
+
+/// Decodes the request, and responds with the result that `alter` has for each partition.
+pub async fn serve_alter_partition(
+    request: &ApiRequest,
+    alter: impl AsyncFnOnce(
+        (BrokerId, BrokerEpoch),
+        IsrProposals,
+    ) -> Result<AlteredPartitions, ErrorCode>,
+) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         Ok(AlterPartitionRequest::decode(decoder, version)?.into_owned())
     });
     let body = decoded.await?;
     let mut response = AlterPartitionResponse::default();
-    match altered(&shard, &body, request.version()).await {
+    let sender = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
+    let altered = async { alter(sender, proposals(&body, request.version())?).await };
+    match altered.await {
         Err(error) => response.error_code = error.code(),
         Ok(results) => {
             let mut results = results.into_iter();
@@ -56,11 +76,7 @@ pub async fn alter_partition(shard: Rc<Shard>, request: ApiRequest) -> RequestOu
     request.respond(&response, AlterPartitionResponse::encode)
 }
 
-async fn altered(
-    shard: &Rc<Shard>,
-    body: &AlterPartitionRequest<'_>,
-    version: i16,
-) -> Result<Vec<Result<VersionedPartitionState, ErrorCode>>, ErrorCode> {
+fn proposals(body: &AlterPartitionRequest<'_>, version: i16) -> Result<IsrProposals, ErrorCode> {
     let mut partitions = Vec::new();
     for topic in &body.topics {
         let key = match version {
@@ -72,7 +88,14 @@ async fn altered(
             partitions.push((key.clone(), index, proposal(partition)?));
         }
     }
-    let (broker, broker_epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
+    Ok(partitions)
+}
+
+async fn altered(
+    shard: &Rc<Shard>,
+    (broker, broker_epoch): (BrokerId, BrokerEpoch),
+    partitions: IsrProposals,
+) -> Result<AlteredPartitions, ErrorCode> {
     let event = move |request| {
         ControllerEvent::AlterPartition(IsrProposalRequest {
             request,
@@ -82,7 +105,9 @@ async fn altered(
         })
     };
     match decide(shard, event).await? {
-        ControllerAction::AlterPartitionResponse(_, results) => results,
+        ControllerAction::AlterPartitionResponse(_, results) => {
+            Ok(results?.into_iter().map(|it| it.map(response_of)).collect())
+        }
         other => unreachable!("{other:?} is no response to AlterPartition"),
     }
 }
@@ -102,19 +127,27 @@ fn proposal(partition: &RequestPartitionData) -> Result<LeaderIsrProposal, Error
     })
 }
 
+fn response_of(
+    VersionedPartitionState { state, epoch }: VersionedPartitionState,
+) -> ResponsePartitionData {
+    ResponsePartitionData {
+        leader_id: state.leader.unwrap_or(BrokerId::NONE).0,
+        leader_epoch: state.leader_epoch.0,
+        isr: state.isr.iter().map(|id| id.0).collect(),
+        leader_recovery_state: state.recovery as i8,
+        partition_epoch: epoch.0,
+        ..Default::default()
+    }
+}
+
 fn described(
     partition_index: i32,
-    result: Result<VersionedPartitionState, ErrorCode>,
+    result: Result<ResponsePartitionData, ErrorCode>,
 ) -> ResponsePartitionData {
     match result {
-        Ok(VersionedPartitionState { state, epoch }) => ResponsePartitionData {
+        Ok(state) => ResponsePartitionData {
             partition_index,
-            error_code: ErrorCode::None.code(),
-            leader_id: state.leader.unwrap_or(BrokerId::NONE).0,
-            leader_epoch: state.leader_epoch.0,
-            isr: state.isr.iter().map(|id| id.0).collect(),
-            leader_recovery_state: state.recovery as i8,
-            partition_epoch: epoch.0,
+            ..state
         },
         Err(error) => ResponsePartitionData {
             partition_index,

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use controller::standalone_unregister_broker::unregister;
+use controller::unregister_broker::unregister;
 use protocol::ids::BrokerId;
 use protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
@@ -11,11 +11,11 @@ use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Handles an UnregisterBroker request. This node cannot be removed.
+/// Handles an UnregisterBroker request. A standalone node cannot be removed.
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(UnregisterBrokerRequest::decode)?;
     let broker = BrokerId(body.broker_id);
-    let result = match broker == shard.node.broker_id {
+    let result = match broker == shard.node.broker_id && !shard.node.is_kraft_controller() {
         true => {
             let text = "The only node of a cluster cannot be unregistered.";
             Err(invalid_request(text))

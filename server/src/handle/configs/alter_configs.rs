@@ -311,7 +311,8 @@ async fn check_listeners(
     requested: &[ResourceConfigChanges],
 ) -> Result<Vec<String>, ApiError> {
     let mut own = requested.iter();
-    let Some(own) = own.find(|it| it.is_broker(shard.node.broker_id)) else {
+    let own = own.find(|it| it.is_broker(shard.node.broker_id));
+    let Some(own) = own.filter(|_| !shard.node.is_kraft_controller()) else {
         return Ok(Vec::new());
     };
     let records = decide(&shard.node, &shard.image(), own)?;
@@ -372,7 +373,11 @@ fn decide(
             let level = DynamicConfigScope::of_resource(&resource.name);
             let rules = BrokerConfigRules {
                 find: &dynamic::find,
-                check: &|settings| node.config.check_dynamic(image, level, settings),
+                // The broker that has forwarded the change has checked it against its own file.
+                check: &|settings| match node.is_kraft_controller() {
+                    true => Ok(()),
+                    false => node.config.check_dynamic(image, level, settings),
+                },
             };
             alter_broker(image, &rules, &resource.name, &changes)
         }
@@ -389,7 +394,7 @@ fn check_broker_name(node: &SharedNodeState, name: &str) -> Result<(), String> {
     let me = node.broker_id.0;
     match name.parse::<i32>() {
         _ if name.is_empty() => Ok(()),
-        Ok(id) if id == me => Ok(()),
+        Ok(id) if id == me || node.is_kraft_controller() => Ok(()),
         Ok(_) => Err(format!(
             "Unexpected broker id, expected {me}, but received {name}"
         )),

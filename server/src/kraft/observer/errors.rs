@@ -23,6 +23,15 @@ pub enum KraftObserverError {
         source: KraftMetadataLogCopyError,
     },
     #[error(
+        "this controller's metadata log in {} cannot be used: {source}. Nothing was changed. A voter must not go on \
+         without what it has acknowledged: replace its directory as docs/quorum.md describes for a failed disk",
+        .directory.display()
+    )]
+    UnusableVoterLog {
+        directory: PathBuf,
+        source: KraftMetadataLogCopyError,
+    },
+    #[error(
         "neither controller.quorum.voters nor controller.quorum.bootstrap.servers names a controller"
     )]
     NoController,

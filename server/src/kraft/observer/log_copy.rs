@@ -1,6 +1,6 @@
-//! A broker's copy of the metadata log on disk, and the image of its committed records. Blocking.
+//! A node's copy of the metadata log on disk, and the image of its committed records. Blocking.
 //!
-//! Appends are not synced, as in Kafka: no commit depends on an observer, and what a power loss removes is
+//! A broker's appends are not synced, as in Kafka: no commit depends on an observer, and what a power loss removes is
 //! fetched again. Invariant: the image is the replay of the newest snapshot and of the log up to `applied`.
 
 use std::ops::ControlFlow;
@@ -16,7 +16,10 @@ use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use engine::metadata_log_files::{committed_offset, snapshot};
 use protocol::batch::{BatchIter, BatchView};
 use protocol::ids::{BrokerId, Offset, TimestampMs};
-use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
+use raft::{
+    RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState, RaftReplicaKey, RaftResponseContent,
+    RaftResponseSource,
+};
 
 use super::errors::KraftMetadataLogCopyError;
 use super::last_served::{LastServedBrokerRegistration, ServedBrokerRegistration};
@@ -31,6 +34,9 @@ type CopyResult<T> = Result<T, KraftMetadataLogCopyError>;
 
 /// The value of `Fenced` in a `BrokerRegistrationChangeRecord` that unfences the broker.
 const UNFENCE: i8 = -1;
+
+/// The bytes of the log or of a snapshot in one response, unless a single batch is larger.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 pub struct KraftMetadataLogCopy {
     log: Log,
@@ -102,22 +108,8 @@ impl KraftMetadataLogCopy {
         log: Log,
     ) -> CopyResult<(Self, RaftQuorumState, RaftLogSummary)> {
         let stored = repair_copy::read_quorum_state(log.directory())?;
-        let quorum_state = stored.map_or_else(RaftQuorumState::default, |it| RaftQuorumState {
-            version: it.version,
-            epoch: it.leader_epoch,
-            leader: it.leader,
-            voters: it.voters,
-        });
         repair_copy::check_snapshot_headers(log.directory())?;
-        let mut copy = Self {
-            log,
-            replayed: ReplayedMetadata::empty(cluster_id),
-            applied: RaftOffsetAndEpoch::default(),
-            image: Arc::new(MetadataImage::new(cluster_id)),
-            image_end: Offset::ZERO,
-            changed_at: Offset::ZERO,
-            last_served: LastServedBrokerRegistration::new(broker),
-        };
+        let mut copy = Self::new(cluster_id, broker, log);
         let summary = match copy.read_files(cluster_id) {
             Err(error) if repair_copy::is_damage(&error) => {
                 repair_copy::keep_intact_part(cluster_id, &mut copy.log)?;
@@ -125,7 +117,38 @@ impl KraftMetadataLogCopy {
             }
             read => read?,
         };
-        Ok((copy, quorum_state, summary))
+        Ok((copy, quorum_state(stored), summary))
+    }
+
+    /// The same for a node with the controller role, whose log is synced afterwards. Damage is an error: the node
+    /// would forget its vote, or records whose commit has counted on it.
+    pub fn open_as_voter(
+        cluster_id: &str,
+        node: BrokerId,
+        log: Log,
+    ) -> CopyResult<(Self, RaftQuorumState, RaftLogSummary)> {
+        let stored = QuorumStateFileContents::read(log.directory())?;
+        let mut copy = Self::new(cluster_id, node, log);
+        let summary = copy.read_files(cluster_id)?;
+        if committed_offset::read(copy.directory())? > Some(summary.end().offset) {
+            return Err(KraftMetadataLogCopyError::MissingBatch(
+                summary.end().offset,
+            ));
+        }
+        copy.sync()?;
+        Ok((copy, quorum_state(stored), summary))
+    }
+
+    fn new(cluster_id: &str, broker: BrokerId, log: Log) -> Self {
+        Self {
+            log,
+            replayed: ReplayedMetadata::empty(cluster_id),
+            applied: RaftOffsetAndEpoch::default(),
+            image: Arc::new(MetadataImage::new(cluster_id)),
+            image_end: Offset::ZERO,
+            changed_at: Offset::ZERO,
+            last_served: LastServedBrokerRegistration::new(broker),
+        }
     }
 
     /// Replaces the image with that of the newest snapshot and the committed records after it.
@@ -161,6 +184,7 @@ impl KraftMetadataLogCopy {
             version: state.version,
             leader: state.leader,
             leader_epoch: state.epoch,
+            voted: state.voted.map(|it| (it.id, it.directory)),
             voters: state.voters,
         };
         Ok(contents.write(self.log.directory())?)
@@ -187,6 +211,42 @@ impl KraftMetadataLogCopy {
             self.append_to_one_segment(batches.slice_ref(batch.bytes))?;
         }
         Ok(())
+    }
+
+    pub fn sync(&mut self) -> CopyResult<()> {
+        Ok(self.log.flush_blocking()?)
+    }
+
+    /// Reads what a response to another node needs. What was deleted meanwhile is empty.
+    pub fn read(&self, source: RaftResponseSource) -> CopyResult<RaftResponseContent> {
+        let mut content = RaftResponseContent::default();
+        match source {
+            RaftResponseSource::Log { from, .. } if from < self.log.log_start_offset() => {}
+            RaftResponseSource::Log { from, to } => self.log.replay_tail(from, &mut |batch| {
+                let fits = content.bytes.is_empty()
+                    || content.bytes.len() + batch.bytes.len() <= RESPONSE_BYTES_MAX;
+                if !fits || batch.header.base_offset >= to {
+                    return ControlFlow::Break(());
+                }
+                content.bytes.extend_from_slice(batch.bytes);
+                ControlFlow::Continue(())
+            })?,
+            RaftResponseSource::Snapshot { id, position } => {
+                match snapshot::read_part(self.directory(), id_at(id), position, RESPONSE_BYTES_MAX)
+                {
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                    read => {
+                        (content.bytes, content.snapshot_size) =
+                            read.map(|(bytes, size)| (bytes, Some(size)))?
+                    }
+                }
+            }
+        }
+        Ok(content)
+    }
+
+    pub fn directory(&self) -> &std::path::Path {
+        self.log.directory()
     }
 
     /// Applies the records below `end`, which is the end of a batch.
@@ -313,6 +373,18 @@ impl KraftMetadataLogCopy {
             log_bytes: self.log.size_bytes(),
         }
     }
+}
+
+fn quorum_state(stored: Option<QuorumStateFileContents>) -> RaftQuorumState {
+    stored.map_or_else(RaftQuorumState::default, |it| RaftQuorumState {
+        version: it.version,
+        epoch: it.leader_epoch,
+        leader: it.leader,
+        voted: it
+            .voted
+            .map(|(id, directory)| RaftReplicaKey { id, directory }),
+        voters: it.voters,
+    })
 }
 
 /// Completes the installation of a snapshot after a crash: the log still has other records than the snapshot.

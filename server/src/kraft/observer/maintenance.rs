@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use engine::metadata_log_files::committed_offset;
+use engine::metadata_log_files::snapshot::MetadataSnapshotId;
 use protocol::ids::Offset;
 use ring::DiskCallKind;
 
@@ -28,6 +29,7 @@ pub struct KraftMetadataLogMaintenance {
     /// The committed offset that this process has last written.
     recorded: Cell<Offset>,
     is_running: Cell<bool>,
+    on_snapshot: Box<dyn Fn(MetadataSnapshotId, Option<Offset>)>,
 }
 
 impl KraftMetadataLogMaintenance {
@@ -44,7 +46,17 @@ impl KraftMetadataLogMaintenance {
             status,
             recorded: Cell::new(Offset::ZERO),
             is_running: Cell::new(false),
+            on_snapshot: Box::new(|_, _| ()),
         }
+    }
+
+    /// `call` gets each snapshot that was written, and the offset below which the log is deleted next.
+    pub fn on_snapshot(
+        mut self,
+        call: impl Fn(MetadataSnapshotId, Option<Offset>) + 'static,
+    ) -> Self {
+        self.on_snapshot = Box::new(call);
+        self
     }
 
     /// Starts what is due after a commit. While a task runs, that is left to the next commit.
@@ -75,6 +87,7 @@ impl KraftMetadataLogMaintenance {
         let Some(written) = taken.await else {
             return;
         };
+        (self.on_snapshot)(id, written.log_start);
         let now = Instant::now();
         self.status.observer_statistics.update(|it| {
             (it.snapshot_written_bytes, it.snapshot_written_at) = (written.bytes, now);

@@ -1,10 +1,14 @@
-//! The observer's connection to one controller at a time.
+//! A connection of the observer or the voter to one controller at a time.
 //!
 //! Invariant: a connection that has ended fails a request before it is replaced. The process behind the address
 //! may be another one by then, and `raft` must compare the logs again.
 
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
 use protocol::api::ApiKey;
-use raft::{RaftEndpoint, RaftObserverRequest};
+use protocol::wire::{EncodeError, WireEncoder};
+use raft::RaftEndpoint;
 
 use crate::inter_broker::broker_connection::{
     BrokerConnectionError, BrokerConnectionWithApiVersions, UndecodedInterBrokerResponse,
@@ -21,6 +25,8 @@ pub enum KraftQuorumRequestError {
          that of a controller's listener"
     )]
     NotAController,
+    #[error("it has no version of {0:?} that this node can send")]
+    UnsupportedVersion(ApiKey),
 }
 
 #[derive(Default)]
@@ -33,9 +39,10 @@ impl KraftQuorumConnection {
     pub async fn send(
         &mut self,
         status: &KraftBrokerStatus,
-        request: &RaftObserverRequest,
+        (destination, timeout): (&RaftEndpoint, Duration),
+        (api, versions): (ApiKey, RangeInclusive<i16>),
+        encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<UndecodedInterBrokerResponse, KraftQuorumRequestError> {
-        let (destination, timeout) = (&request.destination, request.timeout);
         let peer = match self.open.take().filter(|(to, _)| to == destination) {
             Some((_, peer)) => peer,
             None => {
@@ -44,14 +51,13 @@ impl KraftQuorumConnection {
                     .await?
             }
         };
-        let (api, versions) = (request.api(), request.versions());
         let newest = peer.newest_version(api, *versions.end());
         // A broker serves Fetch too, but only a controller serves FetchSnapshot.
-        let is_controller = peer.versions_of(ApiKey::FetchSnapshot).is_some();
-        let Some(version) = newest.filter(|it| versions.contains(it) && is_controller) else {
+        if peer.versions_of(ApiKey::FetchSnapshot).is_none() {
             return Err(KraftQuorumRequestError::NotAController);
-        };
-        let encode = |out: &mut _, version| request.encode(out, version);
+        }
+        let version = newest.filter(|it| versions.contains(it));
+        let version = version.ok_or(KraftQuorumRequestError::UnsupportedVersion(api))?;
         let pending = peer.connection.send_request(api, version, encode)?;
         let response = pending.response(timeout).await?;
         self.open = Some((destination.clone(), peer));

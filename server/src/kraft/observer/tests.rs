@@ -199,6 +199,7 @@ fn a_start_applies_only_what_was_committed_before() {
     let place = tempfile::tempdir().unwrap();
     let (mut copy, ..) = open(place.path());
     let state = RaftQuorumState {
+        voted: None,
         version: 0,
         epoch: LeaderEpoch(3),
         leader: Some(BrokerId(7)),

@@ -11,6 +11,9 @@ use protocol::wire::WireEncoder;
 use crate::clock;
 use crate::metadata::kraft::replay::KraftVersionAndVoters;
 
+/// The limits of a batch of the log, as in Kafka.
+const BATCH_RECORDS_MAX: usize = 10_000;
+const BATCH_BYTES_MAX: usize = 8 << 20;
 /// The number of records in a batch of a snapshot.
 const SNAPSHOT_BATCH_RECORDS_MAX: usize = 1024;
 
@@ -19,6 +22,38 @@ pub fn in_batches(records: &[MetadataRecord], epoch: LeaderEpoch, records_max: u
     let timestamp = clock::now_ms();
     let batch = |records| data_batch(records, record_codec::encode, timestamp, in_epoch(epoch));
     records.chunks(records_max).flat_map(batch).collect()
+}
+
+/// Encodes the records of one decision for a quorum's log that ends at `base_offset`. Only changes of partitions are
+/// split to keep within Kafka's size of a batch; `None` if other records exceed it.
+pub fn of_leader(
+    records: &[MetadataRecord],
+    level: i16,
+    epoch: LeaderEpoch,
+    base_offset: Offset,
+) -> Option<Vec<u8>> {
+    let changes = records
+        .iter()
+        .filter(|it| matches!(it, MetadataRecord::PartitionChange(_)));
+    let records_max = match changes.count() > BATCH_RECORDS_MAX {
+        true => BATCH_RECORDS_MAX,
+        false => records.len().max(1),
+    };
+    let (timestamp, mut batches) = (clock::now_ms(), Vec::new());
+    for (n, records) in records.chunks(records_max).enumerate() {
+        let options = BatchOptions {
+            base_offset: base_offset + (n * records_max) as i64,
+            ..in_epoch(epoch)
+        };
+        let batch = data_batch(
+            records,
+            |it| record_codec::encode_at_level(it, level),
+            timestamp,
+            options,
+        );
+        batches.extend(Some(batch).filter(|it| it.len() <= BATCH_BYTES_MAX)?);
+    }
+    Some(batches)
 }
 
 /// The options of a batch that is written in this leader epoch.

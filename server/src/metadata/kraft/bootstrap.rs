@@ -1,11 +1,9 @@
-//! Reads the SCRAM credentials that `kafka-storage format --add-scram` has left for a new cluster, in
-//! the file `bootstrap.checkpoint` beside the metadata log (KIP-900).
-//!
-//! Its other records are levels of features, which this node chooses itself.
+//! Reads the records that `kafka-storage format` has left for a new cluster, in the file `bootstrap.checkpoint` beside
+//! the metadata log: levels of features, and SCRAM credentials (KIP-900). A standalone node chooses the levels itself.
 
 use std::io;
 use std::ops::ControlFlow;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use controller::{MetadataRecord, record_codec};
 use engine::directory::format::BOOTSTRAP_CHECKPOINT;
@@ -14,42 +12,49 @@ use protocol::batch::BatchView;
 
 /// The credentials for the metadata log in `log_directory`; none if the file is missing or cannot be read. Blocking.
 pub fn credentials(log_directory: &Path) -> Vec<MetadataRecord> {
+    let mut credentials = records(log_directory).unwrap_or_else(|(file, cause)| {
+        tracing::warn!(
+            file = %file.display(),
+            cause,
+            "ignoring a file that cannot be read. If it has SCRAM credentials, give them with --add-scram"
+        );
+        Vec::new()
+    });
+    credentials.retain(|record| matches!(record, MetadataRecord::UserScramCredential(_)));
+    if !credentials.is_empty() {
+        let file = log_directory.with_file_name(BOOTSTRAP_CHECKPOINT);
+        let (file, credentials) = (file.display(), credentials.len());
+        tracing::info!(%file, credentials, "the new cluster begins with SCRAM credentials");
+    }
+    credentials
+}
+
+/// All records of the file; none if it is missing. The error has its path and the cause. Blocking.
+pub fn records(log_directory: &Path) -> Result<Vec<MetadataRecord>, (PathBuf, String)> {
     let path = log_directory.with_file_name(BOOTSTRAP_CHECKPOINT);
-    let (mut credentials, mut failure) = (Vec::new(), None);
+    let (mut records, mut failure) = (Vec::new(), None);
     let read = snapshot::read_file(&path, &mut |batch| {
-        failure = collect(batch, &mut credentials).err();
+        failure = collect(batch, &mut records).err();
         match failure {
             None => ControlFlow::Continue(()),
             Some(_) => ControlFlow::Break(()),
         }
     });
     let read = read.err().filter(|it| it.kind() != io::ErrorKind::NotFound);
-    if let Some(cause) = failure.or(read.map(|error| error.to_string())) {
-        tracing::warn!(
-            file = %path.display(),
-            cause,
-            "ignoring a file that cannot be read. If it has SCRAM credentials, give them with --add-scram"
-        );
-        return Vec::new();
+    match failure.or(read.map(|error| error.to_string())) {
+        Some(cause) => Err((path, cause)),
+        None => Ok(records),
     }
-    if !credentials.is_empty() {
-        let (file, credentials) = (path.display(), credentials.len());
-        tracing::info!(%file, credentials, "the new cluster begins with SCRAM credentials");
-    }
-    credentials
 }
 
-fn collect(batch: &BatchView<'_>, credentials: &mut Vec<MetadataRecord>) -> Result<(), String> {
+fn collect(batch: &BatchView<'_>, records: &mut Vec<MetadataRecord>) -> Result<(), String> {
     if batch.header.attributes.is_control() {
         return Ok(());
     }
     for record in batch.records().map_err(|error| error.to_string())? {
         let value = record.map_err(|error| error.to_string())?.value;
         let record = record_codec::decode(value.unwrap_or_default());
-        let record = record.map_err(|error| error.to_string())?;
-        if matches!(record, MetadataRecord::UserScramCredential(_)) {
-            credentials.push(record);
-        }
+        records.push(record.map_err(|error| error.to_string())?);
     }
     Ok(())
 }

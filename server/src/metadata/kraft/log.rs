@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use controller::image::{METADATA_VERSION, TransactionalMetadataImageReplayer};
-use controller::record::AbortTransactionRecord;
+use controller::kraft_control::activation;
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::LogFlushScope;
@@ -223,9 +223,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         self.epoch = epoch;
         self.append_blocking(leader_change)?;
         if self.loader.get_mut().in_transaction() {
-            let reason = Some("the former leader did not finish it".into());
-            let abort = MetadataRecord::AbortTransaction(AbortTransactionRecord { reason });
-            let _ = self.write_blocking(&[abort])?;
+            let _ = self.write_blocking(&[activation::abort_transaction()])?;
         }
         let log_end = self.quorum_end().map_or(Offset::ZERO, |(_, end)| end);
         let records = quorum::start_records(&self.image(), log_end, registration, credentials);

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use controller::MetadataRecord;
 use controller::image::MetadataImage;
+use controller::kraft_control::activation;
 use controller::replica_directories;
 use controller::standalone_bootstrap::{self, RegisteredBrokerState, StandaloneBrokerRegistration};
 use engine::QuorumStateFileContents;
@@ -26,7 +27,7 @@ pub enum StandaloneQuorumTakeoverError {
     /// The quorum has other voters, which may have newer records.
     #[error(
         "its quorum has the voters {voters:?}, but a standalone node ({node}) must be the only voter. \
-         A broker of that quorum needs process.roles=broker, and the controllers in controller.quorum.voters \
+         A node of that quorum needs process.roles, and all controllers in controller.quorum.voters \
          or controller.quorum.bootstrap.servers"
     )]
     OtherVoters { voters: Vec<i32>, node: i32 },
@@ -50,6 +51,7 @@ pub fn begin_epoch(
         version: u8::from(kraft.level > 0),
         leader: Some(node),
         leader_epoch: epoch,
+        voted: None,
         voters: vec![node],
     };
     state.write(directory)?;
@@ -68,11 +70,7 @@ pub fn start_records(
     mut registration: StandaloneBrokerRegistration,
     credentials: Vec<MetadataRecord>,
 ) -> Vec<MetadataRecord> {
-    let mut records = standalone_bootstrap::first_records(image);
-    if let Some(end) = records.pop() {
-        records.extend(credentials);
-        records.push(end);
-    }
+    let mut records = activation::first_records(image, &credentials);
     if !replica_directories::are_recorded(image) {
         registration.log_dirs.clear();
     }

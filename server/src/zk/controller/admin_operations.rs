@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::standalone_elect_leaders::{
-    ElectLeadersResults, ElectLeadersType, PartitionsToElect,
-};
-use controller::standalone_reassignments::ReassignmentTarget;
+use controller::elect_leaders::{ElectLeadersResults, ElectLeadersType, PartitionsToElect};
+use controller::reassignments::ReassignmentTarget;
 use controller::zk_control::{ControllerAction, ControllerEvent, ElectionType, ZkTopicPartition};
 use controller::zookeeper::ReplicaAssignment;
 use controller::{ApiError, ErrorMessageBudget};

@@ -1,0 +1,84 @@
+//! The APIs of a KRaft controller's listener: those with handlers of their own, and those whose handlers a broker has too.
+
+mod brokers;
+mod quorum;
+mod voters;
+
+use protocol::api::ApiKey;
+
+use super::apis::{
+    ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering, authorized,
+};
+use super::enabled_apis::is_forwarded;
+use super::error_responses;
+use super::forward::KraftControllerForwarding;
+use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use protocol::error::ErrorCode;
+
+/// Returns the row of an API that a controller serves with a handler of its own.
+pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
+    macro_rules! api {
+        ($handler:path, $($access:tt)*) => {
+            ApiDispatchTableEntry {
+                handler: authorized!($handler, $($access)*),
+                order: RequestOrdering::Free,
+                weight: RequestMemoryEstimationMethod::Bytes,
+                forwarding: KraftControllerForwarding::Never,
+            }
+        };
+    }
+    Some(match key {
+        ApiKey::Vote
+        | ApiKey::BeginQuorumEpoch
+        | ApiKey::EndQuorumEpoch
+        | ApiKey::Fetch
+        | ApiKey::FetchSnapshot
+        | ApiKey::UpdateRaftVoter => {
+            api!(quorum::raft_request, Cluster(ClusterAction, raft_request))
+        }
+        ApiKey::DescribeQuorum => api!(quorum::describe_quorum, Cluster(Describe, describe_quorum)),
+        ApiKey::DescribeCluster => api!(quorum::describe_cluster, Resources),
+        ApiKey::AddRaftVoter => api!(voters::add, Cluster(Alter, add_raft_voter)),
+        ApiKey::RemoveRaftVoter => api!(voters::remove, Cluster(Alter, remove_raft_voter)),
+        ApiKey::BrokerRegistration => api!(
+            brokers::register,
+            Cluster(ClusterAction, broker_registration)
+        ),
+        ApiKey::BrokerHeartbeat => {
+            api!(brokers::heartbeat, Cluster(ClusterAction, broker_heartbeat))
+        }
+        ApiKey::ControllerRegistration => api!(
+            brokers::register_controller,
+            Cluster(ClusterAction, controller_registration)
+        ),
+        ApiKey::AlterPartition => api!(
+            brokers::alter_partition,
+            Cluster(ClusterAction, alter_partition)
+        ),
+        ApiKey::AssignReplicasToDirs => api!(
+            brokers::assign_directories,
+            Cluster(ClusterAction, assign_replicas_to_dirs)
+        ),
+        ApiKey::AllocateProducerIds => api!(
+            brokers::allocate_producer_ids,
+            Cluster(ClusterAction, allocate_producer_ids)
+        ),
+        _ => return None,
+    })
+}
+
+/// Whether a controller serves an API. There is no Metadata, and nothing about records or groups.
+pub fn serves(key: ApiKey) -> bool {
+    let is_shared = matches!(
+        key,
+        ApiKey::ApiVersions
+            | ApiKey::SaslHandshake
+            | ApiKey::SaslAuthenticate
+            | ApiKey::Envelope
+            | ApiKey::DescribeAcls
+            | ApiKey::DescribeConfigs
+            | ApiKey::DescribeDelegationToken
+            | ApiKey::DescribeUserScramCredentials
+    );
+    is_shared || is_forwarded(key) || own_api(key).is_some()
+}

@@ -1,0 +1,202 @@
+//! The requests of brokers, and of other controllers, to the active controller.
+
+use std::rc::Rc;
+
+use controller::ApiError;
+use controller::kraft_control::{
+    self, alter_partition::alter_partitions, leadership, registration,
+};
+use controller::partition_change::TopicIdPartition;
+use controller::producer_ids::next_block;
+use controller::replica_directories::AssignedDirectory;
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
+use protocol::messages::allocate_producer_ids::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse,
+};
+use protocol::messages::alter_partition::ResponsePartitionData;
+use protocol::messages::assign_replicas_to_dirs as assign;
+use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use protocol::messages::broker_registration::{
+    BrokerRegistrationRequest, BrokerRegistrationResponse,
+};
+use protocol::messages::controller_registration::{
+    ControllerRegistrationRequest, ControllerRegistrationResponse,
+};
+
+use crate::handle::cluster::requests_to_controller::serve_alter_partition;
+use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::error_responses;
+use crate::kraft::controller_timers::decide;
+use crate::kraft::voter::KraftVoterHandle;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::Shard;
+
+pub async fn register(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    static REFUSALS: LoggingRateLimiter = LoggingRateLimiter::few();
+    let body = request
+        .body(BrokerRegistrationRequest::decode)?
+        .into_owned();
+    let broker = BrokerId(body.broker_id);
+    let registered = decide(&shard, move |context, status| {
+        status.with_sessions(|it| registration::register_broker(context, it, &body))
+    })
+    .await;
+    match &registered {
+        Ok(epoch) => tracing::info!(%broker, %epoch, "registered a broker"),
+        Err(refusal) if refusal.code == ErrorCode::NotController => {}
+        // The response has no message.
+        Err(refusal) => {
+            if let Some(more) = REFUSALS.due(broker) {
+                let cause = QuotedTextForLogging(refusal.message.as_deref().unwrap_or_default());
+                tracing::warn!(%broker, error = refusal.code.name(), %cause, "refused the registration of a broker{more}");
+            }
+        }
+    }
+    let response = BrokerRegistrationResponse {
+        throttle_time_ms: 0,
+        error_code: code_of(&registered),
+        broker_epoch: registered.unwrap_or(BrokerEpoch::NONE).0,
+    };
+    request.respond(&response, BrokerRegistrationResponse::encode)
+}
+
+pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    let body = request.body(BrokerHeartbeatRequest::decode)?;
+    let (voter, broker) = (KraftVoterHandle::of(&shard), BrokerId(body.broker_id));
+    let image = voter.committed().image;
+    let sender = kraft_control::registered(&image, broker, BrokerEpoch(body.broker_epoch));
+    if let Ok(sender) = sender {
+        voter
+            .status
+            .with_sessions(|it| it.on_contact(sender, ring::timer::now()));
+    }
+    let decided = decide(&shard, move |context, status| {
+        status.with_sessions(|it| kraft_control::heartbeat::heartbeat(context, it, &body))
+    });
+    match decided.await {
+        Ok(response) => {
+            if sender.is_ok_and(|it| it.fenced != response.is_fenced) {
+                let what = if response.is_fenced {
+                    "fenced"
+                } else {
+                    "unfenced"
+                };
+                tracing::info!(%broker, "{what} a broker at its request");
+            }
+            request.respond(&response, BrokerHeartbeatResponse::encode)
+        }
+        Err(error) => error_responses::broker_heartbeat(&request, error.code),
+    }
+}
+
+pub async fn register_controller(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    let body = request
+        .body(ControllerRegistrationRequest::decode)?
+        .into_owned();
+    let registered = decide(&shard, move |context, _| {
+        registration::register_controller(context, &body)
+    })
+    .await;
+    let response = ControllerRegistrationResponse {
+        throttle_time_ms: 0,
+        error_code: code_of(&registered),
+        error_message: message_of(registered),
+    };
+    request.respond(&response, ControllerRegistrationResponse::encode)
+}
+
+pub async fn alter_partition(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    serve_alter_partition(&request, async |sender, proposals| {
+        let altered = decide(&shard, move |context, _| {
+            alter_partitions(context.image, sender, &proposals)
+        });
+        let described = altered
+            .await
+            .map_err(|error| error.code)?
+            .into_iter()
+            .map(|result| {
+                result.map(|now| ResponsePartitionData {
+                    leader_id: now.leader.unwrap_or(BrokerId::NONE).0,
+                    leader_epoch: now.leader_epoch.0,
+                    isr: now.isr.iter().map(|id| id.0).collect(),
+                    leader_recovery_state: now.recovery as i8,
+                    partition_epoch: now.partition_epoch.0,
+                    ..Default::default()
+                })
+            });
+        Ok(described.collect())
+    })
+    .await
+}
+
+pub async fn assign_directories(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    let body = request.body(assign::AssignReplicasToDirsRequest::decode)?;
+    let (sender, mut assigned) = (
+        (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch)),
+        Vec::new(),
+    );
+    for directory in &body.directories {
+        for topic in &directory.topics {
+            assigned.extend(topic.partitions.iter().map(|it| AssignedDirectory {
+                partition: TopicIdPartition {
+                    topic: topic.topic_id,
+                    index: PartitionIndex(it.partition_index),
+                },
+                directory: directory.id,
+            }));
+        }
+    }
+    let mut errors = match decide(&shard, move |context, _| {
+        leadership::assign_directories(context, sender, &assigned)
+    })
+    .await
+    {
+        Ok(errors) => errors.into_iter(),
+        Err(error) => return error_responses::assign_replicas_to_dirs(&request, error.code),
+    };
+    let mut topic = |topic: &assign::RequestTopicData| {
+        let partitions = topic.partitions.iter().zip(&mut errors);
+        let partitions = partitions.map(|(it, error)| assign::ResponsePartitionData {
+            partition_index: it.partition_index,
+            error_code: error.code(),
+        });
+        assign::ResponseTopicData {
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
+    };
+    let directories = body
+        .directories
+        .iter()
+        .map(|it| assign::ResponseDirectoryData {
+            id: it.id,
+            topics: it.topics.iter().map(&mut topic).collect(),
+        });
+    let response = assign::AssignReplicasToDirsResponse {
+        directories: directories.collect(),
+        ..Default::default()
+    };
+    request.respond(&response, assign::AssignReplicasToDirsResponse::encode)
+}
+
+pub async fn allocate_producer_ids(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    let body = request.body(AllocateProducerIdsRequest::decode)?;
+    let (broker, epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
+    let allocated = decide(&shard, move |context, _| {
+        kraft_control::registered(context.image, broker, epoch).map_err(ApiError::silent)?;
+        next_block(context.image, broker, epoch)
+    });
+    let ids = match allocated.await {
+        Ok(ids) => ids,
+        Err(error) => return error_responses::allocate_producer_ids(&request, error.code),
+    };
+    let response = AllocateProducerIdsResponse {
+        producer_id_start: ids.start,
+        producer_id_len: (ids.end - ids.start) as i32,
+        ..Default::default()
+    };
+    request.respond(&response, AllocateProducerIdsResponse::encode)
+}

@@ -1,0 +1,47 @@
+//! Tells the log and the rest of the node what the voter does.
+
+use std::mem::discriminant;
+use std::time::Instant;
+
+use raft::{RaftReplica, RaftReplicaReport};
+
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
+
+pub(super) fn log(node: &KraftBrokerStatus, report: &RaftReplicaReport) {
+    static PROBLEMS: LoggingRateLimiter = LoggingRateLimiter::new(10, 1);
+    static EVENTS: LoggingRateLimiter = LoggingRateLimiter::new(50, 1);
+    let line = report.to_string();
+    if !report.is_warning() {
+        if let Some(more) = EVENTS.due(&line) {
+            tracing::info!("{line}{more}");
+        }
+        return;
+    }
+    if let Some(more) = PROBLEMS.due(discriminant(report)) {
+        tracing::warn!("{line}{more}");
+    }
+    node.set_quorum_problem(Some(line));
+}
+
+pub(super) fn state(node: &KraftBrokerStatus, raft: &RaftReplica) {
+    // Requests would only be refused until this node has applied the records before its epoch.
+    let leader = raft
+        .leader()
+        .filter(|it| it.id != node.broker_id || raft.established_epoch().is_some());
+    node.set_active_controller(leader.map(|leader| KraftActiveController {
+        id: leader.id,
+        endpoint: node.controller_endpoint(&leader.endpoint.host, leader.endpoint.port),
+    }));
+    if raft.is_in_contact() {
+        node.set_quorum_problem(None);
+    }
+    let (end, now) = (raft.log_end(), Instant::now());
+    node.observer_statistics.update(|it| {
+        it.quorum_epoch = raft.epoch();
+        (it.log_end, it.log_end_epoch) = (end.offset, end.epoch);
+        if raft.is_in_contact() {
+            (it.high_watermark, it.leader_responded_at) = (Some(raft.committed()), now);
+        }
+    });
+}

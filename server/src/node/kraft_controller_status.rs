@@ -1,0 +1,105 @@
+//! The state of this node's KRaft controller, which its thread shares with the rest of the process.
+
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use controller::MetadataImage;
+use controller::kraft_control::{KraftBrokerSessions, KraftDecisionContext};
+use protocol::ids::{LeaderEpoch, Offset};
+
+use super::kraft_status::KraftBrokerStatus;
+
+/// The state of a controller. Changes wake those who wait for `node`.
+#[derive(Debug)]
+pub struct KraftControllerStatus {
+    /// What the node knows of its quorum, and why it must end. A broker in the same process has it too.
+    pub node: Arc<KraftBrokerStatus>,
+    session_timeout: Duration,
+    allows_unclean_by_default: bool,
+    led_epoch: AtomicI32,
+    log_end: AtomicI64,
+    sessions: Mutex<KraftBrokerSessions>,
+    is_stopping: AtomicBool,
+    has_stopped: AtomicBool,
+}
+
+impl KraftControllerStatus {
+    pub fn new(
+        node: Arc<KraftBrokerStatus>,
+        session_timeout: Duration,
+        allows_unclean_by_default: bool,
+    ) -> Self {
+        Self {
+            node,
+            session_timeout,
+            allows_unclean_by_default,
+            led_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
+            log_end: AtomicI64::new(0),
+            sessions: Mutex::new(KraftBrokerSessions::new(session_timeout, Instant::now())),
+            is_stopping: AtomicBool::new(false),
+            has_stopped: AtomicBool::new(false),
+        }
+    }
+
+    /// The epoch in which this node is the active controller: it leads, and has applied all earlier records.
+    pub fn led_epoch(&self) -> Option<LeaderEpoch> {
+        Some(LeaderEpoch(self.led_epoch.load(Ordering::Acquire)))
+            .filter(|it| *it != LeaderEpoch::NONE)
+    }
+
+    /// A new epoch gives every broker a full session.
+    pub fn set_led_epoch(&self, epoch: Option<LeaderEpoch>) {
+        if epoch != self.led_epoch() {
+            self.with_sessions(|it| {
+                *it = KraftBrokerSessions::new(self.session_timeout, Instant::now())
+            });
+            self.led_epoch
+                .store(epoch.unwrap_or(LeaderEpoch::NONE).0, Ordering::Release);
+            self.node.wake();
+        }
+    }
+
+    /// The end of the metadata log.
+    pub fn log_end(&self) -> Offset {
+        Offset(self.log_end.load(Ordering::Acquire))
+    }
+
+    pub fn set_log_end(&self, end: Offset) {
+        self.log_end.store(end.0, Ordering::Release);
+    }
+
+    /// For a decision on `image` whose records are written at once.
+    pub fn decision_context<'a>(&self, image: &'a MetadataImage) -> KraftDecisionContext<'a> {
+        KraftDecisionContext {
+            image,
+            next_offset: self.log_end(),
+            now: Instant::now(),
+            allows_unclean_by_default: self.allows_unclean_by_default,
+        }
+    }
+
+    /// Only the controller's thread takes this lock.
+    pub fn with_sessions<T>(&self, call: impl FnOnce(&mut KraftBrokerSessions) -> T) -> T {
+        call(&mut self.sessions.lock().expect("lock poisoned"))
+    }
+
+    /// Has the controller hand the lead over, and returns when it no longer uses the metadata log.
+    pub async fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+        self.node.wake();
+        self.node
+            .wait_until(|_| self.has_stopped.load(Ordering::Acquire).then_some(()))
+            .await;
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire)
+    }
+
+    pub fn set_stopped(&self) {
+        self.set_led_epoch(None);
+        self.has_stopped.store(true, Ordering::Release);
+        self.node.wake();
+    }
+}

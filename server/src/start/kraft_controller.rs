@@ -1,0 +1,224 @@
+//! Starts the controller of a node with that role, and runs a node that is only a controller.
+//!
+//! The controller is a node of its own within the process: one shard on the thread `controller`, with the controller
+//! listeners and without partitions. So connections, logins, ACLs and admin handlers are the broker's code. A broker in
+//! the same process gets its images from the controller's voter, and sends its requests like any other broker.
+
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::{Arc, mpsc};
+
+use controller::MetadataRecord;
+use controller::image::AdvertisedEndpoint;
+use engine::log::Log;
+use protocol::ids::{BrokerEpoch, Uuid};
+use raft::RaftListener;
+use ring::event::{FirstFinishedFutureOutput, first_of};
+
+use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
+use super::{BrokerStartOrRunError, shard_service_list, shard_threads};
+use crate::config::kraft_controller::KraftControllerSettings;
+use crate::config::{KraftBrokerSettings, ServerConfig};
+use crate::connection::registry;
+use crate::directories::{KraftLogDirOpener, LogDirectories};
+use crate::kraft::controller_timers;
+use crate::kraft::quorum_store::KraftQuorumStore;
+use crate::kraft::voter::{KraftVoter, KraftVoterIdentity};
+use crate::listeners::accept::{self, BoundListener};
+use crate::listeners::advertised;
+use crate::maintenance::token_expiry;
+use crate::metadata::kraft::bootstrap;
+use crate::metadata::store::MetadataStoreStartupError;
+use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
+use crate::node::SharedNodeState;
+use crate::node::kraft_controller_status::KraftControllerStatus;
+use crate::node::kraft_status::KraftBrokerStatus;
+use crate::node::listener_security::ListenerSecurity;
+use crate::node::metadata_mode::MetadataMode;
+use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardOutbox};
+use crate::shard::{METADATA_SHARD, Shard};
+
+/// What the thread `controller` begins with.
+struct KraftControllerThreadArgs {
+    node: Arc<SharedNodeState>,
+    voter: KraftVoter,
+    settings: KraftControllerSettings,
+    bootstrap: Vec<MetadataRecord>,
+    listeners: Vec<BoundListener>,
+    endpoints: Vec<AdvertisedEndpoint>,
+}
+
+/// Runs a node that is only a controller, until a signal or an error ends it.
+pub(super) fn run_alone(
+    config: &ServerConfig,
+    settings: (&KraftBrokerSettings, &KraftControllerSettings),
+    interface: ring::KernelIoInterfaceKind,
+    monitor: &NodeHealthAndMetricsSource,
+) -> Result<(), BrokerStartOrRunError> {
+    let opener = KraftLogDirOpener::begin(config)?;
+    let log = opener.open_metadata_log(Arc::new(config.metadata_log.log_config()));
+    let log = (
+        log.map_err(MetadataStoreStartupError::from)?,
+        opener.metadata_directory_id(),
+    );
+    let status = new_status(config, settings.0, opener.cluster_id())?;
+    let kraft = match start(config, settings, interface, log, status) {
+        Ok(kraft) => kraft,
+        Err(error) => {
+            close_directories(opener, None);
+            return Err(error);
+        }
+    };
+    let id = config.node_id;
+    monitor.set_state(BrokerLifecycleState::Running);
+    tracing::info!("[KafkaServer id={id}] started (only as a controller)");
+    let (result, log) = new_runtime(interface, 0)?.block_on(async {
+        let failed = kraft.status.wait_until(KraftBrokerStatus::fatal_error);
+        let result = match first_of(failed, ring::signal::terminated()).await {
+            FirstFinishedFutureOutput::A(reason) => Err(BrokerStartOrRunError::Kraft(reason)),
+            FirstFinishedFutureOutput::B(signal) => signal
+                .map(|signal| tracing::info!(?signal, "shutting down"))
+                .map_err(|source| BrokerStartOrRunError::System {
+                    what: "could not wait for signals",
+                    source,
+                }),
+        };
+        monitor.set_state(BrokerLifecycleState::ShuttingDown);
+        (result, kraft.log_copy.take_log().await)
+    });
+    let closed = log.map(Log::close).transpose();
+    if let Err(error) = closed.and_then(|_| opener.finish().mark_clean(BrokerEpoch::NONE)) {
+        tracing::error!(%error, "could not close the metadata log; the next start recovers it");
+    }
+    tracing::info!("[KafkaServer id={id}] shut down completed");
+    result
+}
+
+/// Opens the controller listeners, and joins the quorum with `log`, which is in the directory with that id.
+pub(super) fn start(
+    config: &ServerConfig,
+    settings: (&KraftBrokerSettings, &KraftControllerSettings),
+    interface: ring::KernelIoInterfaceKind,
+    (log, directory_id): (Log, Uuid),
+    status: Arc<KraftBrokerStatus>,
+) -> Result<KraftThreadHandles, BrokerStartOrRunError> {
+    let invalid = |error| BrokerStartOrRunError::ListenerSecurity {
+        error,
+        is_dynamic: false,
+    };
+    let config = config.of_own_controller().map_err(invalid)?;
+    let security = config
+        .listeners
+        .iter()
+        .map(|it| ListenerSecurity::load(&config, &it.name));
+    let security = security.collect::<Result<Vec<_>, _>>();
+    let security = security.map_err(|error| invalid(error.with_origin(&config.origins)))?;
+    let listeners = accept::bind(&config)?;
+    let endpoints = advertised::endpoints(
+        &config,
+        &listeners.iter().map(BoundListener::port).collect(),
+    );
+    let identity = KraftVoterIdentity {
+        directory_id,
+        listeners: endpoints
+            .iter()
+            .map(|it| RaftListener::new(&it.name, &it.host, it.port))
+            .collect(),
+    };
+    let bootstrap = read_bootstrap(log.directory())?;
+    let unclean = config.values.flag("unclean.leader.election.enable");
+    let controller = Arc::new(KraftControllerStatus::new(
+        status.clone(),
+        settings.0.session_timeout,
+        unclean,
+    ));
+    let voter = KraftVoter::open(log, identity, controller.clone(), &config, settings);
+    let voter = voter.map_err(|error| BrokerStartOrRunError::Kraft(error.to_string()))?;
+    let mode = MetadataMode::KraftController(controller);
+    let node = SharedNodeState::new(config, mode, LogDirectories::default(), &voter.image());
+    node.listener_security.set_all(security);
+    let handles = KraftThreadHandles {
+        status,
+        feed: voter.feed(),
+        log_copy: voter.log_copy(),
+    };
+    let args = KraftControllerThreadArgs {
+        node: Arc::new(node),
+        voter,
+        settings: settings.1.clone(),
+        bootstrap,
+        listeners,
+        endpoints,
+    };
+    spawn_thread(args, interface)?;
+    Ok(handles)
+}
+
+fn read_bootstrap(log_directory: &Path) -> Result<Vec<MetadataRecord>, BrokerStartOrRunError> {
+    bootstrap::records(log_directory).map_err(|(file, cause)| {
+        BrokerStartOrRunError::Kraft(format!(
+            "{} cannot be read: {cause}. It is only needed for the first start of a quorum: format the directory again, \
+             or remove the file if the quorum has run",
+            file.display()
+        ))
+    })
+}
+
+fn spawn_thread(
+    args: KraftControllerThreadArgs,
+    interface: ring::KernelIoInterfaceKind,
+) -> Result<(), BrokerStartOrRunError> {
+    let (started, start) = mpsc::channel();
+    let spawned = ring::affinity::spawn_unpinned("controller", move || {
+        // The receiver waits for the result.
+        match new_runtime(interface, args.node.memory_budget.requests_bytes) {
+            Ok(mut runtime) => runtime.block_on(async {
+                let _ = started.send(Ok(()));
+                run_shard(args).await;
+            }),
+            Err(error) => drop(started.send(Err(error))),
+        }
+    });
+    spawned.map_err(|source| BrokerStartOrRunError::System {
+        what: "could not start a thread",
+        source,
+    })?;
+    start.recv().expect("the thread reports its start")
+}
+
+fn new_runtime(
+    interface: ring::KernelIoInterfaceKind,
+    buffer_bytes: usize,
+) -> Result<ring::Runtime, BrokerStartOrRunError> {
+    const CACHED_BYTES_MAX: usize = 1 << 20;
+    Ok(ring::Runtime::new(ring::RuntimeOptions {
+        interface,
+        entries: 256,
+        buffer_bytes_max: buffer_bytes.max(CACHED_BYTES_MAX),
+        buffer_bytes_cached_max: CACHED_BYTES_MAX,
+        ..ring::RuntimeOptions::default()
+    })?)
+}
+
+/// Ends with the process.
+async fn run_shard(args: KraftControllerThreadArgs) {
+    let (image, node) = (args.voter.image(), args.node);
+    let voter = args.voter.start();
+    let store = Box::new(KraftQuorumStore::new(voter.clone(), args.bootstrap));
+    let services =
+        shard_service_list::of_shard(METADATA_SHARD, &node, Some(store), None, Some(voter));
+    let (sender, mailbox) = ring::mailbox::channel(MAILBOX_MESSAGES_MAX);
+    let outbox = ShardOutbox::new(METADATA_SHARD, vec![sender]);
+    let shard: Rc<Shard> = Shard::new(METADATA_SHARD, node, outbox, image, services, &[]);
+    ring::spawn(registry::close_forever(shard.clone()));
+    ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
+    controller_timers::start(&shard, &args.settings, args.endpoints);
+    for bound in args.listeners {
+        let name = &bound.listener.name;
+        if let Ok(address) = bound.socket.local_addr() {
+            tracing::info!("the controller listens on {name}://{address}");
+        }
+        accept::start_accepting(&shard, shard.node.listener_names.number(name), bound.socket);
+    }
+    shard_threads::drain(shard, mailbox).await;
+}
