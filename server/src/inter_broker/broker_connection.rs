@@ -44,6 +44,8 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const API_VERSIONS_VERSION: i16 = 0;
 /// The first version with features, which every KRaft controller supports.
 const API_VERSIONS_VERSION_WITH_FEATURES: i16 = 3;
+/// The first version with the features whose lowest level is 0, such as `kraft.version`.
+const API_VERSIONS_VERSION_WITH_ALL_FEATURES: i16 = 4;
 
 /// Why a request to another broker failed.
 #[derive(Debug, thiserror::Error)]
@@ -291,6 +293,15 @@ impl BrokerConnectionWithApiVersions {
         let connection =
             BrokerConnection::open_with(&security, endpoint, client_id, timeout).await?;
         Self::request_versions(connection, API_VERSIONS_VERSION_WITH_FEATURES, timeout).await
+    }
+
+    /// Requests the versions again with the features that can be disabled, if the other node can report them.
+    pub async fn with_all_features(self, timeout: Duration) -> Result<Self, BrokerConnectionError> {
+        let version = API_VERSIONS_VERSION_WITH_ALL_FEATURES;
+        if self.newest_version(ApiKey::ApiVersions, version) != Some(version) {
+            return Ok(self);
+        }
+        Self::request_versions(self.connection, version, timeout).await
     }
 
     async fn request_versions(

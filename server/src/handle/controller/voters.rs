@@ -134,8 +134,10 @@ async fn supported_kraft_versions(
     let endpoint = node.controller_endpoint(&address.host, address.port);
     let peer =
         BrokerConnectionWithApiVersions::open_to_controller(node, &endpoint, CONNECT_TIMEOUT).await;
-    let peer =
-        peer.map_err(|error| failed(ErrorCode::RequestTimedOut, format!("{address}: {error}")))?;
+    let unreachable = |error| failed(ErrorCode::RequestTimedOut, format!("{address}: {error}"));
+    let peer = peer.map_err(unreachable)?;
+    let peer = peer.with_all_features(CONNECT_TIMEOUT).await;
+    let peer = peer.map_err(unreachable)?;
     let versions = peer
         .supported_levels(KRAFT_VERSION)
         .filter(|_| peer.versions_of(protocol::api::ApiKey::Vote).is_some());
