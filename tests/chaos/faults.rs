@@ -1,10 +1,9 @@
 //! Applies a fault, checks that it has its effect and that the cluster is available where it must be, and
 //! repairs it.
 
-use std::thread;
 use std::time::{Duration, Instant};
 
-use chiplog_tests::cluster::{Cluster, DroppedPackets, Host, NetworkCut, POLL};
+use chiplog_tests::cluster::{Cluster, DroppedPackets, Host, KraftQuorum, NetworkCut, POLL};
 use chiplog_tests::load::LoadProgress;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use rustix::process::Signal;
@@ -40,6 +39,9 @@ pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
         Fault::TwoWay(one, other) => partition(&both_ways(one, other), cluster, progress),
         Fault::OneWay(cut) => partition(&[cut], cluster, progress),
         Fault::KillController(when) => kill_controller(when, cluster, progress),
+        Fault::MetadataServiceDown(_) if is_combined(cluster) => {
+            apply(Fault::KillAll, cluster, progress)
+        }
         Fault::MetadataServiceDown(outage) => {
             match &mut cluster.quorum {
                 Some(quorum) => quorum.kill(),
@@ -59,11 +61,7 @@ pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
         }
         Fault::KillAll => {
             cluster.stop_all_by(Signal::KILL);
-            thread::scope(|scope| {
-                for broker in cluster.brokers_mut() {
-                    scope.spawn(|| broker.start_again());
-                }
-            });
+            cluster.start_all_again();
         }
     }
 }
@@ -84,8 +82,12 @@ fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &LoadProgres
 }
 
 fn kill_controller(when: Restart, cluster: &mut Cluster, progress: &LoadProgress) {
-    let Some(quorum) = &mut cluster.quorum else {
-        return apply(Fault::Kill(cluster.controller(), when), cluster, progress);
+    let Some(quorum) = cluster.quorum.as_mut().filter(|it| !it.is_combined()) else {
+        return apply(
+            Fault::Kill(cluster.active_controller(), when),
+            cluster,
+            progress,
+        );
     };
     let active = quorum.active();
     quorum[active].kill();
@@ -102,7 +104,9 @@ fn partition(cuts: &[NetworkCut], cluster: &Cluster, progress: &LoadProgress) {
         .namespaces()
         .with_cuts(cuts, || match (cuts[0].from, cuts[0].to) {
             (Host::Broker(id), Host::MetadataService)
-            | (Host::MetadataService, Host::Broker(id)) => {
+            | (Host::MetadataService, Host::Broker(id))
+                if !is_combined(cluster) =>
+            {
                 wait_for_fail_over(id, cluster, progress);
             }
             // No progress is required: a leader that cannot reach the controller cannot remove a follower.
@@ -114,6 +118,14 @@ fn partition(cuts: &[NetworkCut], cluster: &Cluster, progress: &LoadProgress) {
 fn wait_for_fail_over(id: i32, cluster: &Cluster, progress: &LoadProgress) {
     cluster.wait_until_gone(id);
     progress.wait_for_acknowledgements(SOON);
+}
+
+/// Whether the brokers are the controllers, so that nothing runs on the host of the metadata service.
+fn is_combined(cluster: &Cluster) -> bool {
+    cluster
+        .quorum
+        .as_ref()
+        .is_some_and(KraftQuorum::is_combined)
 }
 
 fn both_ways(one: Host, other: Host) -> [NetworkCut; 2] {

@@ -80,10 +80,7 @@ fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
             break;
         }
         let seconds = begin.elapsed().as_secs();
-        let controller = match &cluster.quorum {
-            Some(quorum) => quorum.active(),
-            None => cluster.controller(),
-        };
+        let controller = cluster.active_controller();
         println!("{round:3} at {seconds:4} s, controller {controller}: {fault:?}");
         let fault_begin = Instant::now();
         let figures = load.measure(|| {
@@ -123,7 +120,7 @@ fn start_cluster(kafka: usize, pace: LoadPace) -> Cluster {
 /// Writes each broker's log, its description of the cluster and its data to `directory`, and the logs of KRaft
 /// controllers.
 fn save_logs(cluster: &Cluster, directory: &Path) {
-    if let Some(quorum) = &cluster.quorum {
+    if let Some(quorum) = cluster.quorum.as_ref().filter(|it| !it.is_combined()) {
         for id in quorum.ids() {
             let file = directory.join(format!("controller-{id}.log"));
             fs::write(file, quorum[id].output()).expect("writable");

@@ -27,7 +27,9 @@ use crate::raw::{Body, CREATE_TOPICS, batch, produce_to};
 use crate::state::{SOON, reach, reach_in_steps};
 use crate::zookeeper::ZooKeeper;
 
-pub use kraft_quorum::{KraftQuorum, KraftQuorumOptions, KraftVoterSource, METADATA_LOG};
+pub use kraft_quorum::{
+    KraftQuorum, KraftQuorumOptions, KraftRoles, KraftVoterSource, METADATA_LOG,
+};
 pub use namespaces::{DroppedPackets, Host, Namespaces, NetworkCut};
 pub use options::{BrokerKind, ClusterOptions, MetadataService, Network};
 pub use replicas::stored_batches;
@@ -79,7 +81,7 @@ impl Cluster {
             MetadataService::SharedZooKeeper => (ZooKeeper::shared(), None),
             MetadataService::ZooKeeper(zookeeper) => (zookeeper, None),
             MetadataService::Kraft(quorum) => {
-                let quorum = KraftQuorum::reserve_addresses(quorum, options.network);
+                let quorum = KraftQuorum::reserve_addresses(quorum, options.network, &ids);
                 (ZooKeeper::absent(), Some(quorum))
             }
         };
@@ -104,8 +106,8 @@ impl Cluster {
         if let Some(quorum) = &mut cluster.quorum {
             let first = setups.first().map(|(_, setup)| setup.clone());
             quorum.start_controllers(&first.unwrap_or_default());
-            for (_, setup) in &mut setups {
-                *setup = KraftQuorum::map_listener(mem::take(setup));
+            for (id, setup) in &mut setups {
+                *setup = quorum.complete(*id, mem::take(setup));
             }
         } else {
             // The first broker is alone until it is the controller.
@@ -202,9 +204,9 @@ impl Cluster {
 
     /// Starts this program in the place of a broker that has ended, with its port and directories.
     pub fn replace(&mut self, id: i32, kind: BrokerKind) {
-        let is_kraft_broker = self[id].setting("process.roles").is_some();
+        let is_in_kraft_mode = self[id].setting("process.roles").is_some();
         let target = match kind {
-            BrokerKind::Kafka if is_kraft_broker => Target::KafkaWithKraftControllers,
+            BrokerKind::Kafka if is_in_kraft_mode => Target::KafkaWithKraftControllers,
             _ => self.target(kind),
         };
         self.replaced.push((Instant::now(), id, self.kind(id)));
@@ -227,6 +229,15 @@ impl Cluster {
         }
         reach("all brokers end", SOON, || {
             self.brokers_mut().all(|it| !it.is_running()).then_some(())
+        });
+    }
+
+    /// Starts all brokers at the same time after they have ended. One alone would wait for a majority of voters.
+    pub fn start_all_again(&mut self) {
+        thread::scope(|scope| {
+            for broker in self.brokers.values_mut() {
+                scope.spawn(|| broker.start_again());
+            }
         });
     }
 

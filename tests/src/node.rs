@@ -365,7 +365,7 @@ impl Node {
 
     fn wait_for_first_response(&mut self, begin: Instant) -> Result<(), FailedStart> {
         // A controller's only listener may be encrypted, and serves no Metadata.
-        let is_controller = matches!(self.target, Target::KafkaController(_));
+        let is_controller = self.setting("process.roles") == Some("controller");
         let responded = reach("the node responds to ApiVersions", 3 * SOON, || {
             if let Some(status) = self.child.try_wait().expect("the node is a child") {
                 return Some(Err(status));

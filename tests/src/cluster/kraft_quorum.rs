@@ -1,4 +1,4 @@
-//! Kafka's KRaft controllers of a cluster, and the settings with which brokers find them.
+//! The KRaft controllers of a cluster, Kafka's or chiplog's, and the settings with which brokers find them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::thread;
 
 use super::waits::is_running;
-use super::{Host, Network, POLL, TcpProxy};
+use super::{BrokerKind, Host, Network, POLL, TcpProxy};
 use crate::node::{KafkaRelease, Node, Setup, Target};
 use crate::paths::free_port;
 use crate::state::{SOON, reach_in_steps};
@@ -17,6 +17,7 @@ use crate::state::{SOON, reach_in_steps};
 pub const METADATA_LOG: &str = "__cluster_metadata-0";
 
 const FIRST_CONTROLLER_ID: i32 = 101;
+const SELECTION: &str = "CHIPLOG_TEST_KRAFT";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 const DEFAULT_PROTOCOLS: &str =
     "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
@@ -42,10 +43,24 @@ pub enum KraftVoterSource {
     Dynamic,
 }
 
-/// What a quorum consists of. The default is one controller of Kafka 3.9.1 with static voters.
+/// Which processes are the controllers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KraftRoles {
+    /// Processes that are no brokers.
+    Separate,
+    /// The brokers with which the cluster starts. They determine the ids and kinds of the controllers.
+    Combined,
+}
+
+/// What a quorum consists of. The default is one controller with static voters: Kafka 3.9.1, or chiplog if
+/// `CHIPLOG_TEST_KRAFT` names it.
 #[derive(Clone, Debug)]
 pub struct KraftQuorumOptions {
-    /// The program of the controllers.
+    /// The programs of the controllers in the order of their ids. The list is repeated if it is too short.
+    pub kinds: Vec<BrokerKind>,
+    /// Separate or combined.
+    pub roles: KraftRoles,
+    /// The release of the controllers that are Kafka.
     pub release: KafkaRelease,
     /// Static or dynamic.
     pub voters: KraftVoterSource,
@@ -62,6 +77,7 @@ pub struct KraftQuorumOptions {
 }
 
 /// The controllers. `quorum[id]` is the [`Node`] of one, which can be stopped, killed and started again.
+/// With [`KraftRoles::Combined`] the cluster has the nodes, and the quorum has none.
 #[derive(Debug)]
 pub struct KraftQuorum {
     controllers: BTreeMap<i32, Node>,
@@ -82,7 +98,13 @@ struct KraftControllerAddress {
 
 impl Default for KraftQuorumOptions {
     fn default() -> Self {
+        let kind = match std::env::var(SELECTION).is_ok_and(|it| it.contains("chiplog")) {
+            true => BrokerKind::Chiplog,
+            false => BrokerKind::Kafka,
+        };
         KraftQuorumOptions {
+            kinds: vec![kind],
+            roles: KraftRoles::Separate,
             release: KafkaRelease::V3_9,
             voters: KraftVoterSource::Static,
             controllers: 1,
@@ -105,16 +127,31 @@ impl KraftQuorumOptions {
         }
     }
 
-    /// The quorum that `CHIPLOG_TEST_KRAFT` selects, such as `3.9` or `4.3,dynamic,three`.
+    /// Three controllers of chiplog.
+    pub fn three_of_chiplog(roles: KraftRoles, voters: KraftVoterSource) -> Self {
+        KraftQuorumOptions {
+            kinds: vec![BrokerKind::Chiplog],
+            roles,
+            voters,
+            controllers: 3,
+            ..KraftQuorumOptions::default()
+        }
+    }
+
+    /// The quorum that `CHIPLOG_TEST_KRAFT` selects, such as `3.9`, `4.3,dynamic,three` or `chiplog,combined`.
     pub fn selected() -> Option<Self> {
         let mut options = KraftQuorumOptions::default();
-        for word in std::env::var("CHIPLOG_TEST_KRAFT").ok()?.split(',') {
+        for word in std::env::var(SELECTION).ok()?.split(',') {
             match word {
                 "3.9" => options.release = KafkaRelease::V3_9,
                 "4.3" => options.release = KafkaRelease::V4_3,
+                "chiplog" => options.kinds = vec![BrokerKind::Chiplog],
+                "combined" => options.roles = KraftRoles::Combined,
                 "dynamic" => options.voters = KraftVoterSource::Dynamic,
                 "three" => options.controllers = 3,
-                _ => panic!("CHIPLOG_TEST_KRAFT: {word:?} is not 3.9, 4.3, dynamic or three"),
+                _ => panic!(
+                    "{SELECTION}: {word:?} is not 3.9, 4.3, chiplog, combined, dynamic or three"
+                ),
             }
         }
         Some(options)
@@ -124,19 +161,28 @@ impl KraftQuorumOptions {
 impl KraftQuorum {
     /// Formats and starts the controllers on the loopback interface, and waits until they have a leader.
     pub fn start(options: KraftQuorumOptions) -> KraftQuorum {
-        let mut quorum = KraftQuorum::reserve_addresses(options, Network::Loopback);
+        let mut quorum = KraftQuorum::reserve_addresses(options, Network::Loopback, &[]);
         quorum.start_controllers(&Setup::new());
         quorum
     }
 
     /// A quorum without processes, from which the settings of brokers can be taken already.
-    pub(super) fn reserve_addresses(options: KraftQuorumOptions, network: Network) -> KraftQuorum {
-        let host = match network {
-            Network::Namespaces => Host::MetadataService.address(),
-            Network::Loopback | Network::Proxies => Ipv4Addr::LOCALHOST,
+    pub(super) fn reserve_addresses(
+        options: KraftQuorumOptions,
+        network: Network,
+        brokers: &[i32],
+    ) -> KraftQuorum {
+        let ids = match options.roles {
+            KraftRoles::Separate => (FIRST_CONTROLLER_ID..).take(options.controllers).collect(),
+            KraftRoles::Combined => brokers.to_vec(),
         };
         let (mut addresses, mut proxy) = (BTreeMap::new(), None::<TcpProxy>);
-        for id in (FIRST_CONTROLLER_ID..).take(options.controllers) {
+        for &id in &ids {
+            let host = match (network, options.roles) {
+                (Network::Namespaces, KraftRoles::Separate) => Host::MetadataService.address(),
+                (Network::Namespaces, KraftRoles::Combined) => Host::Broker(id).address(),
+                (Network::Loopback | Network::Proxies, _) => Ipv4Addr::LOCALHOST,
+            };
             let port = free_port();
             if network == Network::Proxies {
                 proxy = Some(match &proxy {
@@ -153,7 +199,7 @@ impl KraftQuorum {
             addresses.insert(id, address);
         }
         // No other running quorum has this port.
-        let new_id = || format!("cluster{:014}A", addresses[&FIRST_CONTROLLER_ID].port);
+        let new_id = || format!("cluster{:014}A", addresses[&ids[0]].port);
         KraftQuorum {
             controllers: BTreeMap::new(),
             cluster_id: options.cluster_id.clone().unwrap_or_else(new_id),
@@ -166,6 +212,9 @@ impl KraftQuorum {
     /// Starts the controllers with those settings of a broker that they decide by. By default its session lasts as
     /// long as it would in ZooKeeper, so that a test's setup serves both modes.
     pub(super) fn start_controllers(&mut self, broker: &Setup) {
+        if self.is_combined() {
+            return;
+        }
         let renamed = [("zookeeper.session.timeout.ms", "broker.session.timeout.ms")].into_iter();
         let keys = renamed.chain(DECIDED_BY_CONTROLLERS.map(|key| (key, key)));
         let lines = keys.filter_map(|(from, to)| Some(format!("{to}={}\n", broker.value(from)?)));
@@ -188,6 +237,12 @@ impl KraftQuorum {
         self.active();
     }
 
+    /// Starts this program in the place of a controller that has ended, with its port and directory.
+    pub fn replace(&mut self, id: i32, kind: BrokerKind) {
+        let target = self.target(kind);
+        self[id].start_again_as(target);
+    }
+
     /// Kills all controllers that run.
     pub fn kill(&mut self) {
         for controller in self.controllers.values_mut() {
@@ -199,15 +254,31 @@ impl KraftQuorum {
 
     /// The id of the leader, once it runs and a majority of running controllers has stored that it leads.
     pub fn active(&self) -> i32 {
+        assert!(!self.is_combined(), "use Cluster::active_controller");
+        self.active_among(&self.controllers)
+    }
+
+    /// Like [`KraftQuorum::active`], with the nodes that run the controllers.
+    pub(super) fn active_among(&self, nodes: &BTreeMap<i32, Node>) -> i32 {
         reach_in_steps(POLL, "the controllers have a leader", 2 * SOON, || {
-            let running = self.controllers.iter().filter(|(_, it)| is_running(it));
-            let states = running.filter_map(|(id, _)| self.stored_epoch_and_leader(*id));
-            let states: Vec<_> = states.collect();
+            let voters = self.addresses.keys().filter_map(|id| nodes.get(id));
+            let running = voters.filter(|it| is_running(it));
+            let states: Vec<_> = running.filter_map(stored_epoch_and_leader).collect();
             let newest @ (_, leader) = *states.iter().max()?;
             let agreeing = states.iter().filter(|state| **state == newest).count();
-            let is_alive = is_running(self.controllers.get(&leader)?);
-            (is_alive && 2 * agreeing > self.controllers.len()).then_some(leader)
+            let is_alive = is_running(nodes.get(&leader)?);
+            (is_alive && 2 * agreeing > self.addresses.len()).then_some(leader)
         })
+    }
+
+    /// Whether the brokers are the controllers.
+    pub fn is_combined(&self) -> bool {
+        self.options.roles == KraftRoles::Combined
+    }
+
+    /// The host and port of a controller's listener.
+    pub fn address(&self, id: i32) -> &str {
+        &self.addresses[&id].advertised
     }
 
     /// The ids of all controllers.
@@ -260,8 +331,38 @@ impl KraftQuorum {
         KraftQuorum::map_listener(setup)
     }
 
+    /// Adds to the setup of a first broker what depends on the listeners that the test has given to it.
+    pub(super) fn complete(&self, id: i32, setup: Setup) -> Setup {
+        let mut setup = KraftQuorum::map_listener(setup);
+        if !self.is_combined() {
+            return setup;
+        }
+        let address = &self.addresses[&id];
+        let own = setup
+            .value("listeners")
+            .unwrap_or("PLAINTEXT://127.0.0.1:{port}");
+        let listeners = format!("{own},CONTROLLER://{}:{}", address.host, address.port);
+        let advertised = setup.value("advertised.listeners").unwrap_or(own);
+        let advertised = format!("{advertised},CONTROLLER://{}", address.advertised);
+        let session = setup.value("broker.session.timeout.ms");
+        if let Some(timeout) = session
+            .or(setup.value("zookeeper.session.timeout.ms"))
+            .map(str::to_owned)
+        {
+            setup = setup.with("broker.session.timeout.ms", &timeout);
+        }
+        let lines = self.options.properties.lines();
+        let more = lines.filter_map(|line| line.split_once('='));
+        let setup = more.fold(setup, |setup, (key, value)| setup.with(key, value));
+        self.formatted(setup)
+            .with("process.roles", "broker,controller")
+            .with("chiplog.standalone", "false")
+            .with("listeners", &listeners)
+            .with("advertised.listeners", &advertised)
+    }
+
     /// Adds the controllers' listener to a broker's security protocols, unless they have it.
-    pub(super) fn map_listener(setup: Setup) -> Setup {
+    fn map_listener(setup: Setup) -> Setup {
         let protocols = setup.value(PROTOCOL_MAP).unwrap_or(DEFAULT_PROTOCOLS);
         if protocols.contains("CONTROLLER:") {
             return setup;
@@ -286,6 +387,25 @@ impl KraftQuorum {
              {inherited}{}\n",
             address.host, address.advertised, options.properties
         );
+        let mut kinds = self.addresses.keys().zip(options.kinds.iter().cycle());
+        let (_, kind) = kinds.find(|(it, _)| **it == id).expect("it has a kind");
+        self.formatted(Setup::new())
+            .of(self.target(*kind))
+            .at(address.host)
+            .on_port(address.port)
+            .properties(&properties)
+    }
+
+    fn target(&self, kind: BrokerKind) -> Target {
+        match kind {
+            BrokerKind::Chiplog => Target::Chiplog,
+            BrokerKind::Kafka => Target::KafkaController(self.options.release),
+        }
+    }
+
+    /// Has a node formatted as one of the first voters.
+    fn formatted(&self, setup: Setup) -> Setup {
+        let options = &self.options;
         let voters = self.list(|id, address| format!("{id}@{address}:controller{id:011}A"));
         // An id that Kafka has created in ZooKeeper may begin with a dash.
         let cluster_id = format!("--cluster-id={}", self.cluster_id);
@@ -295,12 +415,7 @@ impl KraftQuorum {
             format.extend(["--initial-controllers", &voters]);
         }
         format.extend(options.format_arguments.iter().map(String::as_str));
-        Setup::new()
-            .of(Target::KafkaController(options.release))
-            .at(address.host)
-            .on_port(address.port)
-            .properties(&properties)
-            .formatted(&format)
+        setup.formatted(&format)
     }
 
     /// Joins an entry for each controller's id and advertised address by commas.
@@ -309,15 +424,16 @@ impl KraftQuorum {
         let entries: Vec<_> = entries.map(|(id, it)| entry(*id, &it.advertised)).collect();
         entries.join(",")
     }
+}
 
-    fn stored_epoch_and_leader(&self, id: i32) -> Option<(i32, i32)> {
-        let json = fs::read_to_string(self.metadata_log(id).join("quorum-state")).ok()?;
-        let number = |field: &str| {
-            let (_, rest) = json.split_once(&format!("\"{field}\":"))?;
-            rest.split([',', '}']).next()?.parse::<i32>().ok()
-        };
-        Some((number("leaderEpoch")?, number("leaderId")?))
-    }
+fn stored_epoch_and_leader(node: &Node) -> Option<(i32, i32)> {
+    let file = node.log_directory().join(METADATA_LOG).join("quorum-state");
+    let json = fs::read_to_string(file).ok()?;
+    let number = |field: &str| {
+        let (_, rest) = json.split_once(&format!("\"{field}\":"))?;
+        rest.split([',', '}']).next()?.parse::<i32>().ok()
+    };
+    Some((number("leaderEpoch")?, number("leaderId")?))
 }
 
 impl Index<i32> for KraftQuorum {

@@ -44,7 +44,7 @@ pub struct ClusterOptions<'a> {
     pub metadata: MetadataService,
 }
 
-/// The program of a broker.
+/// The program of a broker or a controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BrokerKind {
     /// Kafka 3.9.1.
@@ -70,7 +70,7 @@ pub enum MetadataService {
     SharedZooKeeper,
     /// A server for this cluster alone, which the test may disturb.
     ZooKeeper(ZooKeeper),
-    /// Kafka's KRaft controllers, for this cluster alone.
+    /// KRaft controllers, for this cluster alone.
     Kraft(KraftQuorumOptions),
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::{Cluster, METADATA_LOG, POLL};
 use crate::batch::FetchedBatch;
+use crate::node::Node;
 use crate::state::{SOON, reach_in_steps};
 
 /// The name of a broker's second log directory, beside the first, if it has two.
@@ -57,12 +58,30 @@ impl Cluster {
     /// Checks that each broker's copy of the metadata log reaches the present end of the active controller's, and has
     /// the same batches wherever both have records.
     pub fn assert_metadata_logs_are_equal(&self) {
-        let original = self.quorum().metadata_log(self.quorum().active());
+        self.assert_copies_of_metadata_log(self.brokers.iter().map(|(id, it)| (*id, it)));
+    }
+
+    /// Like [`Cluster::assert_metadata_logs_are_equal`], for the logs of all controllers.
+    pub fn assert_logs_of_voters_are_equal(&self) {
+        let ids = self.quorum().ids().into_iter();
+        self.assert_copies_of_metadata_log(ids.map(|id| (id, self.voter(id))));
+    }
+
+    fn voter(&self, id: i32) -> &Node {
+        match self.quorum().is_combined() {
+            true => &self[id],
+            false => &self.quorum()[id],
+        }
+    }
+
+    fn assert_copies_of_metadata_log<'a>(&self, nodes: impl Iterator<Item = (i32, &'a Node)>) {
+        let active = self.voter(self.active_controller());
+        let original = active.log_directory().join(METADATA_LOG);
         let end = stored_batches(&original).last().map(|it| base_offset(it));
-        for (id, broker) in &self.brokers {
-            let what = format!("broker {id} has the end of the metadata log");
+        for (id, node) in nodes {
+            let what = format!("node {id} has the end of the metadata log");
             let (mut copied, mut written) = reach_in_steps(POLL, &what, SOON, || {
-                let copied = stored_batches(&broker.log_directory().join(METADATA_LOG));
+                let copied = stored_batches(&node.log_directory().join(METADATA_LOG));
                 let (written, last) = (stored_batches(&original), copied.last()?);
                 let is_current = Some(base_offset(last)) >= end && written.contains(last);
                 is_current.then_some((copied, written))
@@ -75,8 +94,8 @@ impl Cluster {
                 .iter()
                 .zip(&written)
                 .find(|(one, other)| one != other);
-            assert_eq!(differ, None, "the metadata log of broker {id}");
-            assert_eq!(copied.len(), written.len(), "the batches of broker {id}");
+            assert_eq!(differ, None, "the metadata log of node {id}");
+            assert_eq!(copied.len(), written.len(), "the batches of node {id}");
         }
     }
 }

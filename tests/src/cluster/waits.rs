@@ -23,6 +23,16 @@ impl Cluster {
         })
     }
 
+    /// The id of the quorum's leader, whether the roles are separate or combined. With ZooKeeper, that of the
+    /// controller.
+    pub fn active_controller(&self) -> i32 {
+        match &self.quorum {
+            Some(quorum) if quorum.is_combined() => quorum.active_among(&self.brokers),
+            Some(quorum) => quorum.active(),
+            None => self.controller(),
+        }
+    }
+
     /// The leader of a topic's partition 0, once all brokers know it and all replicas are in sync.
     pub fn leader_in_sync(&self, topic: &str) -> i32 {
         self.agreed(&format!("{topic} is in sync"), |described| {

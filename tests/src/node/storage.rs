@@ -12,6 +12,12 @@ impl Node {
     pub fn format_again(&self) {
         format(self.target, &self.location(), &self.setup);
     }
+
+    /// Like [`Node::format_again`], with other arguments.
+    pub fn format_again_with(&self, arguments: &[&str]) {
+        let setup = self.setup.clone().formatted(arguments);
+        format(self.target, &self.location(), &setup);
+    }
 }
 
 /// Formats the default directory of a Kafka node that is its own controller, in the JVM of the tools. Otherwise,
