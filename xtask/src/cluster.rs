@@ -1,4 +1,5 @@
-//! `cargo xtask cluster`: brokers on this machine, with ZooKeeper or a KRaft controller, which run until `down`.
+//! `cargo xtask cluster`: brokers on this machine, which run until `down`. They are their own controllers, or have
+//! ZooKeeper or one of Kafka's controllers.
 //!
 //! All state is in one directory: target/cluster, or `CHIPLOG_CLUSTER_DIR`. The servers listen on the
 //! loopback interface only.
@@ -13,17 +14,19 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use self::options::LocalClusterOptions;
+use self::options::{LocalClusterMetadataService, LocalClusterOptions};
 use self::server::{LocalClusterServer, LocalClusterServerKind};
 use crate::peers;
 use crate::step::{CargoProfile, XtaskError, chiplog_command, target_directory};
 
 const USAGE: &str = "\
 usage: cargo xtask cluster <command>
-  up [--brokers 3] [--kafka 0] [--port 9092] [--zookeeper-port 2181]
-                      start ZooKeeper and brokers on consecutive ports; --kafka of them are Kafka
-  up --kraft [--controller-port 9091] ...
-                      the same with one of Kafka's KRaft controllers instead of ZooKeeper
+  up [--brokers 3] [--port 9092] [--controller-port 9192]
+                      start brokers on consecutive ports; the first three are also the controllers
+  up --zookeeper [--zookeeper-port 2181] [--kafka 0] ...
+                      the same with ZooKeeper; --kafka of the brokers are Kafka. Both options imply --zookeeper
+  up --kraft [--controller-port 9091] [--kafka 0] ...
+                      the same with one of Kafka's KRaft controllers
   status              list the servers
   kill N, stop N      end a server with SIGKILL, or in order; N is a broker's id, `zookeeper` or `controller`
   start [N]           start a server again with its data, or all that do not run
@@ -69,7 +72,7 @@ fn lock(directory: &Path) -> Result<File, XtaskError> {
 fn up(directory: &Path, layout: LocalClusterOptions) -> Result<(), XtaskError> {
     require_empty(directory)?;
     let cluster = LocalCluster::new(directory, layout);
-    let (option, _) = layout.metadata_server_port();
+    let option = layout.metadata_port_option();
     for server in cluster.servers() {
         server.require_free_port().map_err(|in_use| {
             XtaskError::new(format!(
@@ -77,7 +80,9 @@ fn up(directory: &Path, layout: LocalClusterOptions) -> Result<(), XtaskError> {
             ))
         })?;
     }
-    peers::run()?;
+    if cluster.metadata_server.is_some() {
+        peers::run()?;
+    }
     let chiplog = match layout.kafka < layout.brokers {
         true => Some(chiplog_command(CargoProfile::Release)?),
         false => None,
@@ -125,29 +130,36 @@ fn down(directory: &Path) -> Result<(), XtaskError> {
 }
 
 struct LocalCluster {
-    /// ZooKeeper or the controller.
-    metadata_server: LocalClusterServer,
-    is_kraft: bool,
+    layout: LocalClusterOptions,
+    /// ZooKeeper or Kafka's controller.
+    metadata_server: Option<LocalClusterServer>,
     brokers: Vec<LocalClusterServer>,
 }
 
 impl LocalCluster {
     fn new(directory: &Path, layout: LocalClusterOptions) -> LocalCluster {
         let broker = |id: u16| {
-            let program = match id > layout.brokers - layout.kafka {
-                true => LocalClusterServerKind::Kafka,
-                false => LocalClusterServerKind::Chiplog,
+            let program = match layout.controller_port_of(id) {
+                Some(controller_port) => LocalClusterServerKind::CombinedNode { controller_port },
+                None if id > layout.brokers - layout.kafka => LocalClusterServerKind::Kafka,
+                None => LocalClusterServerKind::Chiplog,
             };
             LocalClusterServer::new(directory, &id.to_string(), program, layout.port + (id - 1))
         };
-        let (name, program) = match layout.is_kraft {
-            true => ("controller", LocalClusterServerKind::KraftController),
-            false => ("zookeeper", LocalClusterServerKind::ZooKeeper),
-        };
-        let (_, port) = layout.metadata_server_port();
+        let server =
+            |name, program| LocalClusterServer::new(directory, name, program, layout.metadata_port);
         LocalCluster {
-            metadata_server: LocalClusterServer::new(directory, name, program, port),
-            is_kraft: layout.is_kraft,
+            layout,
+            metadata_server: match layout.metadata_service {
+                LocalClusterMetadataService::CombinedNodes => None,
+                LocalClusterMetadataService::ZooKeeper => {
+                    Some(server("zookeeper", LocalClusterServerKind::ZooKeeper))
+                }
+                LocalClusterMetadataService::KafkaController => Some(server(
+                    "controller",
+                    LocalClusterServerKind::KraftController,
+                )),
+            },
             brokers: (1..=layout.brokers).map(broker).collect(),
         }
     }
@@ -166,14 +178,25 @@ impl LocalCluster {
     }
 
     fn servers(&self) -> impl Iterator<Item = &LocalClusterServer> {
-        self.brokers.iter().chain([&self.metadata_server])
+        self.brokers.iter().chain(&self.metadata_server)
     }
 
     fn server(&self, name: &str) -> Result<&LocalClusterServer, XtaskError> {
         self.servers().find(|it| it.name() == name).ok_or_else(|| {
             let names: Vec<_> = self.servers().map(LocalClusterServer::name).collect();
             let names = names.join(", ");
-            XtaskError::new(format!("the cluster has no server {name}, only {names}"))
+            let hint = match name {
+                "zookeeper" => {
+                    ": `cargo xtask cluster up --zookeeper` starts a cluster with ZooKeeper"
+                }
+                "controller" => {
+                    ": `cargo xtask cluster up --kraft` starts a cluster with a separate controller"
+                }
+                _ => "",
+            };
+            XtaskError::new(format!(
+                "the cluster has no server {name}, only {names}{hint}"
+            ))
         })
     }
 
@@ -182,47 +205,65 @@ impl LocalCluster {
         if server.is_alive() {
             return Err(XtaskError::new(format!("{server} is already started")));
         }
-        match name == self.metadata_server.name() {
-            true => self.start_metadata_server(),
-            false => self.start_brokers(&[server]),
+        match &self.metadata_server {
+            Some(server) if server.name() == name => self.start_metadata_server(server),
+            _ => self.start_brokers(&[server]),
         }
     }
 
     fn start_all(&self) -> Result<(), XtaskError> {
-        if !self.metadata_server.is_alive() {
-            self.start_metadata_server()?;
+        if let Some(server) = self.metadata_server.as_ref().filter(|it| !it.is_alive()) {
+            self.start_metadata_server(server)?;
         }
         let ended: Vec<_> = self.brokers.iter().filter(|it| !it.is_alive()).collect();
         self.start_brokers(&ended)
     }
 
-    fn start_metadata_server(&self) -> Result<(), XtaskError> {
-        let server = &self.metadata_server;
+    fn start_metadata_server(&self, server: &LocalClusterServer) -> Result<(), XtaskError> {
         server.spawn()?;
-        server.wait_until("answer", || match self.is_kraft {
-            true => probe::is_listening(server.port()),
-            false => probe::ephemeral_znodes(server.port()).is_some(),
+        server.wait_until("answer", || match self.layout.has_zookeeper() {
+            true => probe::ephemeral_znodes(server.port()).is_some(),
+            false => probe::is_listening(server.port()),
         })
     }
 
     fn start_brokers(&self, brokers: &[&LocalClusterServer]) -> Result<(), XtaskError> {
-        let server = &self.metadata_server;
-        server.require_running()?;
+        if let Some(server) = &self.metadata_server {
+            server.require_running()?;
+        }
+        let zookeeper = self.metadata_server.as_ref();
+        let zookeeper = zookeeper.filter(|_| self.layout.has_zookeeper());
         for broker in brokers {
             // Kafka does not start while the session of its previous process exists. With KRaft it waits.
-            let znode = format!("/brokers/ids/{}", broker.name());
-            server.wait_until(&format!("end the session of {broker}"), || {
-                self.is_kraft
-                    || probe::ephemeral_znodes(server.port())
-                        .is_some_and(|all| !all.contains(&znode))
-            })?;
+            if let Some(server) = zookeeper {
+                let znode = format!("/brokers/ids/{}", broker.name());
+                server.wait_until(&format!("end the session of {broker}"), || {
+                    probe::ephemeral_znodes(server.port()).is_some_and(|all| !all.contains(&znode))
+                })?;
+            }
             broker.spawn()?;
+        }
+        // A node that has ended during its start must be reported as a failure below.
+        let voters = &self.brokers[..usize::from(self.layout.combined_nodes())];
+        let is_started =
+            |voter: &LocalClusterServer| brokers.iter().any(|it| it.name() == voter.name());
+        let running = voters
+            .iter()
+            .filter(|it| is_started(it) || it.require_running().is_ok());
+        if !voters.is_empty() && running.count() <= voters.len() / 2 {
+            println!(
+                "no majority of the controllers runs: brokers wait a minute for one, and then end"
+            );
+            return Ok(());
         }
         brokers.iter().try_for_each(|broker| {
             broker.wait_until("join the cluster", || {
+                // Without a node that has ended, the others may wait for a majority.
+                if brokers.iter().any(|it| !it.is_alive()) {
+                    return true;
+                }
                 let known = probe::broker_ports(broker.port()).unwrap_or_default();
-                let mut alive = brokers.iter().filter(|it| it.is_alive());
-                alive.all(|it| known.contains(&it.port()))
+                brokers.iter().all(|it| known.contains(&it.port()))
             })
         })
     }

@@ -35,9 +35,9 @@ usage: cargo xtask <chore>
                  (needs Java, Maven, Python, pip, Node and Go); --long for five minutes of a group
                  whose members come and go; --cluster against three brokers with three replicas,
                  with --kraft under Kafka's controllers, such as 3.9 or 4.3,dynamic,three
-  cluster up [--brokers 3] [--kafka 0] [--kraft] | status | kill N | stop N | start N | pause N | resume N | down
-                 brokers on this machine, from localhost:9092 on, with ZooKeeper or one of Kafka's
-                 controllers (needs Java and Maven)
+  cluster up [--brokers 3] [--zookeeper | --kraft] [--kafka 0] | status | kill N | stop N | start N | pause N | resume N | down
+                 brokers on this machine, from localhost:9092 on, which are their own controllers; or
+                 with ZooKeeper or one of Kafka's controllers (these need Java and Maven)
   chaos [--seed S] [--minutes M]
                  check what clients of three brokers observe during random faults; --help for more
   package [--output DIRECTORY]

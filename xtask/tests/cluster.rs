@@ -69,19 +69,23 @@ fn clusters_go_up_and_down() {
     let other_program = TcpListener::bind("127.0.0.1:9093").expect("the network is new");
     cluster.rejects("up", "cannot listen on port 9093");
     drop(other_program);
-    assert_fails(
-        cluster.command("up").env("PATH", cluster.0.path()),
-        "a JDK is not installed",
-    );
+    let other_program = TcpListener::bind("127.0.0.1:9194").expect("the network is new");
+    cluster.rejects("up", "cannot listen on port 9194");
+    drop(other_program);
     assert_fails(
         cluster.command("up").env("CHIPLOG_COMMAND", "/bin/false"),
-        "has ended",
+        "cannot format",
     );
     assert!(is_empty(cluster.0.path()));
 
-    cluster.prints("up", "localhost:9094  running");
+    let without_java = cluster.command("up").env("PATH", cluster.0.path()).output();
+    let without_java = without_java.expect("xtask starts");
+    assert!(without_java.status.success(), "{without_java:?}");
+    cluster.prints("status", "node 3 (chiplog)    localhost:9094  running");
     cluster.rejects("up", "already up");
-    cluster.rejects("kill 4", "only 1, 2, 3, zookeeper");
+    cluster.rejects("kill 4", "only 1, 2, 3");
+    cluster.rejects("kill zookeeper", "up --zookeeper");
+    cluster.rejects("kill controller", "up --kraft");
     cluster.rejects("start 1", "already started");
     cluster.rejects("resume 1", "not paused");
     cluster.prints("pause 1", "localhost:9092  paused");
@@ -89,10 +93,40 @@ fn clusters_go_up_and_down() {
     cluster.prints("stop 2", "localhost:9093  not running");
     cluster.prints("start 2", "localhost:9093  running");
 
-    for name in ["1", "2", "3", "zookeeper"] {
+    for name in ["1", "2", "3"] {
         cluster.prints(&format!("kill {name}"), "not running");
     }
     cluster.rejects("up", "no longer runs");
+    cluster.prints("start 1", "no majority");
+    cluster.prints("start", "localhost:9094  running");
+    cluster.prints("down", "deleted");
+    assert!(is_empty(cluster.0.path()));
+
+    cluster.prints(
+        "up --brokers 2",
+        "broker 2 (chiplog)  localhost:9093  running",
+    );
+}
+
+#[test]
+fn zookeeper_clusters_go_up_and_down() {
+    let name = "zookeeper_clusters_go_up_and_down";
+    if !own_network::enter(name, "localhost", "127.0.0.1 localhost\n") {
+        return;
+    }
+    let cluster = Cluster(TempDir::new().expect("a temporary directory can be created"));
+    let up = || cluster.command("up --zookeeper");
+    assert_fails(up().env("PATH", cluster.0.path()), "a JDK is not installed");
+    assert_fails(up().env("CHIPLOG_COMMAND", "/bin/false"), "has ended");
+    assert!(is_empty(cluster.0.path()));
+
+    cluster.prints("up --zookeeper", "localhost:2181  running");
+    cluster.rejects("kill 4", "only 1, 2, 3, zookeeper");
+    cluster.prints("stop 2", "localhost:9093  not running");
+    cluster.prints("start 2", "localhost:9093  running");
+    for name in ["1", "zookeeper"] {
+        cluster.prints(&format!("kill {name}"), "not running");
+    }
     cluster.rejects("start 1", "ZooKeeper is not running");
     cluster.prints("down", "deleted");
     assert!(is_empty(cluster.0.path()));

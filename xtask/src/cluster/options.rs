@@ -1,4 +1,4 @@
-//! The options of `cluster up`: how many brokers a cluster has, and their ports.
+//! The options of `cluster up`: what keeps a cluster's metadata, how many brokers it has, and their ports.
 
 use std::fmt;
 
@@ -7,6 +7,18 @@ use crate::step::XtaskError;
 
 /// A mistyped number must not exhaust the machine's memory.
 const BROKERS_MAX: u16 = 32;
+/// The default distance between a combined node's two ports.
+const CONTROLLER_PORT_DISTANCE: u16 = 100;
+
+/// What keeps the metadata of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LocalClusterMetadataService {
+    /// The first brokers are also controllers.
+    CombinedNodes,
+    ZooKeeper,
+    /// One of Kafka's KRaft controllers.
+    KafkaController,
+}
 
 /// The servers of a cluster. It is displayed as the options that select it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,73 +29,124 @@ pub struct LocalClusterOptions {
     pub kafka: u16,
     /// The port of broker 1. The others have the following ones.
     pub port: u16,
-    pub zookeeper_port: u16,
-    /// Whether one of Kafka's KRaft controllers takes the place of ZooKeeper.
-    pub is_kraft: bool,
-    pub controller_port: u16,
+    pub metadata_service: LocalClusterMetadataService,
+    /// The port of ZooKeeper or of the first controller. Further controllers have the following ones.
+    pub metadata_port: u16,
 }
 
 impl LocalClusterOptions {
     /// Reads and checks the options.
     pub fn parse(options: &[&str]) -> Result<LocalClusterOptions, XtaskError> {
-        let mut layout = LocalClusterOptions {
-            brokers: 3,
-            kafka: 0,
-            port: 9092,
-            zookeeper_port: 2181,
-            is_kraft: false,
-            controller_port: 9091,
-        };
+        use LocalClusterMetadataService::{CombinedNodes, KafkaController, ZooKeeper};
+        let [mut brokers, mut kafka, mut port] = [None; 3];
+        let [mut zookeeper_port, mut controller_port] = [None; 2];
+        let mut chosen = None;
         let mut options = options.iter().copied();
         while let Some(name) = options.next() {
             let (field, min, max) = match name {
-                "--brokers" => (&mut layout.brokers, 1, BROKERS_MAX),
-                "--kafka" => (&mut layout.kafka, 0, BROKERS_MAX),
-                "--port" => (&mut layout.port, 1, u16::MAX - BROKERS_MAX),
-                "--zookeeper-port" => (&mut layout.zookeeper_port, 1, u16::MAX),
-                "--controller-port" => (&mut layout.controller_port, 1, u16::MAX),
-                "--kraft" => {
-                    layout.is_kraft = true;
+                "--brokers" => (&mut brokers, 1, BROKERS_MAX),
+                "--kafka" => (&mut kafka, 0, BROKERS_MAX),
+                "--port" => (&mut port, 1, u16::MAX - BROKERS_MAX),
+                "--zookeeper-port" => (&mut zookeeper_port, 1, u16::MAX),
+                "--controller-port" => (&mut controller_port, 1, u16::MAX),
+                "--kraft" if chosen != Some(ZooKeeper) => {
+                    chosen = Some(KafkaController);
                     continue;
+                }
+                "--zookeeper" if chosen != Some(KafkaController) => {
+                    chosen = Some(ZooKeeper);
+                    continue;
+                }
+                "--kraft" | "--zookeeper" => {
+                    return Err(XtaskError::new("choose one of --kraft and --zookeeper"));
                 }
                 _ => return Err(XtaskError::new(format!("unknown option {name}\n{USAGE}"))),
             };
             let value = options.next().and_then(|value| value.parse().ok());
             let invalid = || XtaskError::new(format!("{name} needs a number from {min} to {max}"));
             let value = value.filter(|value| (min..=max).contains(value));
-            *field = value.ok_or_else(invalid)?;
+            *field = Some(value.ok_or_else(invalid)?);
         }
-        if layout.kafka > layout.brokers {
-            let LocalClusterOptions { kafka, brokers, .. } = layout;
+        let implied = kafka.or(zookeeper_port).map(|_| ZooKeeper);
+        let metadata_service = chosen.or(implied).unwrap_or(CombinedNodes);
+        let port: u16 = port.unwrap_or(9092);
+        let layout = LocalClusterOptions {
+            brokers: brokers.unwrap_or(3),
+            kafka: kafka.unwrap_or(0),
+            port,
+            metadata_service,
+            metadata_port: match metadata_service {
+                CombinedNodes => {
+                    controller_port.unwrap_or(port.saturating_add(CONTROLLER_PORT_DISTANCE))
+                }
+                ZooKeeper => zookeeper_port.unwrap_or(2181),
+                KafkaController => controller_port.unwrap_or(9091),
+            },
+        };
+        layout.check().map(|()| layout)
+    }
+
+    /// The number of brokers that are also controllers: those with the lowest ids. It is never two, since two
+    /// voters stop when either of them does.
+    pub fn combined_nodes(self) -> u16 {
+        match (self.metadata_service, self.brokers) {
+            (LocalClusterMetadataService::CombinedNodes, 3..) => 3,
+            (LocalClusterMetadataService::CombinedNodes, _) => 1,
+            _ => 0,
+        }
+    }
+
+    /// The port of a broker's controller listener, if it is a combined node.
+    pub fn controller_port_of(self, broker: u16) -> Option<u16> {
+        (broker <= self.combined_nodes()).then(|| self.metadata_port + (broker - 1))
+    }
+
+    /// The option that sets `metadata_port`.
+    pub fn metadata_port_option(self) -> &'static str {
+        match self.has_zookeeper() {
+            true => "--zookeeper-port",
+            false => "--controller-port",
+        }
+    }
+
+    pub fn has_zookeeper(self) -> bool {
+        self.metadata_service == LocalClusterMetadataService::ZooKeeper
+    }
+
+    fn check(self) -> Result<(), XtaskError> {
+        let LocalClusterOptions { kafka, brokers, .. } = self;
+        if kafka > brokers {
             return Err(XtaskError::new(format!(
                 "--kafka {kafka} is more than --brokers {brokers}, which includes Kafka's"
             )));
         }
-        let (option, port) = layout.metadata_server_port();
-        if (layout.port..layout.port + layout.brokers).contains(&port) {
-            return Err(XtaskError::new(format!("{option} is the port of a broker")));
+        let (option, first) = (self.metadata_port_option(), self.metadata_port);
+        let Some(last) = first.checked_add(self.combined_nodes().saturating_sub(1)) else {
+            return Err(XtaskError::new(format!(
+                "the controllers need consecutive ports: choose a lower one with {option}"
+            )));
+        };
+        match (first..=last).any(|port| (self.port..self.port + brokers).contains(&port)) {
+            true if first == last => Err(format!("{option} is the port of a broker")),
+            true => Err(format!(
+                "{option} gives the controllers {first} to {last}, which has the port of a broker"
+            )),
+            false => Ok(()),
         }
-        Ok(layout)
-    }
-
-    /// The port of ZooKeeper or of the controller, with the option that sets it.
-    pub fn metadata_server_port(self) -> (&'static str, u16) {
-        match self.is_kraft {
-            true => ("--controller-port", self.controller_port),
-            false => ("--zookeeper-port", self.zookeeper_port),
-        }
+        .map_err(XtaskError::new)
     }
 }
 
 impl fmt::Display for LocalClusterOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (option, port) = self.metadata_server_port();
-        let kraft = if self.is_kraft { " --kraft" } else { "" };
-        write!(
-            f,
-            "--brokers {} --kafka {} --port {}{kraft} {option} {port}",
-            self.brokers, self.kafka, self.port
-        )
+        write!(f, "--brokers {} --port {}", self.brokers, self.port)?;
+        let kafka = self.kafka;
+        match self.metadata_service {
+            LocalClusterMetadataService::CombinedNodes => {}
+            LocalClusterMetadataService::ZooKeeper => write!(f, " --kafka {kafka} --zookeeper")?,
+            LocalClusterMetadataService::KafkaController => write!(f, " --kafka {kafka} --kraft")?,
+        }
+        write!(f, " {} {}", self.metadata_port_option(), self.metadata_port)
     }
 }
 
@@ -98,10 +161,29 @@ mod tests {
     #[test]
     fn layouts_are_read_as_displayed() {
         for options in [
-            "--brokers 5 --kafka 2 --port 7000 --zookeeper-port 7005",
-            "--brokers 5 --kafka 2 --port 7000 --kraft --controller-port 7005",
+            "--brokers 5 --port 7000 --controller-port 7005",
+            "--brokers 5 --port 7000 --kafka 2 --zookeeper --zookeeper-port 7005",
+            "--brokers 5 --port 7000 --kafka 2 --kraft --controller-port 7005",
         ] {
             assert_eq!(parse(options).expect("valid").to_string(), options);
+        }
+    }
+
+    #[test]
+    fn options_select_the_metadata_service() {
+        use LocalClusterMetadataService::{CombinedNodes, KafkaController, ZooKeeper};
+        for (options, service, port, combined_nodes) in [
+            ("--brokers 5", CombinedNodes, 9192, 3),
+            ("--brokers 2 --port 7000", CombinedNodes, 7100, 1),
+            ("--zookeeper", ZooKeeper, 2181, 0),
+            ("--kafka 1", ZooKeeper, 2181, 0),
+            ("--zookeeper-port 7000", ZooKeeper, 7000, 0),
+            ("--kafka 1 --kraft", KafkaController, 9091, 0),
+        ] {
+            let layout = parse(options).expect(options);
+            assert_eq!(layout.metadata_service, service, "{options}");
+            assert_eq!(layout.metadata_port, port, "{options}");
+            assert_eq!(layout.combined_nodes(), combined_nodes, "{options}");
         }
     }
 
@@ -115,6 +197,9 @@ mod tests {
             ("--kafka 4", "more than --brokers 3"),
             ("--zookeeper-port 9094", "the port of a broker"),
             ("--kraft --port 9090", "--controller-port is the port of"),
+            ("--controller-port 9090", "9090 to 9092"),
+            ("--port 65500", "choose a lower one with --controller-port"),
+            ("--kraft --zookeeper", "choose one of"),
             ("--nodes 3", "unknown option --nodes"),
         ] {
             let failure = parse(options).expect_err(options).to_string();

@@ -38,7 +38,12 @@ const SHOWN_LINES: usize = 15;
 pub enum LocalClusterServerKind {
     ZooKeeper,
     KraftController,
+    /// chiplog as a broker only.
     Chiplog,
+    /// chiplog as a broker and a controller.
+    CombinedNode {
+        controller_port: u16,
+    },
     Kafka,
 }
 
@@ -89,7 +94,7 @@ impl LocalClusterServer {
     ) -> Result<(), XtaskError> {
         let failed = || XtaskError::at(&self.directory);
         fs::create_dir(&self.directory).map_err(failed())?;
-        if let (LocalClusterServerKind::Chiplog, Some(command)) = (self.program, chiplog) {
+        if let Some(command) = chiplog.filter(|_| self.is_chiplog()) {
             symlink(command, self.directory.join(CHIPLOG)).map_err(failed())?;
         }
         let LocalClusterServer { name, port, .. } = self;
@@ -108,19 +113,26 @@ impl LocalClusterServer {
                  listeners=CONTROLLER://127.0.0.1:{port}\n{}",
                 cluster_settings(layout)
             ),
+            LocalClusterServerKind::CombinedNode { controller_port } => format!(
+                "process.roles=broker,controller\n\
+                 node.id={name}\n\
+                 listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n\
+                 chiplog.standalone=false\n{}",
+                cluster_settings(layout)
+            ),
             LocalClusterServerKind::Chiplog | LocalClusterServerKind::Kafka => {
-                let id_key = match layout.is_kraft {
-                    true => "process.roles=broker\nnode.id",
-                    false => "broker.id",
+                let id_key = match layout.has_zookeeper() {
+                    true => "broker.id",
+                    false => "process.roles=broker\nnode.id",
                 };
                 let shared = cluster_settings(layout);
                 format!("{id_key}={name}\nlisteners=PLAINTEXT://127.0.0.1:{port}\n{shared}")
             }
         };
         fs::write(self.directory.join(CONFIGURATION), text).map_err(failed())?;
-        match layout.is_kraft {
-            true => self.format_storage(),
-            false => Ok(()),
+        match layout.has_zookeeper() {
+            true => Ok(()),
+            false => self.format_storage(),
         }
     }
 
@@ -134,7 +146,7 @@ impl LocalClusterServer {
             LocalClusterServerKind::KraftController | LocalClusterServerKind::Kafka => {
                 java("kafka.Kafka")?
             }
-            LocalClusterServerKind::Chiplog => {
+            LocalClusterServerKind::Chiplog | LocalClusterServerKind::CombinedNode { .. } => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
                 command.args(["serve", "--config"]);
                 command
@@ -202,15 +214,20 @@ impl LocalClusterServer {
             .ok_or_else(|| self.failure("has ended"))
     }
 
-    /// Fails if the server could not listen on its port.
+    /// Fails if the server could not listen on its ports.
     pub fn require_free_port(&self) -> Result<(), XtaskError> {
-        let port = self.port;
-        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-        bound.map(drop).map_err(|error| {
-            XtaskError::new(format!(
-                "{self} cannot listen on port {port}: {error}. End the program that uses it"
-            ))
-        })
+        let controller_port = match self.program {
+            LocalClusterServerKind::CombinedNode { controller_port } => Some(controller_port),
+            _ => None,
+        };
+        for port in [self.port].into_iter().chain(controller_port) {
+            TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| {
+                XtaskError::new(format!(
+                    "{self} cannot listen on port {port}: {error}. End the program that uses it"
+                ))
+            })?;
+        }
+        Ok(())
     }
 
     /// Returns the process, unless it has ended or is paused.
@@ -238,14 +255,21 @@ impl LocalClusterServer {
         println!("{title:19} localhost:{port:<5} {state:20} {log}");
     }
 
+    fn is_chiplog(&self) -> bool {
+        matches!(
+            self.program,
+            LocalClusterServerKind::Chiplog | LocalClusterServerKind::CombinedNode { .. }
+        )
+    }
+
     fn format_storage(&self) -> Result<(), XtaskError> {
-        let mut command = match self.program {
-            LocalClusterServerKind::Chiplog => {
+        let mut command = match self.is_chiplog() {
+            true => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
                 command.arg("storage");
                 command
             }
-            _ => java("kafka.tools.StorageTool")?,
+            false => java("kafka.tools.StorageTool")?,
         };
         let path = self.directory.join(OUTPUT);
         let output = || File::options().create(true).append(true).open(&path);
@@ -307,28 +331,36 @@ impl fmt::Display for LocalClusterServer {
             LocalClusterServerKind::ZooKeeper => write!(f, "ZooKeeper"),
             LocalClusterServerKind::KraftController => write!(f, "controller (Kafka)"),
             LocalClusterServerKind::Chiplog => write!(f, "broker {} (chiplog)", self.name),
+            LocalClusterServerKind::CombinedNode { .. } => {
+                write!(f, "node {} (chiplog)", self.name)
+            }
             LocalClusterServerKind::Kafka => write!(f, "broker {} (Kafka)", self.name),
         }
     }
 }
 
-/// The settings of brokers, and of the controller, which decides on topics and sessions.
+/// The settings of brokers, and of controllers, which decide on topics and sessions.
 fn cluster_settings(layout: LocalClusterOptions) -> String {
     let replicas = layout.brokers.min(3);
     let in_sync = (replicas - 1).max(1);
-    let (_, port) = layout.metadata_server_port();
-    let (metadata_server, session_key) = match layout.is_kraft {
+    let port = layout.metadata_port;
+    let voter = |id| Some(format!("{id}@127.0.0.1:{}", layout.controller_port_of(id)?));
+    let voters = match layout.combined_nodes() {
+        0 => format!("{CONTROLLER_ID}@127.0.0.1:{port}"),
+        nodes => Vec::from_iter((1..=nodes).filter_map(voter)).join(","),
+    };
+    let (metadata_server, session_key) = match layout.has_zookeeper() {
         true => (
+            format!("zookeeper.connect=127.0.0.1:{port}"),
+            "zookeeper.session.timeout.ms",
+        ),
+        false => (
             format!(
-                "controller.quorum.voters={CONTROLLER_ID}@127.0.0.1:{port}\n\
+                "controller.quorum.voters={voters}\n\
                  controller.listener.names=CONTROLLER\n\
                  listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"
             ),
             "broker.session.timeout.ms",
-        ),
-        false => (
-            format!("zookeeper.connect=127.0.0.1:{port}"),
-            "zookeeper.session.timeout.ms",
         ),
     };
     format!(
