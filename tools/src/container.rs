@@ -49,6 +49,10 @@ pub struct ContainerEntryPointOptions {
     /// Only check the configuration, and list where each setting comes from.
     #[arg(long)]
     check: bool,
+    /// Only format the new log directories of a node of a KRaft cluster. A controller needs this once, before its
+    /// first start.
+    #[arg(long, conflicts_with = "check")]
+    format: bool,
 }
 
 pub fn run(options: &ContainerEntryPointOptions) -> ExitCode {
@@ -83,9 +87,22 @@ fn try_run(options: &ContainerEntryPointOptions) -> Result<ExitCode, String> {
     for warning in &settings.warnings {
         tracing::warn!(target: LOGGER, "{warning}");
     }
-    if config.is_kraft_broker() {
-        let formatted = format_directories::format_if_new(&NodeStorageSettings::of(&config));
+    if options.format && !config.is_in_kraft_mode() {
+        return Err(
+            "--format is only for the nodes of a KRaft cluster, and these settings name none"
+                .to_owned(),
+        );
+    }
+    if config.is_in_kraft_mode() {
+        let storage = NodeStorageSettings::of(&config);
+        let formatted = match options.format {
+            true => format_directories::format_on_request(&storage),
+            false => format_directories::format_if_new(&storage),
+        };
         formatted.map_err(|error| error.to_string())?;
+    }
+    if options.format {
+        return Ok(ExitCode::SUCCESS);
     }
     let monitor = NodeHealthAndMetricsSource::new(&config);
     if let Err(error) = announce_readiness(monitor.clone()) {

@@ -82,15 +82,17 @@ pub fn apply(
     add_users(&clients, broker.as_ref(), mounted.as_deref(), settings)
 }
 
-/// Gives a KRaft broker its login, if the controllers' listener has SASL. Other nodes ignore the variables.
+/// Gives a node of a KRaft cluster its login, if a controller listener has SASL. A controller also accepts that user
+/// there, and no client. Other nodes ignore the variables.
 fn add_controller_login(
     variables: &mut ContainerEnvironmentVariables,
     settings: &mut ContainerNodeSettings,
 ) -> Result<(), String> {
-    let listener = settings.controller_listener();
-    let Some(listener) = listener.filter(|it| it.protocol.starts_with("SASL")) else {
+    let mut listeners = settings.controller_listeners();
+    listeners.retain(|listener| listener.protocol.starts_with("SASL"));
+    if listeners.is_empty() {
         return Ok(());
-    };
+    }
     let Some(user) = take_user(variables, CONTROLLER_USER, CONTROLLER_PASSWORD)? else {
         return Ok(());
     };
@@ -104,12 +106,25 @@ fn add_controller_login(
             ));
         }
     };
-    let key = format!(
-        "listener.name.{}.{mechanism}.sasl.jaas.config",
-        listener.name
+    let (mechanism, is_controller) = (mechanism.to_owned(), settings.has_controller_role());
+    let accepted = (is_controller && module == PLAIN_MODULE).then(|| user.plain_option());
+    let entry = format!(
+        "{module} required{}{};",
+        user.login(),
+        accepted.unwrap_or_default()
     );
-    let entry = format!("{module} required{};", user.login());
-    settings.set_if_absent(&key.to_lowercase(), &entry, CONTROLLER_USER);
+    for listener in listeners {
+        let prefix = format!("listener.name.{}", listener.name.to_lowercase());
+        let key = format!("{prefix}.{}.sasl.jaas.config", mechanism.to_lowercase());
+        settings.set_if_absent(&key, &entry, CONTROLLER_USER);
+        if is_controller {
+            settings.set_if_absent(
+                &format!("{prefix}.{MECHANISMS}"),
+                &mechanism,
+                CONTROLLER_USER,
+            );
+        }
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use security::properties_file::PropertiesFile;
 use server::config::http::HTTP_LISTENER_KEY;
-use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_known_key, is_kraft_broker};
+use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_in_kraft_mode, is_known_key};
 use text::jvm_options::JvmOptions;
 
 use super::logins::{self, ContainerJaasSource};
@@ -128,15 +128,26 @@ impl ContainerNodeSettings {
         listeners
     }
 
-    /// The listener of the controllers, if the node is a KRaft broker and so connects to it.
-    pub fn controller_listener(&self) -> Option<ListenerNameAndProtocol> {
-        let names = self.list_in_upper_case("controller.listener.names");
-        let first = names.first().filter(|_| self.is_kraft_broker())?;
-        Some(self.listener_named(first))
+    /// The controller listeners that the node uses. A node of a KRaft cluster connects to the first, and a controller
+    /// opens all of them.
+    pub fn controller_listeners(&self) -> Vec<ListenerNameAndProtocol> {
+        let mut names = self.list_in_upper_case("controller.listener.names");
+        if !self.is_in_kraft_mode() {
+            names.clear();
+        } else if !self.has_controller_role() {
+            names.truncate(1);
+        }
+        Vec::from_iter(names.iter().map(|name| self.listener_named(name)))
+    }
+
+    /// Whether `process.roles` has `controller`, which a standalone node may have too.
+    pub fn has_controller_role(&self) -> bool {
+        let roles = self.list_in_upper_case("process.roles");
+        roles.iter().any(|role| role == "CONTROLLER")
     }
 
     /// Whether the node joins a KRaft cluster.
-    fn is_kraft_broker(&self) -> bool {
+    fn is_in_kraft_mode(&self) -> bool {
         let mut given = self.in_file.clone();
         let overrides = self.overrides.values();
         given.extend(overrides.map(|it| (it.key.clone(), it.value.clone())));
@@ -144,7 +155,7 @@ impl ContainerNodeSettings {
         let id = given.get("broker.id").cloned();
         let id = id.unwrap_or_else(|| "0".to_owned());
         given.entry("node.id".to_owned()).or_insert(id);
-        is_kraft_broker(&given)
+        is_in_kraft_mode(&given)
     }
 
     fn listener_named(&self, name: &str) -> ListenerNameAndProtocol {
@@ -220,7 +231,7 @@ impl ContainerNodeSettings {
         let Some(advertised) = self.value("advertised.listeners") else {
             self.set_default("listeners", "PLAINTEXT://:9092");
             // Other brokers could not reach a member of a cluster there.
-            if self.value("zookeeper.connect").is_none() && !self.is_kraft_broker() {
+            if self.value("zookeeper.connect").is_none() && !self.is_in_kraft_mode() {
                 self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092");
             }
             return;

@@ -133,6 +133,55 @@ fn a_kraft_broker_logs_in_at_its_controllers_and_advertises_no_localhost() {
     assert_eq!(read(&login).value(key), None);
 }
 
+const COMBINED_NODE: Variables = &[
+    ("KAFKA_PROCESS_ROLES", "broker,controller"),
+    ("KAFKA_NODE_ID", "1"),
+    (
+        "KAFKA_CONTROLLER_QUORUM_VOTERS",
+        "1@a:9093,2@b:9093,3@c:9093",
+    ),
+    ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
+    ("KAFKA_LISTENERS", "PLAINTEXT://:9092,CONTROLLER://:9093"),
+];
+
+#[test]
+fn a_controller_accepts_its_own_login_and_no_client() {
+    let logins = [
+        (
+            "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
+            "CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT",
+        ),
+        ("KAFKA_SASL_MECHANISM_CONTROLLER_PROTOCOL", "PLAIN"),
+        ("KAFKA_CONTROLLER_USER", "node"),
+        ("KAFKA_CONTROLLER_PASSWORD", "secret"),
+        ("KAFKA_CLIENT_USERS", "alice"),
+        ("KAFKA_CLIENT_PASSWORDS", "other"),
+    ];
+    let node = read(&[COMBINED_NODE, &logins[..]].concat());
+    let value = |key: &str| {
+        node.value(&format!("listener.name.controller.{key}"))
+            .unwrap()
+    };
+    let options = r#"required username="node" password="secret" "user_node"="secret";"#;
+    assert!(value("plain.sasl.jaas.config").ends_with(options));
+    assert_eq!(value("sasl.enabled.mechanisms"), "PLAIN");
+}
+
+#[test]
+fn the_directories_of_a_controller_are_formatted_only_on_request() {
+    let root = root_with(&[]);
+    let own = [("CLUSTER_ID", "first")];
+    let settings = read_in(&root, &[COMBINED_NODE, &own[..]].concat()).unwrap();
+    let config = ServerConfig::load_with_origins(None, settings.overrides()).unwrap();
+    let storage = NodeStorageSettings::of(&config);
+    let refusal = format_directories::format_if_new(&storage).unwrap_err();
+    assert!(refusal.to_string().contains("container --format"));
+    assert!(!storage.metadata_directory().exists());
+    format_directories::format_on_request(&storage).unwrap();
+    format_directories::format_if_new(&storage).unwrap();
+    assert!(format_directories::format_on_request(&storage).is_err());
+}
+
 #[test]
 fn the_directories_of_a_kraft_broker_are_formatted_only_if_all_are_new() {
     let root = root_with(&[]);

@@ -38,7 +38,7 @@ pub fn apply(
     settings: &mut ContainerNodeSettings,
 ) -> Result<(), String> {
     let mut listeners = settings.listeners();
-    listeners.extend(settings.controller_listener());
+    listeners.extend(settings.controller_listeners());
     listeners.retain(|listener| listener.protocol.ends_with("SSL"));
     let http = settings.value(HTTP_LISTENER_KEY).unwrap_or_default();
     if listeners.is_empty() && !http.to_lowercase().starts_with("https:") {
