@@ -5,7 +5,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
-use crate::image::{LeaderRecoveryState, MetadataImage};
+use crate::image::MetadataImage;
 use crate::partition_change::{TargetReplicasLeaderAndIsr, is_available};
 use crate::record::MetadataRecord;
 use crate::topics::within_limit;
@@ -102,7 +102,10 @@ fn elect_one(
 
 #[cfg(test)]
 mod tests {
+    use protocol::ids::BrokerId;
+
     use super::*;
+    use crate::image::LeaderRecoveryState;
     use crate::image::PartitionImage;
     use crate::record::{PartitionRecord, TopicRecord};
     use crate::standalone_bootstrap::{RegisteredBrokerState, advance};

@@ -142,6 +142,12 @@ pub fn alter(
     image: &MetadataImage,
     alterations: &[ScramAlteration],
 ) -> Result<MetadataRecordsAndResponse<ScramResultsByUser>, ApiError> {
+    /// The level of metadata.version that added the records (3.5-IV2).
+    const LEVEL_MIN: i16 = 11;
+    if (image.feature(crate::image::METADATA_VERSION)).is_some_and(|level| level < LEVEL_MIN) {
+        let text = "The current metadata.version does not support SCRAM";
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, text));
+    }
     let mut users: BTreeMap<&str, ScramUserAlterationResult> = BTreeMap::new();
     for (at, alteration) in alterations.iter().enumerate() {
         let user = users

@@ -286,11 +286,11 @@ series! {
             "kafka_server_raftmetrics_current_state",
             "kafka_server_raft_metrics_current_state",
             "kafka_server_raft_metrics_current_state_info"), [current_state],
-        "1, with `observer` while the quorum's leader is known, else `unattached`.";
+        "1, with a controller's state, such as `leader` or `follower`. A broker is `observer` while the quorum's leader is known, else `unattached`.";
     RaftCurrentLeader = raft_gauge!("current_leader"), [],
         "The id of the leader of the quorum's current epoch, also while it is down; -1 if it is not known.";
     RaftCurrentVote = raft_gauge!("current_vote"), [],
-        "Always -1, since a broker does not vote.";
+        "The node that a controller has voted for in the current epoch; otherwise -1.";
     RaftCurrentEpoch = raft_gauge!("current_epoch"), [],
         "The quorum's epoch, which rises with each election.";
     RaftHighWatermark = raft_gauge!("high_watermark"), [],

@@ -285,6 +285,11 @@ impl RaftReplica {
         self.state.epoch
     }
 
+    /// The candidate that it has voted for in that epoch.
+    pub fn voted_for(&self) -> Option<BrokerId> {
+        self.state.voted.map(|it| it.id)
+    }
+
     /// The leader that this node follows, or itself.
     pub fn leader(&self) -> Option<RaftLeader> {
         let (id, endpoint) = match &self.role {

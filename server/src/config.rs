@@ -12,7 +12,7 @@
 //! `kraft` has those of KRaft mode and `kraft_controller` those of its controller role,
 //! `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
 //!
-//! Nothing here opens a socket or a data directory. Invariant: a `ServerConfig` is completely validated; no
+//! Nothing here opens a socket, or changes a data directory. Invariant: a `ServerConfig` is completely validated; no
 //! later step rejects a value.
 
 pub(crate) mod authorizer;

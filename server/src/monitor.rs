@@ -65,6 +65,8 @@ pub struct NodeHealthAndMetricsSource {
     log_loading: LogLoadCounters,
     kernel_interface: OnceLock<KernelIoInterfaceKind>,
     shards: OnceLock<MonitoredShards>,
+    /// A node that is only a KRaft controller has this in place of shards.
+    controller: OnceLock<Arc<SharedNodeState>>,
     disk_space: DiskSpaceByLogDir,
     remote_offsets: PeerBrokerHighWatermarkCache,
     /// In seconds since the epoch.
@@ -110,6 +112,7 @@ impl NodeHealthAndMetricsSource {
             log_loading: LogLoadCounters::default(),
             kernel_interface: OnceLock::new(),
             shards: OnceLock::new(),
+            controller: OnceLock::new(),
             disk_space: DiskSpaceByLogDir::default(),
             remote_offsets: PeerBrokerHighWatermarkCache::default(),
             http_certificate_expires_at_s: Mutex::default(),
@@ -226,6 +229,10 @@ impl NodeHealthAndMetricsSource {
     pub(crate) fn set_state(&self, state: BrokerLifecycleState) {
         self.status().state = state;
         self.status_changed.notify_all();
+    }
+
+    pub(crate) fn attach_controller(&self, node: Arc<SharedNodeState>) {
+        self.controller.get_or_init(|| node);
     }
 
     pub(crate) fn set_kernel_interface(&self, interface: KernelIoInterfaceKind) {

@@ -81,6 +81,10 @@ impl ServerConfig {
     /// Applies the dynamic settings of an image as Kafka does at its start: an invalid setting is
     /// ignored; if the others are inconsistent, those of this broker are ignored, or else all.
     pub fn with_dynamic(&self, image: &MetadataImage) -> ServerConfig {
+        // A KRaft controller has only the settings of its file.
+        if super::kraft_controller::is_only_controller(self.values.given()) {
+            return self.clone();
+        }
         let (_, all) = usable_overrides(image, self.node_id);
         self.try_with_dynamic(image)
             .or_else(|_| self.merged(&[&all]))
@@ -269,7 +273,10 @@ fn check_urls(settings: &ConfigOverrides, stored: &ConfigOverrides) -> Result<()
 }
 
 /// Checks each setting separately.
-fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Result<(), String> {
+pub(crate) fn check_keys(
+    settings: &ConfigOverrides,
+    level: DynamicConfigScope,
+) -> Result<(), String> {
     // Kafka's messages include the class of a Scala collection.
     let reject = |text: &str, set: &str, which: &dyn Fn(&str) -> bool| {
         let names = settings.keys().map(String::as_str);

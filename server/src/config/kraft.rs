@@ -238,6 +238,19 @@ pub(super) fn controller_listener(
              own settings"
         ));
     };
+    // A controller opens the others too, so none may be left unsecured by an omission.
+    let opened =
+        comma_separated(&names).filter(|_| kraft_controller::is_controller(values.given()));
+    for other in opened {
+        listener_named(values, other.to_uppercase())?;
+    }
+    listener_named(values, name)
+}
+
+fn listener_named(
+    values: &ValidatedConfigValues,
+    name: String,
+) -> Result<ListenerEndpoint, ConfigError> {
     let map = parse_protocol_map(&values.text(PROTOCOL_MAP).unwrap_or_default());
     let map = map.map_err(ConfigError::Rejected)?;
     // As in Kafka, PLAINTEXT is assumed only where nothing is secured.

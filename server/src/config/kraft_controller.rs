@@ -1,9 +1,13 @@
 //! Decides whether a node is a controller of a KRaft quorum, and reads the settings of that role.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use controller::config_values::ValidatedConfigValues;
+use controller::topic_name::CLUSTER_METADATA;
+use engine::QuorumStateFileContents;
+use protocol::ids::BrokerId;
 
 use super::kraft::{
     BOOTSTRAP_SERVERS, KraftControllerAddress, LISTENER_NAMES, VOTERS, parse_address,
@@ -11,6 +15,8 @@ use super::kraft::{
 use super::listeners::comma_separated;
 use super::load::{ConfigError, reject};
 use super::{ListenerEndpoint, ServerConfig};
+
+const STANDALONE: &str = "chiplog.standalone";
 
 /// The keys that only a controller of a quorum reads.
 pub(super) const ONLY_OF_CONTROLLERS: [&str; 5] = [
@@ -116,14 +122,46 @@ pub(super) fn is_controller(given: &BTreeMap<String, String>) -> bool {
     if !has_role(given, "controller") || is_only_controller(given) {
         return has_role(given, "controller");
     }
-    match text(given, "chiplog.standalone")
-        .to_ascii_lowercase()
-        .as_str()
-    {
+    match text(given, STANDALONE).to_ascii_lowercase().as_str() {
         _ if names_other_voter(given) => true,
         "" => names_other_bootstrap_server(given),
         standalone => standalone == "false",
     }
+}
+
+/// A node that has run standalone with settings that name other controllers stays standalone. It would otherwise lead a
+/// second quorum beside theirs. Returns the warning. Reads `quorum-state`.
+pub(super) fn keep_standalone(given: &mut BTreeMap<String, String>) -> Option<String> {
+    let is_by_default = text(given, STANDALONE).is_empty()
+        && !names_other_voter(given)
+        && !is_only_controller(given);
+    if !is_by_default || !is_controller(given) {
+        return None;
+    }
+    let own = BrokerId(text(given, "node.id").parse().ok()?);
+    let directories =
+        ["metadata.log.dir", "log.dirs", "log.dir"].map(|key| comma_separated(text(given, key)));
+    let logs = directories
+        .into_iter()
+        .flatten()
+        .map(|it| Path::new(it).join(format!("{CLUSTER_METADATA}-0")));
+    let state = logs
+        .filter_map(|log| QuorumStateFileContents::read(&log).ok()?)
+        .max_by_key(|it| it.leader_epoch)?;
+    (state.voters == [own]).then(|| {
+        given.insert(STANDALONE.into(), "true".into());
+        format!(
+            "{BOOTSTRAP_SERVERS} has no effect, since the node has run standalone. Set {STANDALONE}=false to make it the \
+             first voter of a quorum. It can only join another quorum with new log directories."
+        )
+    })
+}
+
+/// Whether a standalone node's settings could also be those of a controller that joins a quorum.
+pub(crate) fn may_mean_to_join(given: &BTreeMap<String, String>) -> bool {
+    has_role(given, "controller")
+        && text(given, STANDALONE).is_empty()
+        && !text(given, BOOTSTRAP_SERVERS).is_empty()
 }
 
 pub(super) fn is_only_controller(given: &BTreeMap<String, String>) -> bool {
@@ -187,7 +225,7 @@ fn text<'a>(given: &'a BTreeMap<String, String>, key: &str) -> &'a str {
 mod tests {
     use super::*;
 
-    fn load(changes: &[(&'static str, &'static str)]) -> Result<ServerConfig, ConfigError> {
+    fn load(changes: &[(&str, &str)]) -> Result<ServerConfig, ConfigError> {
         let combined = [
             ("process.roles", "broker,controller"),
             ("node.id", "1"),
@@ -223,6 +261,37 @@ mod tests {
                 "{changes:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_node_that_has_run_standalone_stays_so_until_it_is_told_otherwise() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("__cluster_metadata-0");
+        std::fs::create_dir(&log).unwrap();
+        let state =
+            r#"{"leaderId":1,"leaderEpoch":1,"currentVoters":[{"voterId":1}],"data_version":0}"#;
+        std::fs::write(log.join("quorum-state"), state).unwrap();
+        let settings = [
+            ("log.dirs", directory.path().to_str().unwrap()),
+            (BOOTSTRAP_SERVERS, "a:9093,b:9093"),
+            (STANDALONE, "false"),
+        ];
+        assert!(!load(&settings[..2]).unwrap().is_kraft_controller());
+        assert!(load(&settings).unwrap().is_kraft_controller());
+    }
+
+    #[test]
+    fn every_controller_listener_needs_its_protocol() {
+        let rejected = load(&[
+            (VOTERS, "1@a:9093,2@b:9093"),
+            (LISTENER_NAMES, "CONTROLLER,OTHER"),
+            (
+                "listener.security.protocol.map",
+                "PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",
+            ),
+        ]);
+        let rejected = rejected.unwrap_err().to_string();
+        assert!(rejected.contains("with name OTHER"), "{rejected}");
     }
 
     #[test]

@@ -646,8 +646,8 @@ mod tests {
                 "inter.broker.listener.name must be",
             ),
             (
-                &[("process.roles", "controller")],
-                "process.roles=controller",
+                &[("process.roles", "controller"), ("node.id", "1")],
+                "must name the controllers",
             ),
             (
                 &[

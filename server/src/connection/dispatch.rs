@@ -199,6 +199,9 @@ fn parse(
         counted.on_request(key, version);
     }
     let principal = connection.principal();
+    if shard.node.is_kraft_controller() {
+        handle::check_acls_are_loaded(shard, key, &principal)?;
+    }
     let begun = RequestAttributesForQuotas {
         user: principal.name(),
         client_id: header.client_id.as_deref().unwrap_or_default(),

@@ -63,6 +63,11 @@ pub enum KraftLogDirError {
          __cluster_metadata-0 out of one of them"
     )]
     TwoMetadataLogs { first: String, second: String },
+    #[error(
+        "this controller's metadata log is damaged before its end: {0}. Nothing was changed. Recovery would remove \
+         records that it has acknowledged: replace its directory as docs/quorum.md describes for a failed disk"
+    )]
+    DamagedVoterLog(String),
 }
 
 /// The locked directories of a starting broker in KRaft mode.
@@ -78,6 +83,12 @@ impl KraftLogDirOpener {
     pub fn begin(config: &ServerConfig) -> Result<Self, LogDirectoriesError> {
         let survey = survey(config);
         let (cluster_id, of_metadata) = survey.check_formatted()?;
+        let found = survey.directories[of_metadata].found();
+        if let Some(MetadataLogPresenceOnDisk::Damaged(reason)) = found.map(|it| &it.metadata_log)
+            && config.is_kraft_controller()
+        {
+            return Err(KraftLogDirError::DamagedVoterLog(reason.clone()).into());
+        }
         // As the only voter, a standalone node continues its log. Other static voters would not know it.
         let voters = config.kraft.iter().flat_map(|it| &it.voters);
         if !config.is_kraft_controller() || voters.count() > 1 {

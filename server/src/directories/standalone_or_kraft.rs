@@ -4,12 +4,15 @@
 //! A standalone node records itself in `quorum-state` as the leader and the only voter. Blocks on the disk, and
 //! changes nothing.
 
+use engine::MetadataLogPresenceOnDisk;
+use engine::directory::format::BOOTSTRAP_CHECKPOINT;
 use protocol::ids::BrokerId;
 
 use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, MetadataLogLocation};
 use super::quorum_copy::quorum_state_in;
 use crate::config::ValidatedConfigValues;
 use crate::config::kraft::why_no_controllers;
+use crate::config::kraft_controller::may_mean_to_join;
 
 /// Why the settings and the directories are of different modes.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +48,12 @@ pub enum StandaloneOrKraftLogDirError {
          on these, without controller.quorum.voters and controller.quorum.bootstrap.servers"
     )]
     StandaloneLog(String),
+    #[error(
+        "{0} is formatted to join a quorum, but controller.quorum.bootstrap.servers may name only this node. Nothing \
+         was changed. Set chiplog.standalone=false to join the quorum, or true to start a standalone node, whose \
+         records no cluster gets"
+    )]
+    FormattedToJoin(String),
 }
 
 impl LogDirsScanResult {
@@ -57,6 +66,15 @@ impl LogDirsScanResult {
         let why = why_no_controllers(values);
         if let Ok(location) = decision {
             let directory = &self.directories[location.metadata];
+            let is_formatted = directory.path.join(BOOTSTRAP_CHECKPOINT).exists();
+            let has_voters = directory
+                .found()
+                .is_some_and(|it| it.metadata_log != MetadataLogPresenceOnDisk::None);
+            if is_formatted && !has_voters && may_mean_to_join(values.given()) {
+                return Err(StandaloneOrKraftLogDirError::FormattedToJoin(
+                    directory.name(),
+                ));
+            }
             let observed = quorum_state_in(directory).filter(|it| !it.voters.contains(&self.node));
             let leader = observed.and_then(|it| it.leader);
             if let Some(leader) = leader.filter(|it| *it != self.node) {

@@ -4,7 +4,10 @@ mod brokers;
 mod quorum;
 mod voters;
 
+use controller::image::METADATA_VERSION;
 use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
+use security::principal::KafkaPrincipal;
 
 use super::apis::{
     ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering, authorized,
@@ -13,7 +16,7 @@ use super::enabled_apis::is_forwarded;
 use super::error_responses;
 use super::forward::KraftControllerForwarding;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use protocol::error::ErrorCode;
+use crate::shard::Shard;
 
 /// Returns the row of an API that a controller serves with a handler of its own.
 pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
@@ -65,6 +68,25 @@ pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ),
         _ => return None,
     })
+}
+
+/// Until a new controller has the cluster's metadata it knows no ACLs, and serves only super users. The error closes the
+/// connection, since a denial would end a Kafka controller.
+pub fn check_acls_are_loaded(
+    shard: &Shard,
+    key: ApiKey,
+    principal: &KafkaPrincipal,
+) -> Result<(), String> {
+    let needs_acls =
+        (shard.config.authorizer.as_ref()).is_some_and(|it| !it.is_super_user(principal));
+    let is_open = matches!(
+        key,
+        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
+    );
+    match needs_acls && !is_open && shard.image().feature(METADATA_VERSION).is_none() {
+        true => Err("this controller has no ACLs yet, and serves only super.users. They must include the other controllers".to_owned()),
+        false => Ok(()),
+    }
 }
 
 /// Whether a controller serves an API. There is no Metadata, and nothing about records or groups.

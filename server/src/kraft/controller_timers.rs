@@ -41,7 +41,7 @@ pub fn start(
     settings: &KraftControllerSettings,
     endpoints: Vec<AdvertisedEndpoint>,
 ) {
-    ring::spawn(publish_forever(shard.clone()));
+    ring::spawn(publish_forever(shard.clone(), settings.clone()));
     ring::spawn(register(shard.clone(), endpoints));
     ring::spawn(fence_forever(shard.clone()));
     let no_op = |_: &KraftDecisionContext<'_>| vec![MetadataRecord::NoOp(NoOpRecord {})];
@@ -81,7 +81,8 @@ fn status_of(shard: &Shard) -> Arc<KraftControllerStatus> {
     KraftVoterHandle::of(shard).status.clone()
 }
 
-async fn publish_forever(shard: Rc<Shard>) {
+async fn publish_forever(shard: Rc<Shard>, settings: KraftControllerSettings) {
+    let is_combined = settings.is_combined;
     let mut offset = Offset(-1);
     loop {
         offset = KraftVoterHandle::of(&shard)
@@ -90,6 +91,10 @@ async fn publish_forever(shard: Rc<Shard>) {
             .await
             .offset;
         publish(&shard).await;
+        // Otherwise the broker reports what its shards have installed.
+        if !is_combined {
+            status_of(&shard).node.set_installed_offset(offset);
+        }
     }
 }
 

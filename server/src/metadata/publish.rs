@@ -45,7 +45,8 @@ pub async fn publish_image(shard: &Rc<Shard>, image: Arc<MetadataImage>, offset:
     if shard.node.is_kraft_controller() {
         // It has no partitions, and only the settings of its file.
         shard.node.address_rates.set_image(&image);
-        shard.set_image(image, shard.live());
+        shard.set_image(image.clone(), shard.live());
+        shard.node.published.replace(image, shard.live());
         return shard.metadata_offset.set(offset);
     }
     let differences = image.differences(&before);

@@ -11,6 +11,7 @@ use protocol::ids::BrokerId;
 
 use super::hosted_replicas::HostedReplicasForMetrics;
 use crate::node::SharedNodeState;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::MetadataMode;
 use crate::node::recent_durations::RecentAndTotalDurations;
 use crate::zk::ZkClientStatistics;
@@ -70,14 +71,17 @@ impl ClusterHealthCounts {
 }
 
 /// A broker that is not the controller reports zeros, as in Kafka. A standalone node is its own controller.
-/// A KRaft broker has none of these series, as in Kafka.
+/// In KRaft mode only nodes with the controller role have these series, as in Kafka.
 pub(super) fn add_controller(
     samples: &mut MetricSamplesOfScrape,
     node: &SharedNodeState,
     health: &ClusterHealthCounts,
 ) {
     let (counts, unclean_elections, broker_changes) = match &node.metadata_mode {
-        MetadataMode::Kraft(_) | MetadataMode::KraftController(_) => return,
+        MetadataMode::Kraft(status) => return add_kraft_controller(samples, status, health),
+        MetadataMode::KraftController(status) => {
+            return add_kraft_controller(samples, &status.node, health);
+        }
         MetadataMode::ZooKeeper(broker) => {
             let statistics = &broker.controller_statistics;
             let broker_changes = statistics.broker_changes.durations(Instant::now());
@@ -93,10 +97,32 @@ pub(super) fn add_controller(
             RecentAndTotalDurations::default(),
         ),
     };
+    add_counts(samples, node.is_controller().then_some(counts));
+    samples.add(
+        MetricSeries::UncleanLeaderElections,
+        &[],
+        unclean_elections.get(),
+    );
+    add_durations(samples, MetricSeries::LeaderElectionTime, &broker_changes);
+}
+
+fn add_kraft_controller(
+    samples: &mut MetricSamplesOfScrape,
+    status: &KraftBrokerStatus,
+    health: &ClusterHealthCounts,
+) {
+    if let Some(voter) = status.observer_statistics.figures().voter {
+        add_counts(samples, voter.is_active_controller.then_some(health.counts));
+    }
+}
+
+/// `None` on a node that is not the active controller.
+fn add_counts(samples: &mut MetricSamplesOfScrape, of_active: Option<ControllerPartitionCounts>) {
+    let counts = of_active.unwrap_or_default();
     for (series, count) in [
         (
             MetricSeries::ActiveControllerCount,
-            usize::from(node.is_controller()),
+            usize::from(of_active.is_some()),
         ),
         (MetricSeries::OfflinePartitionsCount, counts.offline),
         (
@@ -110,12 +136,6 @@ pub(super) fn add_controller(
     ] {
         samples.add(series, &[], count);
     }
-    samples.add(
-        MetricSeries::UncleanLeaderElections,
-        &[],
-        unclean_elections.get(),
-    );
-    add_durations(samples, MetricSeries::LeaderElectionTime, &broker_changes);
 }
 
 /// `away_for` is the time without a connection.

@@ -1,4 +1,4 @@
-//! The samples of a broker that follows the metadata log of a KRaft quorum.
+//! The samples of a node that has the metadata log of a KRaft quorum.
 
 use controller::MetadataImage;
 use controller::image::METADATA_VERSION;
@@ -17,14 +17,20 @@ pub(super) fn add(
 ) {
     let figures = status.observer_statistics.figures();
     let leader = status.active_controller().map(|it| i64::from(it.id.0));
-    let state = leader.map_or("unattached", |_| "observer");
+    let state = figures
+        .voter
+        .map_or(leader.map_or("unattached", |_| "observer"), |it| it.state);
+    let vote = figures.voter.and_then(|it| it.voted_for);
     samples.add(MetricSeries::RaftCurrentState, &[state.into()], 1);
     let leader = leader.unwrap_or(UNKNOWN);
     let high_watermark = figures.high_watermark.map_or(UNKNOWN, |it| it.0);
     let applied = status.installed_offset().0;
     for (series, value) in [
         (MetricSeries::RaftCurrentLeader, leader),
-        (MetricSeries::RaftCurrentVote, UNKNOWN),
+        (
+            MetricSeries::RaftCurrentVote,
+            vote.map_or(UNKNOWN, |it| it.0.into()),
+        ),
         (
             MetricSeries::RaftCurrentEpoch,
             i64::from(figures.quorum_epoch.0),
@@ -65,5 +71,4 @@ pub(super) fn add(
     }
     let fetch_age = figures.leader_responded_at.elapsed();
     samples.add(MetricSeries::KraftLastFetchAge, &[], fetch_age);
-    samples.add(MetricSeries::KraftFenced, &[], status.is_fenced());
 }

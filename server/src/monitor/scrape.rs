@@ -22,6 +22,7 @@ use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metrics::turn_budget::ShardTaskYieldBudget;
 use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
 use crate::node::SharedNodeState;
+use crate::node::metadata_mode::MetadataMode;
 use crate::shard::{METADATA_SHARD, Shard};
 
 impl NodeHealthAndMetricsSource {
@@ -35,6 +36,14 @@ impl NodeHealthAndMetricsSource {
         let (began, mut samples) = (Instant::now(), MetricSamplesOfScrape::new());
         if let Some(node) = self.node() {
             self.add_running_node(&mut samples, node)?;
+        } else if let Some(node) = self.controller.get()
+            && let MetadataMode::KraftController(status) = &node.metadata_mode
+        {
+            let image = node.published.image();
+            let health =
+                ClusterHealthCounts::of(&image, &HostedReplicasForMetrics::list(node, &image));
+            cluster_samples::add_controller(&mut samples, node, &health);
+            kraft_samples::add(&mut samples, &status.node, &image);
         }
         self.add_process(&mut samples);
         self.add_certificates(&mut samples);
@@ -120,6 +129,7 @@ impl NodeHealthAndMetricsSource {
         let migration = node.zk_broker().and_then(|it| it.migration());
         if let Some(status) = node.kraft_broker().or(migration) {
             kraft_samples::add(samples, status, &image);
+            samples.add(MetricSeries::KraftFenced, &[], status.is_fenced());
         }
         if settings.kafka_exporter_names {
             kafka_exporter_samples::add(samples, node, &image, &replicas);

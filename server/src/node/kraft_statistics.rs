@@ -4,7 +4,7 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
+use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 
 /// The figures of the observer, which any thread can read.
 #[derive(Debug)]
@@ -31,6 +31,17 @@ pub struct KraftObserverFigures {
     pub snapshot_written_bytes: u64,
     /// When it was written; without one, the start.
     pub snapshot_written_at: Instant,
+    /// With the controller role.
+    pub voter: Option<KraftVoterFigures>,
+}
+
+/// What only a node with the controller role has.
+#[derive(Clone, Copy, Debug)]
+pub struct KraftVoterFigures {
+    /// Such as `leader` or `follower`.
+    pub state: &'static str,
+    pub voted_for: Option<BrokerId>,
+    pub is_active_controller: bool,
 }
 
 impl Default for KraftObserverStatistics {
@@ -46,6 +57,7 @@ impl Default for KraftObserverStatistics {
             snapshots_loaded: 0,
             snapshot_written_bytes: 0,
             snapshot_written_at: now,
+            voter: None,
         }))
     }
 }

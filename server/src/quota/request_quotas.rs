@@ -273,6 +273,15 @@ fn is_between_brokers(api: ApiKey) -> bool {
             | ApiKey::StopReplica
             | ApiKey::UpdateMetadata
             | ApiKey::ControlledShutdown
+            | ApiKey::Vote
+            | ApiKey::BeginQuorumEpoch
+            | ApiKey::EndQuorumEpoch
+            | ApiKey::FetchSnapshot
+            | ApiKey::UpdateRaftVoter
+            | ApiKey::BrokerRegistration
+            | ApiKey::BrokerHeartbeat
+            | ApiKey::ControllerRegistration
+            | ApiKey::AssignReplicasToDirs
             | ApiKey::WriteTxnMarkers
             | ApiKey::AlterPartition
             | ApiKey::AllocateProducerIds

@@ -188,13 +188,16 @@ pub(super) fn start_thread(
     })?;
     let (log, directory, registration) = (args.log, args.directory_id, args.registration);
     let handles = match &settings.controller {
-        Some(own) => kraft_controller::start(
-            config,
-            (settings, own),
-            interface,
-            (log, directory),
-            status.clone(),
-        )?,
+        Some(own) => {
+            kraft_controller::start(
+                config,
+                (settings, own),
+                interface,
+                (log, directory),
+                status.clone(),
+            )?
+            .0
+        }
         None => {
             let observer = KraftMetadataObserver::open(
                 log,

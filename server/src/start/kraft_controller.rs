@@ -21,9 +21,9 @@ use crate::config::kraft_controller::KraftControllerSettings;
 use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::connection::registry;
 use crate::directories::{KraftLogDirOpener, LogDirectories};
-use crate::kraft::controller_timers;
 use crate::kraft::quorum_store::KraftQuorumStore;
-use crate::kraft::voter::{KraftVoter, KraftVoterIdentity};
+use crate::kraft::voter::{KraftVoter, KraftVoterHandle, KraftVoterIdentity};
+use crate::kraft::{controller_timers, reload_controller_stores};
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::maintenance::token_expiry;
@@ -37,6 +37,7 @@ use crate::node::listener_security::ListenerSecurity;
 use crate::node::metadata_mode::MetadataMode;
 use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardOutbox};
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::transport::reload_stores;
 
 /// What the thread `controller` begins with.
 struct KraftControllerThreadArgs {
@@ -62,14 +63,15 @@ pub(super) fn run_alone(
         opener.metadata_directory_id(),
     );
     let status = new_status(config, settings.0, opener.cluster_id())?;
-    let kraft = match start(config, settings, interface, log, status) {
-        Ok(kraft) => kraft,
+    let (kraft, node) = match start(config, settings, interface, log, status) {
+        Ok(started) => started,
         Err(error) => {
             close_directories(opener, None);
             return Err(error);
         }
     };
     let id = config.node_id;
+    monitor.attach_controller(node);
     monitor.set_state(BrokerLifecycleState::Running);
     tracing::info!("[KafkaServer id={id}] started (only as a controller)");
     let (result, log) = new_runtime(interface, 0)?.block_on(async {
@@ -101,7 +103,7 @@ pub(super) fn start(
     interface: ring::KernelIoInterfaceKind,
     (log, directory_id): (Log, Uuid),
     status: Arc<KraftBrokerStatus>,
-) -> Result<KraftThreadHandles, BrokerStartOrRunError> {
+) -> Result<(KraftThreadHandles, Arc<SharedNodeState>), BrokerStartOrRunError> {
     let invalid = |error| BrokerStartOrRunError::ListenerSecurity {
         error,
         is_dynamic: false,
@@ -137,13 +139,14 @@ pub(super) fn start(
     let mode = MetadataMode::KraftController(controller);
     let node = SharedNodeState::new(config, mode, LogDirectories::default(), &voter.image());
     node.listener_security.set_all(security);
+    let node = Arc::new(node);
     let handles = KraftThreadHandles {
         status,
         feed: voter.feed(),
         log_copy: voter.log_copy(),
     };
     let args = KraftControllerThreadArgs {
-        node: Arc::new(node),
+        node: node.clone(),
         voter,
         settings: settings.1.clone(),
         bootstrap,
@@ -151,7 +154,7 @@ pub(super) fn start(
         endpoints,
     };
     spawn_thread(args, interface)?;
-    Ok(handles)
+    Ok((handles, node))
 }
 
 fn read_bootstrap(log_directory: &Path) -> Result<Vec<MetadataRecord>, BrokerStartOrRunError> {
@@ -212,6 +215,14 @@ async fn run_shard(args: KraftControllerThreadArgs) {
     let shard: Rc<Shard> = Shard::new(METADATA_SHARD, node, outbox, image, services, &[]);
     ring::spawn(registry::close_forever(shard.clone()));
     ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
+    ring::spawn(reload_stores::reload_forever(shard.clone()));
+    if !args.settings.is_combined {
+        let node = KraftVoterHandle::of(&shard).status.node.clone();
+        ring::spawn(reload_controller_stores::reload_forever(
+            shard.clone(),
+            node,
+        ));
+    }
     controller_timers::start(&shard, &args.settings, args.endpoints);
     for bound in args.listeners {
         let name = &bound.listener.name;

@@ -375,7 +375,7 @@ fn decide(
                 find: &dynamic::find,
                 // The broker that has forwarded the change has checked it against its own file.
                 check: &|settings| match node.is_kraft_controller() {
-                    true => Ok(()),
+                    true => dynamic::check_keys(settings, level),
                     false => node.config.check_dynamic(image, level, settings),
                 },
             };

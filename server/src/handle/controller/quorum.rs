@@ -30,6 +30,7 @@ const CONTROLLERS: i8 = 2;
 
 /// Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot and UpdateRaftVoter.
 pub async fn raft_request(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    request.quotas.exempt_follower();
     let Some(decoded) =
         request.body(|body, version| RaftRequest::decode(request.api, body, version))?
     else {

@@ -377,6 +377,8 @@ fn check_connection(shard: &Shard, request: &ApiRequest) -> Result<(), ErrorCode
     let name = shard.node.listener_names.name(request.listener);
     let listener = shard.node.listener_security.of(&name);
     let is_authenticated = match listener.map(|listener| listener.settings.protocol) {
+        // A request in an Envelope has no port. The broker has checked its client's connection.
+        _ if shard.node.is_kraft_controller() && request.peer.port() == 0 => true,
         None | Some(SecurityProtocol::Plaintext) => false,
         Some(SecurityProtocol::Ssl) => request.principal != KafkaPrincipal::anonymous(),
         Some(SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl) => true,

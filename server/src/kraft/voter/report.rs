@@ -6,6 +6,7 @@ use std::time::Instant;
 use raft::{RaftReplica, RaftReplicaReport};
 
 use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::node::kraft_statistics::KraftVoterFigures;
 use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
 
 pub(super) fn log(node: &KraftBrokerStatus, report: &RaftReplicaReport) {
@@ -39,6 +40,11 @@ pub(super) fn state(node: &KraftBrokerStatus, raft: &RaftReplica) {
     let (end, now) = (raft.log_end(), Instant::now());
     node.observer_statistics.update(|it| {
         it.quorum_epoch = raft.epoch();
+        it.voter = Some(KraftVoterFigures {
+            state: raft.state_name(),
+            voted_for: raft.voted_for(),
+            is_active_controller: raft.established_epoch().is_some(),
+        });
         (it.log_end, it.log_end_epoch) = (end.offset, end.epoch);
         if raft.is_in_contact() {
             (it.high_watermark, it.leader_responded_at) = (Some(raft.committed()), now);
