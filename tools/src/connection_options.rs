@@ -89,6 +89,10 @@ pub struct BrokerOrControllerConnectionOptions {
 }
 
 impl BrokerOrControllerConnectionOptions {
+    pub fn has_bootstrap_server(&self) -> bool {
+        self.connect.has_bootstrap_server()
+    }
+
     pub fn command_config(&self) -> Option<&Path> {
         self.connect.command_config()
     }

@@ -1,8 +1,10 @@
 //! `chiplog metadata-quorum`: describes the quorum of a KRaft cluster and changes its voters (KIP-853), with
-//! kafka-metadata-quorum's subcommands, flags and lines.
+//! kafka-metadata-quorum's subcommands, flags and lines. Kafka's tool has no `grow`.
 
 mod change_voters;
 mod describe;
+mod grow;
+mod new_voters;
 
 use std::io::Write;
 
@@ -34,6 +36,8 @@ enum MetadataQuorumSubcommand {
     },
     /// Remove a controller from the voters.
     RemoveController(change_voters::RemoveControllerCommandOptions),
+    /// Make all controllers that are observers voters, and optionally raise the replicas of existing topics.
+    Grow(grow::GrowQuorumCommandOptions),
 }
 
 pub fn run(options: &MetadataQuorumCommandOptions, out: &mut dyn Write) -> ToolResult {
@@ -58,5 +62,6 @@ pub fn run(options: &MetadataQuorumCommandOptions, out: &mut dyn Write) -> ToolR
         MetadataQuorumSubcommand::RemoveController(which) => {
             change_voters::remove(&mut connect.client(CLIENT_ID)?, which, out)
         }
+        MetadataQuorumSubcommand::Grow(how) => grow::run(connect, how, out),
     }
 }

@@ -2,8 +2,9 @@
 //! kafka-reassign-partitions' flags, files and lines. Kafka's tool has no `--drain`, `--balance` and `--wait`.
 //!
 //! `generate` proposes a plan, with `planner` for the fewest bytes. `execute` starts and cancels it, `verify` reports
-//! its state, and `wait` follows it to its end.
+//! its state, and `wait` follows it to its end. `add_replicas` uses these steps for `metadata-quorum grow`.
 
+mod add_replicas;
 mod even_spread;
 mod execute;
 mod generate;
@@ -27,6 +28,7 @@ use crate::connection_options::{
 };
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult, exit_code};
+pub use add_replicas::{ReplicationFactorIncrease, suggest_replication_factor};
 use client::{note, terminal};
 use json_files::ReassignmentJsonFile;
 

@@ -31,12 +31,12 @@ pub struct RemoveControllerCommandOptions {
     dry_run: bool,
 }
 
-/// A controller as its files describe it.
+/// A controller that is to become a voter.
 pub struct NewQuorumVoter {
-    id: BrokerId,
-    cluster_id: Option<String>,
-    directory_id: Uuid,
-    listeners: Vec<KraftControllerAdvertisedListener>,
+    pub id: BrokerId,
+    pub cluster_id: Option<String>,
+    pub directory_id: Uuid,
+    pub listeners: Vec<KraftControllerAdvertisedListener>,
 }
 
 impl NewQuorumVoter {

@@ -28,6 +28,16 @@ pub struct ReassignmentJsonFile {
 }
 
 impl ReassignmentJsonFile {
+    /// A plan without log directories.
+    pub fn of(replicas: ReplicasByPartition) -> ReassignmentJsonFile {
+        ReassignmentJsonFile {
+            replicas,
+            log_dirs: LogDirsByReplica::new(),
+            ignored_fields: BTreeSet::new(),
+            repeated: BTreeSet::new(),
+        }
+    }
+
     pub fn parse(text: &str) -> ToolResult<ReassignmentJsonFile> {
         if text.trim_start().starts_with(char::is_alphabetic) && text.contains(r#""partitions""#) {
             return Err(ToolError::message(

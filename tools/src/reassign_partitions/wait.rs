@@ -63,7 +63,8 @@ pub fn wait_and_finish(
     }
 }
 
-fn wait<'a>(
+/// Shows the progress until no partition of the plan is moving.
+pub fn wait<'a>(
     client: &mut ToolClusterClient,
     plan: &'a ReassignmentJsonFile,
 ) -> ToolResult<ReassignmentPlanStatus<'a>> {
@@ -176,7 +177,7 @@ fn elect_preferred_leaders(
 }
 
 /// Removes the throttles that no other reassignment needs.
-fn clear_throttles(
+pub fn clear_throttles(
     client: &mut ToolClusterClient,
     status: &ReassignmentPlanStatus<'_>,
     out: &mut ReassignmentToolOutputWriter,
@@ -196,7 +197,7 @@ fn clear_throttles(
 }
 
 impl ReassignmentPlanStatus<'_> {
-    fn is_completed(&self) -> bool {
+    pub fn is_completed(&self) -> bool {
         let mut states = self.partition_states().chain(self.log_dir_states());
         states.all(|state| state == ReassignmentPlanEntryStatus::Completed)
     }
