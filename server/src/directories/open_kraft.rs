@@ -30,7 +30,7 @@ pub enum KraftLogDirError {
     #[error(
         "No `meta.properties` with a cluster id found in {path} ({found}). Nothing was changed. Is a disk \
          not mounted? If the directory is new, format it: chiplog storage format --config FILE \
-         --cluster-id {} --ignore-formatted",
+         --cluster-id {} --ignore-formatted. Before you format a controller's directory, read docs/quorum.md",
         .cluster_id.as_deref().unwrap_or("ID")
     )]
     NotFormatted {
