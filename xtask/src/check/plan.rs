@@ -68,6 +68,7 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
     ("coordinator:groups", "CHIPLOG_COORDINATOR_SEEDS", "2000"),
     ("engine", "CHIPLOG_CRASH_RUNS", "100"),
     ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
+    ("raft:quorum_simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
     ("raft:simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
     ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
     (CHAOS, "CHIPLOG_CHAOS_FAULTS", "all"),
