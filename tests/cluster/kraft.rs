@@ -1,15 +1,20 @@
-//! chiplog as a broker under Kafka's KRaft controllers. Replacements of brokers under load, and the comparison of
-//! tools, are in the program `mixed`.
+//! chiplog in KRaft mode: as a broker under Kafka's controllers, and as a controller. Replacements of brokers under
+//! load, and the comparison of tools, are in the program `mixed`.
 
 mod controller_failover;
+mod controller_listener;
 mod credentials;
 mod features;
 mod forwarding;
+mod growth;
 mod log_directories;
 mod metadata_log;
+mod mixed_quorum;
 mod operator_errors;
+mod own_quorum;
 mod replication;
 mod single_broker;
+mod voter_commands;
 
 use chiplog_tests::cluster::{
     BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService,
@@ -30,4 +35,25 @@ fn start_replicated(quorum: KraftQuorumOptions, kinds: [BrokerKind; 3]) -> Clust
         metadata: MetadataService::Kraft(quorum),
         ..ClusterOptions::replicated(kinds)
     })
+}
+
+/// Makes one of three separate controllers the leader: it stops the leader while only this one has the whole log.
+fn move_lead_to(cluster: &mut Cluster, next: i32) {
+    let active = cluster.active_controller();
+    if active == next {
+        return;
+    }
+    let mut ids = cluster.quorum().ids().into_iter();
+    let third = ids.find(|id| ![active, next].contains(id)).unwrap();
+    cluster.quorum_mut()[third].kill();
+    let change =
+        format!("configs --alter --client lead --add-config request_percentage={active}{next}");
+    cluster.run(cluster.controller(), &change).succeeded();
+    // The change may have had to wait for an election.
+    if cluster.active_controller() != next {
+        cluster.quorum_mut()[active].stop();
+    }
+    cluster.quorum_mut()[third].start_again();
+    assert_eq!(cluster.active_controller(), next);
+    cluster.quorum_mut().start_again();
 }
