@@ -13,7 +13,7 @@ use controller::topic_name;
 use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::log::Log;
-use engine::{LogOpenError, MetadataLogPresenceOnDisk, TopicPartition};
+use engine::{KraftBrokerRunCheckpoint, LogOpenError, MetadataLogPresenceOnDisk, TopicPartition};
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
 use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, ScannedLogDir};
@@ -68,6 +68,12 @@ pub enum KraftLogDirError {
          records that it has acknowledged: replace its directory as docs/quorum.md describes for a failed disk"
     )]
     DamagedVoterLog(String),
+    #[error(
+        "{0} has been used, but this controller's metadata log __cluster_metadata-0 is missing there. Nothing was \
+         changed. Put it back: a voter without its log can help to elect a leader that lacks metadata. If it is lost, \
+         and all other voters run with a leader, create an empty directory of that name"
+    )]
+    MissingVoterLog(String),
 }
 
 /// The locked directories of a starting broker in KRaft mode.
@@ -83,11 +89,8 @@ impl KraftLogDirOpener {
     pub fn begin(config: &ServerConfig) -> Result<Self, LogDirectoriesError> {
         let survey = survey(config);
         let (cluster_id, of_metadata) = survey.check_formatted()?;
-        let found = survey.directories[of_metadata].found();
-        if let Some(MetadataLogPresenceOnDisk::Damaged(reason)) = found.map(|it| &it.metadata_log)
-            && config.is_kraft_controller()
-        {
-            return Err(KraftLogDirError::DamagedVoterLog(reason.clone()).into());
+        if config.is_kraft_controller() {
+            check_log_of_voter(&survey.directories[of_metadata])?;
         }
         // As the only voter, a standalone node continues its log. Other static voters would not know it.
         let voters = config.kraft.iter().flat_map(|it| &it.voters);
@@ -200,6 +203,23 @@ impl KraftLogDirOpener {
 
     pub fn finish(self) -> LogDirectories {
         self.directories
+    }
+}
+
+/// A controller does not start without records that it may have acknowledged.
+fn check_log_of_voter(directory: &ScannedLogDir) -> Result<(), KraftLogDirError> {
+    let left_by_a_run = [
+        KraftBrokerRunCheckpoint::path(&directory.path),
+        directory.path.join(".kafka_cleanshutdown"),
+    ];
+    match directory.found().map(|it| &it.metadata_log) {
+        Some(MetadataLogPresenceOnDisk::Damaged(reason)) => {
+            Err(KraftLogDirError::DamagedVoterLog(reason.clone()))
+        }
+        Some(MetadataLogPresenceOnDisk::None) if left_by_a_run.iter().any(|it| it.exists()) => {
+            Err(KraftLogDirError::MissingVoterLog(directory.name()))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -353,6 +373,35 @@ mod tests {
             copied.to_string().contains("the same directory.id"),
             "{copied}"
         );
+    }
+
+    #[test]
+    fn a_controller_does_not_start_without_the_log_that_it_had() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        fs::write(
+            path.join("meta.properties"),
+            "version=1\nnode.id=1\ncluster.id=c\n",
+        )
+        .unwrap();
+        let config = ServerConfig::local([
+            ("process.roles", "controller"),
+            ("node.id", "1"),
+            ("controller.listener.names", "C"),
+            ("listeners", "C://a:1"),
+            ("controller.quorum.voters", "1@a:1,2@b:1"),
+            ("log.dirs", path.to_str().unwrap()),
+        ]);
+        let begin = || KraftLogDirOpener::begin(config.as_ref().unwrap());
+        begin()
+            .unwrap()
+            .finish()
+            .mark_clean(BrokerEpoch(7))
+            .unwrap();
+        let refusal = begin().err().unwrap().to_string();
+        assert!(refusal.contains("is missing there"), "{refusal}");
+        fs::create_dir(path.join("__cluster_metadata-0")).unwrap();
+        assert!(begin().is_ok());
     }
 
     fn open_in(path: &Path) -> KraftLogDirOpener {

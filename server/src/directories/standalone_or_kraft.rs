@@ -34,7 +34,8 @@ pub enum StandaloneOrKraftLogDirError {
     #[error(
         "{path} belongs to a broker under the KRaft controller {leader}, but {why}. Nothing was changed. Restore \
          the broker's settings: process.roles=broker (or zookeeper.connect during a migration), and the \
-         controllers in controller.quorum.voters or controller.quorum.bootstrap.servers"
+         controllers in controller.quorum.voters or controller.quorum.bootstrap.servers. If the node was a controller \
+         too, keep that role, and name all controllers"
     )]
     QuorumCopy {
         path: String,

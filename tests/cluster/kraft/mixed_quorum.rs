@@ -4,8 +4,8 @@
 
 mod long {
     use chiplog_tests::cluster::BrokerKind::{Chiplog, Kafka};
-    use chiplog_tests::cluster::KraftVoterSource::{self, Dynamic, Static};
     use chiplog_tests::cluster::KraftQuorumOptions;
+    use chiplog_tests::cluster::KraftVoterSource::{self, Dynamic, Static};
     use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
     use chiplog_tests::node::KafkaRelease::{self, V3_9, V4_3};
     use chiplog_tests::node::Node;
