@@ -35,11 +35,24 @@ mod long {
         assert_requests_are_completed(KraftQuorumOptions::three_dynamic_of_kafka_4());
     }
 
+    #[test]
+    fn the_next_controller_of_chiplog_completes_the_requests() {
+        assert_requests_are_completed(KraftQuorumOptions {
+            kinds: vec![BrokerKind::Chiplog],
+            controllers: 3,
+            ..KraftQuorumOptions::default()
+        });
+    }
+
     fn assert_requests_are_completed(mut quorum: KraftQuorumOptions) {
         // A leader resigns after 1.5 times this without its followers, and must append the record before.
         quorum.properties = "controller.quorum.fetch.timeout.ms=10000\n\
                              broker.session.timeout.ms=60000\n"
             .into();
+        if quorum.kinds.contains(&BrokerKind::Chiplog) {
+            // It appends one change at a time, so the request would wait behind an uncommitted NoOpRecord.
+            quorum.properties += "metadata.max.idle.interval.ms=0\n";
+        }
         let mut cluster = crate::kraft::start_replicated(quorum, [BrokerKind::selected(); 3]);
         cluster.create_topic_on("deleted", &[1, 2, 3], 2);
         cluster.create_topic_on("moved", &[1, 2], 2);

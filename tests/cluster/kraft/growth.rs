@@ -17,6 +17,29 @@ const COMMITTED: &str = "7";
 
 #[test]
 fn a_standalone_node_grows_to_three_and_shrinks_to_one() {
+    assert_growth_keeps_data(|[first, second, third]| {
+        voter_commands::add(first, second);
+        voter_commands::add(first, third);
+        reassign_all(first, &[1, 2, 3]);
+    });
+}
+
+#[test]
+fn one_command_adds_the_voters_and_the_replicas() {
+    assert_growth_keeps_data(|[first, ..]| {
+        run(first, "metadata-quorum grow --replication-factor 3").succeeded();
+        let partitions = first.describe().expect("the node responds").partitions;
+        assert!(
+            partitions.iter().all(|it| it.replicas.len() == 3),
+            "{partitions:?}"
+        );
+        // In this order node 2 takes over all partitions.
+        reassign_all(first, &[1, 2, 3]);
+    });
+}
+
+/// `grow` gets the three nodes when they run, and makes them the voters and the replicas of all partitions.
+fn assert_growth_keeps_data(grow: fn([&Node; 3])) {
     let ports = [(); 3].map(|()| free_port());
     let mut first = Node::start_with(setup(1));
     first.create_topic("t", 1);
@@ -37,10 +60,8 @@ fn a_standalone_node_grows_to_three_and_shrinks_to_one() {
         let setup = settings.fold(setup(id), |setup, (key, value)| setup.set(key, &value));
         Node::start_with(setup.formatted(&[&cluster_id, "--no-initial-controllers"]))
     });
-    voter_commands::add(&first, &second);
-    voter_commands::add(&first, &third);
+    grow([&first, &second, &third]);
     wait_for_voters(&second, &[&first, &second, &third]);
-    reassign_all(&first, &[1, 2, 3]);
     write(&first, "t", RECORDS..2 * RECORDS);
 
     first.kill();
