@@ -102,8 +102,6 @@ fn elect_one(
 
 #[cfg(test)]
 mod tests {
-    use protocol::ids::BrokerId;
-
     use super::*;
     use crate::image::LeaderRecoveryState;
     use crate::image::PartitionImage;

@@ -74,6 +74,11 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
     (CHAOS, "CHIPLOG_CHAOS_FAULTS", "all"),
 ];
 
+const CHAOS_ON_COMBINED_NODES: &[EnvVariable] = &[
+    ("CHIPLOG_TEST_KRAFT", "chiplog,combined,dynamic"),
+    ("CHIPLOG_CHAOS_FAULTS", "all"),
+];
+
 /// The long simulation of replication, with only the simulated crates optimised.
 const REPLICATION_SIMULATION: &[&str] = &[
     "test",
@@ -123,6 +128,10 @@ pub fn schedule(
         jobs.push(run);
         jobs.extend(epoll_run(program, coverage));
         jobs.extend(kraft_run(program, coverage));
+        if (program.name().as_str(), coverage) == (CHAOS, StandardOrFullTestSuite::Full) {
+            let name = format!("{CHAOS} with combined nodes");
+            jobs.push(test_job(name, program, &[], CHAOS_ON_COMBINED_NODES));
+        }
     }
     let (mut exclusive, mut queued): (_, Vec<_>) =
         runs.into_iter().partition(|job| job.name == TIDY);
