@@ -181,6 +181,12 @@ fn log_directory_files_are_documented() {
     let mut replicas = crate::ReplicaCompletenessCheckpoint::default();
     replicas.adding.insert(offsets[0].0.clone());
     directory.write_replica_checkpoint(&replicas).unwrap();
+    let run = crate::KraftBrokerRunCheckpoint {
+        broker_epoch: BrokerEpoch(12),
+        metadata_offset: Offset(40),
+        ran_at: None,
+    };
+    run.write(dir.path()).unwrap();
     directory.mark_clean(BrokerEpoch(12)).unwrap();
     assert_eq!(names_in(dir.path()), names("Files of a log directory"));
     let file = fs::read_to_string(dir.path().join("chiplog.zookeeper")).unwrap();

@@ -94,6 +94,8 @@ fn row(spec: &ApiSpec) -> String {
     let versions = format!("{} to {}", spec.version_min, spec.version_max);
     let of_kafka = match spec.on_zookeeper_broker {
         true => versions.clone(),
+        // Version 2 is that of Kafka 4.0.
+        false if spec.key == ApiKey::Vote => "0 to 1 (KRaft)".to_owned(),
         false => format!("{versions} (KRaft)"),
     };
     let text_of = |list: &[(&[ApiKey], &'static str)]| {
