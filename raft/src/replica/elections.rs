@@ -18,7 +18,7 @@ use crate::voter_set::{RaftEndpoint, RaftReplicaKey, address_on};
 
 /// A prospective node asks again after this share of the election time-out, and a starting one begins within it.
 const SHORT_TIMER_SHARE: u32 = 20;
-/// After so many elections without a leader, a node suspects that its voters are out of date.
+/// After this number of elections without a leader, a node suspects that its voters are out of date.
 const CANDIDACIES_BEFORE_SEARCH: u32 = 3;
 
 /// The responses in one election.

@@ -24,7 +24,7 @@ pub(super) struct RaftWaitingFetch {
     token: u64,
     replica: RaftReplicaKey,
     offset: Offset,
-    /// The last one that its sender was told, or the present one if it is not tracked.
+    /// The last one that was sent to it, or the present one if it is not tracked.
     known_high_watermark: Option<Offset>,
     deadline: Instant,
 }

@@ -26,7 +26,7 @@ pub enum SimulatedQuorumKind {
     Grown,
 }
 
-/// The power of the node that is acting fails after so many further steps of any node.
+/// The power of the node that is acting fails after this number of further steps of any node.
 #[derive(Clone, Copy, Debug)]
 pub enum SimulatedPowerLoss {
     AfterActions(usize),

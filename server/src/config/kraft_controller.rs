@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_run_standalone_stays_so_until_it_is_told_otherwise() {
+    fn a_node_that_has_run_standalone_stays_standalone_by_default() {
         let directory = tempfile::tempdir().unwrap();
         let log = directory.path().join("__cluster_metadata-0");
         std::fs::create_dir(&log).unwrap();

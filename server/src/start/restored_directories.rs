@@ -8,7 +8,7 @@
 //! | it has no marker, and its `chiplog.run` is a copy | nothing shows whether the copy was made before the crash or after it |
 //! | it has no marker, and its `chiplog.run` is minutes older than the end of the run, or from an earlier run than that of another directory | a running broker replaces the file every few seconds |
 //!
-//! A snapshot of a disk from the last minutes before a crash cannot be told from a power loss. Only `compare_replicas`
+//! A snapshot of a disk from the last minutes before a crash looks like a power loss. Only `compare_replicas`
 //! protects the followers then, which cannot keep a partition from taking new records while they are down.
 //!
 //! The whole start is refused: once the broker was unfenced, the newer directory would look restored too.

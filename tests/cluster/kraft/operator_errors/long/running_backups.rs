@@ -220,7 +220,7 @@ fn a_restart_after_an_unclean_election_is_not_taken_for_a_backup() {
     cluster.wait_for_isr(&[1, BROKER], SHARED, BROKER, &[1, BROKER]);
 }
 
-/// A backup that cannot be told from the original, like a snapshot of its disk.
+/// A backup that looks like the original, like a snapshot of its disk.
 fn snapshot_of_disk(directory: &Path) -> PathBuf {
     let backup = back_up(directory);
     let file = backup.join(RUN_CHECKPOINT);
