@@ -87,8 +87,12 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// Folders with a crate that only their tests may use: `bench-compare` is given the command and Kafka's jars,
-/// and the simulated cluster has the real controller.
-const FOR_TESTS: &[(&str, &str)] = &[("benches", "tests"), ("replication", "controller")];
+/// and the simulated cluster has the real controller and the real quorum.
+const FOR_TESTS: &[(&str, &str)] = &[
+    ("benches", "tests"),
+    ("replication", "controller"),
+    ("replication", "raft"),
+];
 
 /// Crates inside the folder of another crate. They may depend on that crate and on its
 /// dependencies.

@@ -1,4 +1,4 @@
-//! Drives the one node without the controller role, which has a `RaftObserver` and does not sync its log.
+//! Drives the nodes without the controller role, which have a `RaftObserver` and do not sync their logs.
 
 use protocol::api::ApiKey;
 use protocol::messages::fetch::FetchResponse;
@@ -6,20 +6,21 @@ use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
 use protocol::wire::WireDecoder;
 use raft::{RaftObserver, RaftObserverAction, RaftReplicaAction, RaftReplicaReport};
 
-use crate::cluster::SimulatedRaftCluster;
-use crate::network::SimulatedRaftCall;
+use super::cluster::SimulatedRaftCluster;
+use super::network::SimulatedRaftCall;
 
 impl SimulatedRaftCluster {
+    /// The first node without the controller role.
     pub fn broker(&self) -> usize {
-        self.nodes.len() - 1
+        self.controllers
     }
 
-    pub fn observer(&mut self) -> &mut RaftObserver {
-        self.process(self.broker()).observer.as_mut().unwrap()
+    pub fn observer(&mut self, node: usize) -> &mut RaftObserver {
+        self.process(node).observer.as_mut().unwrap()
     }
 
-    pub fn send_broker_request(&mut self) {
-        let (node, request) = (self.broker(), self.observer().next_request());
+    pub fn send_broker_request(&mut self, node: usize) {
+        let request = self.observer(node).next_request();
         self.process(node).wake_at_ms = None;
         let versions = (request.api(), request.versions());
         self.send((node, 0), &request.destination, versions, |out, version| {
@@ -28,24 +29,25 @@ impl SimulatedRaftCluster {
     }
 
     pub fn on_broker_response(&mut self, call: &SimulatedRaftCall, body: &mut WireDecoder<'_>) {
+        let node = call.from;
         if call.api == ApiKey::Fetch {
             let response = FetchResponse::decode(body, call.version).unwrap();
-            let actions = self.observer().on_fetch_response(&response);
-            self.carry_out_as_broker(actions);
+            let actions = self.observer(node).on_fetch_response(&response);
+            self.carry_out_as_broker(node, actions);
         } else {
             let response = FetchSnapshotResponse::decode(body, call.version).unwrap();
-            let actions = self.observer().on_fetch_snapshot_response(&response);
-            self.carry_out_as_broker(actions);
+            let actions = self.observer(node).on_fetch_snapshot_response(&response);
+            self.carry_out_as_broker(node, actions);
         }
     }
 
-    pub fn on_broker_failure(&mut self) {
-        self.observer().on_request_failed();
-        self.carry_out_as_broker(Vec::new());
+    pub fn on_broker_failure(&mut self, node: usize) {
+        self.observer(node).on_request_failed();
+        self.carry_out_as_broker(node, Vec::new());
     }
 
-    fn carry_out_as_broker(&mut self, actions: Vec<RaftObserverAction<'_>>) {
-        let (node, mut all) = (self.broker(), Vec::new());
+    fn carry_out_as_broker(&mut self, node: usize, actions: Vec<RaftObserverAction<'_>>) {
+        let mut all = Vec::new();
         for action in actions {
             let action = match action {
                 RaftObserverAction::StoreQuorumState(state) => {
@@ -75,7 +77,7 @@ impl SimulatedRaftCluster {
             all.push(action);
         }
         if self.carry_out(node, all).is_continue() {
-            let delay = self.observer().next_request().delay;
+            let delay = self.observer(node).next_request().delay;
             self.process(node).wake_at_ms = Some(self.now_ms + delay.as_millis() as u64);
         }
     }

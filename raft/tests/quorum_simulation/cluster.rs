@@ -9,10 +9,10 @@ use protocol::ids::{BrokerId, Offset, TimestampMs};
 use raft::{RaftOffsetAndEpoch, RaftReplica, RaftReplicaAction, RaftVoterChange};
 use test_rng::Rng;
 
-use crate::disk::{SimulatedLogImage, build_batch};
-use crate::invariants::{RaftQuorumCoverage, RaftQuorumHistory};
-use crate::network::{SimulatedRaftEvent, SimulatedRaftNetwork};
-use crate::node::{SimulatedRaftNode, SimulatedRaftProcess};
+use super::disk::{SimulatedLogImage, build_batch};
+use super::invariants::{RaftQuorumCoverage, RaftQuorumHistory};
+use super::network::{SimulatedRaftEvent, SimulatedRaftNetwork};
+use super::node::{SimulatedRaftNode, SimulatedRaftProcess};
 
 /// How long a quorum without faults may take for anything.
 const PROGRESS_MS_MAX: u64 = 60_000;
@@ -38,7 +38,8 @@ pub struct SimulatedRaftCluster {
     pub rng: Rng,
     pub kind: SimulatedQuorumKind,
     pub first_voters: usize,
-    /// The controllers, and then one broker.
+    pub controllers: usize,
+    /// The controllers, and then one or more brokers.
     pub nodes: Vec<SimulatedRaftNode>,
     pub network: SimulatedRaftNetwork,
     pub history: RaftQuorumHistory,
@@ -47,9 +48,9 @@ pub struct SimulatedRaftCluster {
     pub power_loss: Option<SimulatedPowerLoss>,
     /// See `SimulatedQuorumDisk::read`.
     pub response_units_max: usize,
+    pub is_traced: bool,
     origin: Instant,
     last_number: u64,
-    is_traced: bool,
 }
 
 impl SimulatedRaftCluster {
@@ -65,7 +66,7 @@ impl SimulatedRaftCluster {
                 SimulatedQuorumKind::Static => {}
                 SimulatedQuorumKind::Dynamic => {
                     node.disk
-                        .write_snapshot(SimulatedLogImage::of_voters(&entries), index);
+                        .write_snapshot(SimulatedLogImage::of_voters(&entries), index, &[]);
                 }
                 SimulatedQuorumKind::Grown => node.disk.state.voters = vec![BrokerId(0)],
             }
@@ -74,6 +75,7 @@ impl SimulatedRaftCluster {
             rng: Rng::scrambled(seed),
             kind,
             first_voters: voters,
+            controllers,
             nodes,
             network: SimulatedRaftNetwork::default(),
             history: RaftQuorumHistory::default(),
@@ -127,6 +129,7 @@ impl SimulatedRaftCluster {
             let static_voters = if is_static { self.first_voters } else { 0 };
             let (controllers, now, seed) = (self.broker(), self.now(), self.rng.bits());
             self.nodes[node].start(controllers, static_voters, now, seed);
+            self.process(node).run = self.next_number();
         }
     }
 
@@ -138,7 +141,7 @@ impl SimulatedRaftCluster {
         let lost = self.rng.below(2 * disk.unsynced + 1).min(disk.unsynced);
         disk.log.truncate(disk.log.len() - lost);
         disk.unsynced -= lost;
-        if lost > 0 && node != self.broker() {
+        if lost > 0 && node < self.broker() {
             self.seen.insert(RaftQuorumCoverage::UnsyncedRecordsLost);
         }
     }
@@ -169,6 +172,11 @@ impl SimulatedRaftCluster {
 
     /// Writes a snapshot of what a controller has applied, and deletes its log but for the last `kept` batches of that.
     pub fn write_snapshot(&mut self, node: usize, kept: usize) {
+        self.write_snapshot_of(node, kept, &[]);
+    }
+
+    /// The same with the values of the snapshot's records.
+    pub fn write_snapshot_of(&mut self, node: usize, kept: usize, values: &[Vec<u8>]) {
         let applied = self.process(node).applied;
         let disk = &mut self.nodes[node].disk;
         if applied <= disk.snapshot.end.offset {
@@ -179,7 +187,7 @@ impl SimulatedRaftCluster {
             image.end,
             disk.log.partition_point(|it| it.base_offset < applied),
         );
-        disk.write_snapshot(image, node);
+        disk.write_snapshot(image, node, values);
         let deleted = disk.log.drain(..covered.saturating_sub(kept)).next_back();
         let start = deleted.map(|it| it.image.end.offset);
         self.trace(
@@ -320,8 +328,8 @@ impl SimulatedRaftCluster {
         assert!(disk.log.is_empty(), "the snapshot is not ahead of the log");
         let (log, state) = (disk.summary(), disk.state.clone());
         self.process(node).applied = id.offset;
-        match node == self.broker() {
-            true => self.observer().on_snapshot_installed(log, state),
+        match node >= self.broker() {
+            true => self.observer(node).on_snapshot_installed(log, state),
             false => self.replica_mut(node).on_snapshot_installed(log),
         }
         ControlFlow::Continue(())
@@ -347,7 +355,7 @@ impl SimulatedRaftCluster {
     }
 
     /// Runs the next timer or event. Returns false if there is none up to `end_ms`.
-    fn run_next(&mut self, end_ms: u64) -> bool {
+    pub fn run_next(&mut self, end_ms: u64) -> bool {
         let timer = |node: usize| Some((self.nodes[node].process.as_ref()?.wake_at_ms?, node));
         let (timer_ms, node) = (0..self.nodes.len())
             .filter_map(timer)
@@ -364,8 +372,8 @@ impl SimulatedRaftCluster {
             self.deliver(event);
         } else if timer_ms > self.now_ms {
             return false;
-        } else if node == self.broker() {
-            self.send_broker_request();
+        } else if node >= self.broker() {
+            self.send_broker_request(node);
         } else {
             self.step(node, |_| {});
             let wake_at_ms = self.nodes[node]
@@ -381,7 +389,7 @@ impl SimulatedRaftCluster {
         true
     }
 
-    fn now(&self) -> Instant {
+    pub fn now(&self) -> Instant {
         self.origin + Duration::from_millis(self.now_ms)
     }
 
@@ -389,7 +397,7 @@ impl SimulatedRaftCluster {
         self.process(node).replica.as_mut().unwrap()
     }
 
-    fn states(&self) -> Vec<String> {
+    pub fn states(&self) -> Vec<String> {
         let state = |node: &SimulatedRaftNode| {
             let role = node.replica().map(RaftReplica::state_name);
             let (epoch, end) = (node.disk.state.epoch, node.disk.end());

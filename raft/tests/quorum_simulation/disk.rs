@@ -123,7 +123,7 @@ pub fn build_batch(
 pub struct SimulatedLogEntry {
     pub base_offset: Offset,
     pub image: SimulatedLogImage,
-    bytes: Vec<u8>,
+    pub bytes: Vec<u8>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -131,7 +131,8 @@ pub struct SimulatedQuorumDisk {
     pub state: RaftQuorumState,
     /// What the newest snapshot holds.
     pub snapshot: SimulatedLogImage,
-    snapshot_bytes: Vec<u8>,
+    /// Its last batch has the hash, the writer, and then the values that it was written with.
+    pub snapshot_bytes: Vec<u8>,
     pub log: Vec<SimulatedLogEntry>,
     /// The number of batches at the end of `log` that a loss of power may remove.
     pub unsynced: usize,
@@ -183,7 +184,7 @@ impl SimulatedQuorumDisk {
     }
 
     /// Replaces the snapshot. Its bytes differ between writers, as they do in Kafka.
-    pub fn write_snapshot(&mut self, image: SimulatedLogImage, writer: usize) {
+    pub fn write_snapshot(&mut self, image: SimulatedLogImage, writer: usize, values: &[Vec<u8>]) {
         let (at, mut bytes) = (RaftOffsetAndEpoch::default(), Vec::new());
         if let Some(voters) = &image.voters {
             let mut out = WireEncoder::new();
@@ -202,7 +203,9 @@ impl SimulatedQuorumDisk {
             );
         }
         let (hash, writer) = (image.hash.to_be_bytes(), writer.to_be_bytes());
-        bytes.extend(build_batch(at, &[(None, &hash), (None, &writer)]));
+        let mut records = vec![(None, &hash[..]), (None, &writer[..])];
+        records.extend(values.iter().map(|it| (None, &it[..])));
+        bytes.extend(build_batch(at, &records));
         (self.snapshot, self.snapshot_bytes) = (image, bytes);
     }
 

@@ -4,10 +4,10 @@ use protocol::api::ApiKey;
 use raft::{RaftReplica, RaftVoterChange};
 use test_rng::Rng;
 
-use crate::cluster::{SimulatedPowerLoss, SimulatedQuorumKind, SimulatedRaftCluster};
-use crate::invariants::RaftQuorumCoverage;
-use crate::network::SimulatedRaftEvent;
-use crate::node::SimulatedRelease;
+use super::cluster::{SimulatedPowerLoss, SimulatedQuorumKind, SimulatedRaftCluster};
+use super::invariants::RaftQuorumCoverage;
+use super::network::SimulatedRaftEvent;
+use super::node::SimulatedRelease;
 
 const ROUNDS: usize = 120;
 
@@ -76,7 +76,7 @@ fn random_cluster(seed: u64) -> SimulatedRaftCluster {
 }
 
 impl SimulatedRaftCluster {
-    fn inject_fault(&mut self) {
+    pub fn inject_fault(&mut self) {
         let any = self.rng.below(self.nodes.len());
         let node = self.leader().filter(|_| self.rng.one_in(2)).unwrap_or(any);
         let other = self.rng.below(self.nodes.len());
@@ -127,8 +127,8 @@ impl SimulatedRaftCluster {
         self.schedule(delay_ms, SimulatedRaftEvent::Start(node));
     }
 
-    fn change_any_voter(&mut self, leader: usize) {
-        let entry = self.nodes[self.rng.below(self.nodes.len() - 1)].entry();
+    pub fn change_any_voter(&mut self, leader: usize) {
+        let entry = self.nodes[self.rng.below(self.controllers)].entry();
         match self
             .replica(leader)
             .voters()

@@ -15,9 +15,9 @@ use raft::{
     RaftObserverReport, RaftQuorumState, RaftReplicaAction, RaftReplicaKey, RaftReplicaReport,
 };
 
-use crate::cluster::{SimulatedQuorumKind, SimulatedRaftCluster};
-use crate::disk::SimulatedLogImage;
-use crate::network::SimulatedRaftCall;
+use super::cluster::{SimulatedQuorumKind, SimulatedRaftCluster};
+use super::disk::SimulatedLogImage;
+use super::network::SimulatedRaftCall;
 
 /// What the random schedules must reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -203,7 +203,7 @@ impl SimulatedRaftCluster {
             ApiKey::BeginQuorumEpoch | ApiKey::EndQuorumEpoch => {
                 assert_eq!(disk.state.leader, Some(id))
             }
-            ApiKey::Fetch if call.from != self.broker() => {
+            ApiKey::Fetch if call.from < self.broker() => {
                 assert_eq!(
                     disk.unsynced, 0,
                     "a fetch reports records that are not synced"

@@ -4,7 +4,8 @@
 //! actions.
 //!
 //! `invariants` is checked at each step; without further faults, all nodes must reach the log of one lasting leader.
-//! `faults` has the random schedules, and `schedules` has single cases by name.
+//! `faults` has the random schedules, and `schedules` has single cases by name. The simulation of `replication` includes
+//! the other modules, so they name each other with `super`.
 //!
 //! `CHIPLOG_RAFT_SEED=<seed> cargo test -p chiplog-raft --test quorum_simulation -- random --nocapture` replays a
 //! failed seed and prints its actions; `CHIPLOG_RAFT_SEEDS=<n>` sets the number of seeds.

@@ -8,8 +8,8 @@ use protocol::ids::Offset;
 use protocol::wire::{WireDecoder, WireEncoder};
 use raft::{RaftEndpoint, RaftRequest, RaftRequestFailure, RaftResponse};
 
-use crate::cluster::SimulatedRaftCluster;
-use crate::node::REQUEST_TIMEOUT_MS;
+use super::cluster::SimulatedRaftCluster;
+use super::node::REQUEST_TIMEOUT_MS;
 
 /// A request on its way, or being served.
 #[derive(Clone, Debug)]
@@ -132,7 +132,7 @@ impl SimulatedRaftCluster {
                 }
                 let mut body = WireDecoder::new(&bytes);
                 match self.end_call(call.from, call.number) {
-                    Some(_) if call.from == self.broker() => {
+                    Some(_) if call.from >= self.broker() => {
                         self.on_broker_response(&call, &mut body)
                     }
                     Some(id) => self.step(call.from, |it| {
@@ -143,7 +143,7 @@ impl SimulatedRaftCluster {
             }
             SimulatedRaftEvent::Failure(node, number, failure) => match self.end_call(node, number)
             {
-                Some(_) if node == self.broker() => self.on_broker_failure(),
+                Some(_) if node >= self.broker() => self.on_broker_failure(node),
                 Some(id) => self.step(node, |it| it.on_request_failed(id, failure)),
                 None => {}
             },
@@ -157,13 +157,21 @@ impl SimulatedRaftCluster {
     }
 
     fn transmit(&mut self, event: impl Fn() -> SimulatedRaftEvent) {
+        for delay_ms in self.draw_delays_ms().into_iter().flatten() {
+            self.schedule(delay_ms, event());
+        }
+    }
+
+    /// The delay of each copy of a message that arrives.
+    pub fn draw_delays_ms(&mut self) -> [Option<u64>; 2] {
         let percent = self.network.fault_percent;
         let copies =
             usize::from(!self.rng.percent(percent)) + usize::from(self.rng.percent(percent));
-        for copy in 0..copies {
+        let mut delays_ms = [None; 2];
+        for (copy, delay_ms) in delays_ms.iter_mut().enumerate().take(copies) {
             let is_late = copy > 0 || self.rng.percent(percent);
-            let delay_ms = 1 + self.rng.below(if is_late { 3000_u64 } else { 8 });
-            self.schedule(delay_ms, event());
+            *delay_ms = Some(1 + self.rng.below(if is_late { 3000_u64 } else { 8 }));
         }
+        delays_ms
     }
 }

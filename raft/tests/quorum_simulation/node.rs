@@ -10,8 +10,8 @@ use raft::{
     RaftReplicaSettings, RaftVoter, RaftVoterEntry,
 };
 
-use crate::disk::SimulatedQuorumDisk;
-use crate::network::SimulatedRaftCall;
+use super::disk::SimulatedQuorumDisk;
+use super::network::SimulatedRaftCall;
 
 pub const REQUEST_TIMEOUT_MS: u64 = 2000;
 const LISTENER: &str = "CONTROLLER";
@@ -39,6 +39,8 @@ impl SimulatedRelease {
 
 #[derive(Default)]
 pub struct SimulatedRaftProcess {
+    /// Distinguishes it from all other processes.
+    pub run: u64,
     /// A controller has this, and a broker has `observer`.
     pub replica: Option<RaftReplica>,
     pub observer: Option<RaftObserver>,

@@ -5,7 +5,8 @@
 //! What must always hold is in `invariants`; without further faults, all replicas must get in sync. `schedules`
 //! has the known defects of Kafka's replication by name, and the random schedules must find the same defects
 //! if a rule is missing (`fault`). The controller is a model of Kafka's (`model_controller`), or chiplog's own with a
-//! simulated ZooKeeper (`chiplog_controller`, `controller_schedules`).
+//! simulated ZooKeeper (`chiplog_controller`, `controller_schedules`). `kraft` has the same replicas in a cluster
+//! with chiplog's own quorum.
 //!
 //! `CHIPLOG_REPLICATION_SEED=<seed> cargo test -p chiplog-replication --test simulation random_schedules_keep`
 //! replays a failed seed and prints its steps; `CHIPLOG_REPLICATION_SEEDS=<n>` sets the number of seeds.
@@ -22,6 +23,7 @@ mod fault;
 mod fetcher;
 mod follower;
 mod invariants;
+mod kraft;
 mod leader;
 mod log;
 mod model_controller;

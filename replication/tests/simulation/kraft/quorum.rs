@@ -1,0 +1,18 @@
+//! The simulated quorum of the crate `raft`, with its network, its disks and its invariants.
+
+#![allow(dead_code, reason = "some steps are only for the schedules of `raft`")]
+
+#[path = "../../../../raft/tests/quorum_simulation/broker.rs"]
+pub mod broker;
+#[path = "../../../../raft/tests/quorum_simulation/cluster.rs"]
+pub mod cluster;
+#[path = "../../../../raft/tests/quorum_simulation/disk.rs"]
+pub mod disk;
+#[path = "../../../../raft/tests/quorum_simulation/faults.rs"]
+pub mod faults;
+#[path = "../../../../raft/tests/quorum_simulation/invariants.rs"]
+pub mod invariants;
+#[path = "../../../../raft/tests/quorum_simulation/network.rs"]
+pub mod network;
+#[path = "../../../../raft/tests/quorum_simulation/node.rs"]
+pub mod node;
