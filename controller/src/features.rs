@@ -6,6 +6,7 @@ use protocol::ids::BrokerId;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
+use crate::kraft_control::registration::CONTROLLER_REGISTRATION_LEVEL_MIN;
 use crate::record::feature_record;
 use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
 use crate::topics::CommitOrValidate;
@@ -65,10 +66,11 @@ pub struct FeatureUpdate {
 /// One result for each feature, sorted by name.
 pub type FeatureUpdateResults = Vec<(String, Result<(), ApiError>)>;
 
-/// Decides on all updates of a request; `me` is the id of the controller.
+/// Decides on all updates of a request; `me` is the id of the controller. `static_voters` is empty in a dynamic quorum.
 pub fn update(
     image: &MetadataImage,
     me: BrokerId,
+    static_voters: &[BrokerId],
     updates: &[FeatureUpdate],
     mode: CommitOrValidate,
 ) -> MetadataRecordsAndResponse<FeatureUpdateResults> {
@@ -77,7 +79,7 @@ pub fn update(
     let mut outcome: FeatureUpdateResults = updates
         .iter()
         .map(|update| {
-            let result = check(image, me, update);
+            let result = check(image, me, static_voters, update);
             if result.is_ok() && update.feature != KRAFT_VERSION {
                 records.push(feature_record(&update.feature, update.level));
             }
@@ -88,7 +90,12 @@ pub fn update(
     MetadataRecordsAndResponse::in_mode(mode, records, outcome)
 }
 
-fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<(), ApiError> {
+fn check(
+    image: &MetadataImage,
+    me: BrokerId,
+    static_voters: &[BrokerId],
+    update: &FeatureUpdate,
+) -> Result<(), ApiError> {
     let (feature, level, upgrade_type) = (&update.feature, update.level, update.upgrade_type);
     let reject = |reason: String| {
         let text = format!("Invalid update version {level} for feature {feature}. {reason}");
@@ -114,6 +121,15 @@ fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<
     }
     if let Some(reason) = unsupported_by_others(image, me, update) {
         return reject(reason);
+    }
+    let is_known =
+        |id: BrokerId| id == me || image.controllers().any(|it| it.controller_id == id.0);
+    if image.feature(METADATA_VERSION) >= Some(CONTROLLER_REGISTRATION_LEVEL_MIN)
+        && let Some(id) = static_voters.iter().find(|id| !is_known(**id))
+    {
+        return reject(format!(
+            "controller {id} has not registered, and may not support this feature"
+        ));
     }
     let now = image.feature(feature).unwrap_or(0);
     let is_upgrade = upgrade_type == FeatureUpgradeType::Upgrade;
@@ -216,7 +232,13 @@ mod tests {
                 level,
                 upgrade_type,
             };
-            let decision = update(image, BrokerId(1), &[update_one], CommitOrValidate::Commit);
+            let decision = update(
+                image,
+                BrokerId(1),
+                &[],
+                &[update_one],
+                CommitOrValidate::Commit,
+            );
             match decision.outcome[0].1.clone() {
                 Ok(()) => Ok(decision.records),
                 Err(rejection) => Err(rejection.message.unwrap()),
@@ -266,7 +288,7 @@ mod tests {
                 level,
                 upgrade_type,
             }];
-            let decision = update(image, BrokerId(1), &updates, CommitOrValidate::Commit);
+            let decision = update(image, BrokerId(1), &[], &updates, CommitOrValidate::Commit);
             assert_eq!(decision.records, []);
             decision.outcome[0].1.is_ok()
         };
@@ -320,13 +342,36 @@ mod tests {
                 level,
                 upgrade_type: FeatureUpgradeType::Upgrade,
             };
-            let message = check(&image, BrokerId(me), &upgrade)
+            let message = check(&image, BrokerId(me), &[], &upgrade)
                 .err()
                 .and_then(|it| it.message);
             let text =
                 |it| format!("Invalid update version {level} for feature metadata.version. {it}");
             assert_eq!(message, reason.map(text));
         }
+    }
+
+    #[test]
+    fn static_voters_must_have_registered() {
+        let check_at = |now: i16, voters: &[i32]| {
+            let mut image = MetadataImage::new("c");
+            image.apply(&feature_record(METADATA_VERSION, now)).unwrap();
+            let upgrade = FeatureUpdate {
+                feature: METADATA_VERSION.to_owned(),
+                level: METADATA_VERSION_LEVEL,
+                upgrade_type: FeatureUpgradeType::Upgrade,
+            };
+            let voters: Vec<_> = voters.iter().copied().map(BrokerId).collect();
+            check(&image, BrokerId(1), &voters, &upgrade).map_err(|it| it.message.unwrap())
+        };
+        let refusal = check_at(CONTROLLER_REGISTRATION_LEVEL_MIN, &[1, 2]).unwrap_err();
+        assert!(refusal.contains("controller 2 has not registered"));
+        assert_eq!(check_at(CONTROLLER_REGISTRATION_LEVEL_MIN, &[1]), Ok(()));
+        // No controller can register at this level.
+        assert_eq!(
+            check_at(CONTROLLER_REGISTRATION_LEVEL_MIN - 1, &[1, 2]),
+            Ok(())
+        );
     }
 
     #[test]
@@ -339,6 +384,7 @@ mod tests {
         let decision = update(
             &MetadataImage::new("c"),
             BrokerId(1),
+            &[],
             &[update_one],
             CommitOrValidate::Commit,
         );

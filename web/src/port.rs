@@ -110,6 +110,7 @@ pub fn open(
     };
     monitor.enable_metrics();
     let router = HttpRequestRouter::new(&config.http, monitor);
+    let has_console = router.console().is_some();
     if let Some(console) = router.console() {
         runtime.spawn(console.tick_forever());
     }
@@ -122,9 +123,9 @@ pub fn open(
         .name("http".to_owned())
         .spawn(move || runtime.block_on(accept_forever(listener, table, server)))?;
     let url = url_of(settings.scheme(), address);
-    match config.http.console {
-        Some(_) => tracing::info!("the console is at {url}/ and metrics are at {url}/metrics"),
-        None => tracing::info!("metrics are at {url}/metrics"),
+    match has_console {
+        true => tracing::info!("the console is at {url}/ and metrics are at {url}/metrics"),
+        false => tracing::info!("metrics are at {url}/metrics"),
     }
     Ok(())
 }

@@ -17,7 +17,8 @@ use crate::response;
 use crate::scrape::MetricsScrapeEndpoint;
 
 const NOT_FOUND: &str = "This port serves /metrics, /livez, /readyz, /in-sync and /safe-to-stop. \
-                         The console is off: chiplog.console.enable=false.";
+                         There is no console on a node that is only a controller, or with \
+                         chiplog.console.enable=false.";
 
 /// Everything that the port serves.
 pub struct HttpRequestRouter {
@@ -33,6 +34,7 @@ impl HttpRequestRouter {
         monitor: &Arc<NodeHealthAndMetricsSource>,
     ) -> HttpRequestRouter {
         let console = settings.console.as_ref();
+        let console = console.filter(|_| !monitor.config().is_only_kraft_controller());
         HttpRequestRouter {
             monitor: monitor.clone(),
             probes: HealthProbeEndpoints::new(monitor.clone(), settings.liveness_timeout),

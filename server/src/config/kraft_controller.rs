@@ -80,11 +80,18 @@ impl ServerConfig {
             .is_some_and(|it| it.controller.is_some())
     }
 
+    /// Whether the node is a controller and no broker. It has no console then.
+    pub fn is_only_kraft_controller(&self) -> bool {
+        self.is_kraft_controller() && is_only_controller(self.values.given())
+    }
+
     /// The configuration of this node's controller, whose only listeners are the controller listeners.
     pub(crate) fn of_own_controller(&self) -> Result<ServerConfig, ConfigError> {
         let mut given = self.values.given().clone();
         given.insert("process.roles".into(), "controller".into());
         given.insert("num.shards".into(), "1".into());
+        // The console belongs to the broker, and its settings name the broker's listeners.
+        given.insert("chiplog.console.enable".into(), "false".into());
         let config = Self::from_given(given).map_err(|error| error.with_origin(&self.origins))?;
         Ok(Self {
             origins: self.origins.clone(),

@@ -175,7 +175,13 @@ fn parse(
 ) -> Result<(ApiRequest, ApiDispatchTableEntry), String> {
     let (key, version, api) = api_of(&frame)?;
     if !handle::is_enabled(key, &shard.node) {
-        return Err(disabled(key));
+        return Err(match shard.node.is_kraft_controller() {
+            true => format!(
+                "{key:?} arrived on a controller listener, which serves no clients. Give the client the address of a \
+                 broker's listener; tools reach a controller with --bootstrap-controller"
+            ),
+            false => disabled(key),
+        });
     }
     let of_controller = shard
         .node

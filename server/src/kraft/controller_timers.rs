@@ -17,13 +17,15 @@ use protocol::messages::controller_registration::{
     ControllerRegistrationRequest, ControllerRegistrationResponse, Feature, Listener,
 };
 
-use super::registration::supported_features;
+use super::registration::{FIRST_ELECTION_MAX, supported_features};
 use super::voter::KraftVoterHandle;
 use crate::config::kraft_controller::KraftControllerSettings;
 use crate::entropy::random_uuid;
 use crate::inter_broker::broker_connection::{CONNECT_TIMEOUT, error_of};
 use crate::inter_broker::controller_client::ControllerRequestError;
 use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::text::QuotedTextForLogging;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::metadata::publish::publish;
 use crate::node::kraft_controller_status::KraftControllerStatus;
@@ -47,14 +49,21 @@ pub fn start(
     let no_op = |_: &KraftDecisionContext<'_>| vec![MetadataRecord::NoOp(NoOpRecord {})];
     let preferred =
         |context: &KraftDecisionContext<'_>| leadership::elect_preferred_leaders(context.image);
-    ring::spawn(repeat(shard.clone(), settings.no_op_interval, no_op));
     ring::spawn(repeat(
         shard.clone(),
+        "write a no-op record",
+        settings.no_op_interval,
+        no_op,
+    ));
+    ring::spawn(repeat(
+        shard.clone(),
+        "elect preferred leaders",
         settings.preferred_election_interval,
         preferred,
     ));
     ring::spawn(repeat(
         shard.clone(),
+        "elect missing leaders",
         Some(settings.unclean_election_interval),
         leadership::elect_missing_leaders,
     ));
@@ -100,23 +109,35 @@ async fn publish_forever(shard: Rc<Shard>, settings: KraftControllerSettings) {
 
 async fn repeat(
     shard: Rc<Shard>,
+    what: &'static str,
     interval: Option<Duration>,
     records: fn(&KraftDecisionContext<'_>) -> Vec<MetadataRecord>,
 ) {
+    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
     let (Some(interval), status) = (interval, status_of(&shard)) else {
         return;
     };
     loop {
         status.node.wait_until(|_| status.led_epoch()).await;
         ring::timer::sleep(interval).await;
-        // After a loss of the lead, the next controller does it.
-        let _ = decide(&shard, move |context, _| {
+        let decided = decide(&shard, move |context, _| {
             Ok(MetadataRecordsAndResponse {
                 records: records(context),
                 outcome: (),
             })
-        })
-        .await;
+        });
+        match decided.await {
+            Ok(()) => {}
+            // The loss of the lead is logged, and the next controller does it.
+            Err(error) if error.code == ErrorCode::NotController => {}
+            Err(error) => {
+                if let Some(more) = FAILURES.due(what) {
+                    let cause = QuotedTextForLogging(error.message.as_deref().unwrap_or_default());
+                    let retry_ms = interval.as_millis();
+                    tracing::warn!(error = error.code.name(), %cause, retry_ms, "could not {what}{more}");
+                }
+            }
+        }
     }
 }
 
@@ -174,6 +195,7 @@ async fn register(shard: Rc<Shard>, endpoints: Vec<AdvertisedEndpoint>) {
         features: features.into(),
     };
     let (status, voter) = (status_of(&shard), KraftVoterHandle::of(&shard));
+    let began = ring::timer::now();
     loop {
         status.node.wait_until(|it| it.active_controller()).await;
         let mut pause = REGISTRATION_RETRY_PAUSE;
@@ -181,6 +203,8 @@ async fn register(shard: Rc<Shard>, endpoints: Vec<AdvertisedEndpoint>) {
             Some(CONTROLLER_REGISTRATION_LEVEL_MIN..) => {
                 match send_registration(&status, &request).await {
                     Ok(()) => return,
+                    Err(ControllerRequestError::Rejected(ErrorCode::NotController))
+                        if began.elapsed() < FIRST_ELECTION_MAX => {}
                     Err(error) => {
                         tracing::warn!(%error, "could not register this controller with the active one; retrying")
                     }

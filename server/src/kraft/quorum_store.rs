@@ -5,8 +5,10 @@
 //! every controller at each start.
 
 use std::cell::Cell;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use controller::image::{METADATA_VERSION, TransactionalMetadataImageReplayer};
 use controller::kraft_control::{activation, leadership};
@@ -19,11 +21,14 @@ use raft::RaftAppendError;
 
 use super::registration::unsupported_features;
 use super::voter::KraftVoterHandle;
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::kraft::batches;
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
 
 /// The states before and during a migration from ZooKeeper, whose controller must write there too.
 const MIGRATION_STATES: [i8; 2] = [1, 2];
+/// A commit that takes this long is logged.
+const SLOW_COMMIT_MIN: Duration = Duration::from_secs(2);
 
 pub struct KraftQuorumStore {
     voter: Rc<KraftVoterHandle>,
@@ -93,11 +98,30 @@ impl KraftQuorumStore {
                 "Unable to perform excessively large batch operation.",
             ));
         };
-        match self.voter.append(batches).await {
+        match self.commit(batches).await {
             Ok(()) => Ok(MetadataWriteOutcome::Stored),
             // A change of the voters has come first.
             Err(RaftAppendError::Batch(_)) => Ok(MetadataWriteOutcome::Outdated),
             Err(RaftAppendError::NotLeader) => Err(not_controller()),
+        }
+    }
+
+    async fn commit(&self, batches: Vec<u8>) -> Result<(), RaftAppendError> {
+        static WAITS: LoggingRateLimiter = LoggingRateLimiter::few();
+        let (began, offset) = (ring::timer::now(), self.voter.status.log_end().0);
+        let mut committed = pin!(self.voter.append(batches));
+        loop {
+            if let Ok(result) = ring::timer::timeout(SLOW_COMMIT_MIN, &mut committed).await {
+                return result;
+            }
+            if let Some(more) = WAITS.due(()) {
+                tracing::warn!(
+                    offset,
+                    waited_ms = began.elapsed().as_millis(),
+                    "a change of the metadata is not committed yet, and all later changes and heartbeats wait for \
+                     it. Check the disks of the voters, and `chiplog metadata-quorum describe --replication`{more}"
+                );
+            }
         }
     }
 }

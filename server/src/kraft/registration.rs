@@ -26,6 +26,8 @@ pub const METADATA_VERSION_LEVEL_MIN: i16 = 7;
 const VERSION_WITH_LEVEL_ZERO: i16 = 4;
 /// The longest pause between attempts. It is short, since the partitions of a broker that was killed wait for it.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// For this long after a start NOT_CONTROLLER is no warning: a new leader is known before it is the active controller.
+pub(super) const FIRST_ELECTION_MAX: Duration = Duration::from_secs(10);
 
 /// What this process registers.
 #[derive(Clone, Debug)]
@@ -135,7 +137,14 @@ impl KraftBrokerRegistration {
                 }
                 _ => {}
             }
-            tracing::warn!(%error, "could not register with the controller; retrying");
+            match error {
+                KraftRegistrationError::Request(ControllerRequestError::Rejected(
+                    ErrorCode::NotController,
+                )) if began.elapsed() < FIRST_ELECTION_MAX => {
+                    tracing::debug!("the quorum's leader is not the active controller yet");
+                }
+                _ => tracing::warn!(%error, "could not register with the controller; retrying"),
+            }
             connection.pause(backoff.on_failure(pause_max)).await;
         }
         Ok(())

@@ -5,12 +5,14 @@ use std::rc::Rc;
 
 use controller::features::{FeatureUpdate, FeatureUpdateResults, FeatureUpgradeType, update};
 use controller::{ErrorMessageBudget, MetadataRecordsAndResponse};
+use protocol::ids::{BrokerId, Uuid};
 use protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::execution_mode;
+use crate::kraft::voter::KraftVoterHandle;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -27,7 +29,12 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let me = shard.node.broker_id;
     let change = match shard.node.zk_broker() {
         Some(_) => MetadataChangeShardRequest::new(move |_| Ok(reject_all(&updates))),
-        None => MetadataChangeShardRequest::new(move |image| Ok(update(image, me, &updates, mode))),
+        None => {
+            let voters = static_voters(&shard).await;
+            MetadataChangeShardRequest::new(move |image| {
+                Ok(update(image, me, &voters, &updates, mode))
+            })
+        }
     };
     let change = change.by_controller();
     let changed = shard.send_request(METADATA_SHARD, change).await;
@@ -35,7 +42,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         error_code: code_of(&changed),
         error_message: match &changed {
             Err(rejection) => rejection.message.clone().map(Cow::Owned),
-            Ok(_) => None,
+            Ok(_) => Some("".into()),
         },
         ..Default::default()
     };
@@ -53,6 +60,20 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     }
     response.end_results(&mut encoder, version);
     request.finish_response(encoder)
+}
+
+/// The voters of `controller.quorum.voters`, which are those without a directory id.
+async fn static_voters(shard: &Shard) -> Vec<BrokerId> {
+    if !shard.node.is_kraft_controller() {
+        return Vec::new();
+    }
+    let ids = KraftVoterHandle::of(shard).inspect(|raft| {
+        let keys = raft.voters().iter().map(|it| it.key);
+        keys.filter(|it| it.directory == Uuid::ZERO)
+            .map(|it| it.id)
+            .collect()
+    });
+    ids.await.unwrap_or_default()
 }
 
 /// Clusters with ZooKeeper have no features.

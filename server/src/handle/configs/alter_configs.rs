@@ -4,6 +4,7 @@
 
 mod encode_passwords;
 mod forward_to_controller;
+mod log_levels;
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -23,6 +24,7 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
+use self::log_levels::alter_log_levels;
 use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::dynamic::{self, DynamicConfigScope};
@@ -30,7 +32,6 @@ use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::config_resource;
-use crate::logging::levels;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::SharedNodeState;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -260,6 +261,15 @@ async fn alter(
         return Vec::new();
     }
     let (node, count) = (shard.node.clone(), requested.len());
+    // Log levels need neither the active controller nor a commit.
+    if node.is_kraft_controller() && requested.iter().all(|it| it.kind == BROKER_LOGGER) {
+        let times = occurrences(&requested);
+        let results = requested.iter().map(|resource| {
+            resource.check(&times)?;
+            alter_log_levels(&node, resource, validate_only)
+        });
+        return results.collect();
+    }
     encode_passwords::encode(&node.config, &mut requested).await;
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
@@ -321,35 +331,6 @@ async fn check_listeners(
         FullOrIncrementalConfigs::Single(all) => all.iter().map(|(key, ..)| &**key).collect(),
     };
     listener_stores::check(shard, &keys, &records).await
-}
-
-/// Changes the log levels of this process, which are not part of the metadata.
-fn alter_log_levels(
-    node: &SharedNodeState,
-    resource: &ResourceConfigChanges,
-    validate_only: bool,
-) -> Result<(), ApiError> {
-    let FullOrIncrementalConfigs::Single(keys) = &resource.changes else {
-        return Err(invalid_request(format!(
-            "Unknown resource type {BROKER_LOGGER}"
-        )));
-    };
-    let me = node.broker_id.0;
-    match resource.name.parse::<i32>() {
-        Ok(id) if id == me => {}
-        // Kafka has its own id in both places.
-        Ok(_) => {
-            let text = format!("Unexpected node id. Expected {me}, but received {me}");
-            return Err(invalid_request(text));
-        }
-        Err(_) => {
-            let name = &resource.name;
-            let text = format!("Node id must be an integer, but it is: {name}");
-            return Err(invalid_request(text));
-        }
-    }
-    let changes = single_changes(keys).map_err(invalid_request)?;
-    levels::alter(&changes, validate_only)
 }
 
 fn decide(

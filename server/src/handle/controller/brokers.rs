@@ -1,6 +1,8 @@
 //! The requests of brokers, and of other controllers, to the active controller.
 
+use std::pin::pin;
 use std::rc::Rc;
+use std::time::Duration;
 
 use controller::ApiError;
 use controller::kraft_control::{
@@ -33,6 +35,9 @@ use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
+
+/// How often a heartbeat that waits for its decision extends the session.
+const SESSION_RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn register(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     static REFUSALS: LoggingRateLimiter = LoggingRateLimiter::few();
@@ -68,15 +73,20 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
     let (voter, broker) = (KraftVoterHandle::of(&shard), BrokerId(body.broker_id));
     let image = voter.committed().image;
     let sender = kraft_control::registered(&image, broker, BrokerEpoch(body.broker_epoch));
-    if let Ok(sender) = sender {
-        voter
-            .status
-            .with_sessions(|it| it.on_contact(sender, ring::timer::now()));
-    }
-    let decided = decide(&shard, move |context, status| {
+    let mut decision = pin!(decide(&shard, move |context, status| {
         status.with_sessions(|it| kraft_control::heartbeat::heartbeat(context, it, &body))
-    });
-    match decided.await {
+    }));
+    // The decision waits behind uncommitted changes, and a broker sends one heartbeat at a time.
+    let decided = loop {
+        if let Ok(sender) = sender {
+            let now = ring::timer::now();
+            voter.status.with_sessions(|it| it.on_contact(sender, now));
+        }
+        if let Ok(decided) = ring::timer::timeout(SESSION_RENEWAL_INTERVAL, &mut decision).await {
+            break decided;
+        }
+    };
+    match decided {
         Ok(response) => {
             if sender.is_ok_and(|it| it.fenced != response.is_fenced) {
                 let what = if response.is_fenced {

@@ -13,6 +13,7 @@ use raft::{RaftListener, RaftReplicaKey, RaftVoterChange, RaftVoterChangeError, 
 
 use crate::inter_broker::broker_connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
 use crate::kraft::voter::KraftVoterHandle;
+use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -87,6 +88,7 @@ async fn wait_until_possible(
     change: &RaftVoterChange,
     wait_max: Duration,
 ) -> Result<(), RaftVoterChangeError> {
+    static WAITS: LoggingRateLimiter = LoggingRateLimiter::few();
     let voter = KraftVoterHandle::of(shard);
     let ours = &voter.status.node.cluster_id;
     if let Some(given) = cluster_id.filter(|given| given != ours) {
@@ -96,7 +98,11 @@ async fn wait_until_possible(
             message,
         });
     }
-    let deadline = ring::timer::now() + wait_max;
+    let (deadline, mut is_logged) = (ring::timer::now() + wait_max, false);
+    let (what, key) = match change {
+        RaftVoterChange::Add(entry) => ("add", entry.key),
+        RaftVoterChange::Remove(key) => ("remove", *key),
+    };
     loop {
         let change = change.clone();
         match voter
@@ -107,6 +113,12 @@ async fn wait_until_possible(
             Err(error)
                 if error.code == ErrorCode::RequestTimedOut && ring::timer::now() < deadline =>
             {
+                if !std::mem::replace(&mut is_logged, true)
+                    && let Some(more) = WAITS.due(key.id)
+                {
+                    let (wait_ms_max, cause) = (wait_max.as_millis(), error.message);
+                    tracing::info!(wait_ms_max, %cause, "waiting to {what} the voter {key}{more}");
+                }
                 ring::timer::sleep(LOOK_INTERVAL).await;
             }
             result => return result.map(drop),
