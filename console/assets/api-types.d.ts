@@ -72,6 +72,22 @@ interface BrokerDetailJson extends BrokerJson {
   stopRisksTotal: number;
 }
 
+interface QuorumReplicaJson {
+  id: number;
+  logEndOffset: Int64Text | null;
+  lag: Int64Text | null;
+  sinceFetchMs: number | null;
+  sinceCaughtUpMs: number | null;
+}
+
+interface QuorumJson {
+  leaderId: number;
+  epoch: number;
+  highWatermark: Int64Text | null;
+  voters: QuorumReplicaJson[];
+  observers: QuorumReplicaJson[];
+}
+
 interface ConfigEntryJson {
   name: string;
   value: string | null;
@@ -243,6 +259,7 @@ interface ApiGetResponses {
   "group/offsets": ListPageJson<GroupOffsetJson>;
   "group/members": ListPageJson<GroupMemberJson>;
   record: RecordJson;
+  quorum: { quorum: QuorumJson | null; unavailableReason: string | null };
   reassignments: ListPageJson<ReassignmentJson> & { sizeBytes: Int64Text; copiedBytes: Int64Text };
   acls: ListPageJson<AclJson> & { isEnabled: boolean };
   quotas: ListPageJson<ClientQuotaJson>;

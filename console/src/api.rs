@@ -6,6 +6,7 @@ mod changes;
 mod configs;
 mod groups;
 mod login;
+mod quorum;
 mod reassignments;
 mod records;
 mod topics;
@@ -51,6 +52,7 @@ const ROUTES: &[(&str, WebConsoleRouteAccessLevel, WebConsoleRouteHandler)] = &[
     ("brokers", Metadata, Json(brokers::list)),
     ("broker", Metadata, Json(brokers::describe)),
     ("broker/configs", Metadata, Json(configs::of_broker)),
+    ("quorum", Metadata, Json(quorum::describe)),
     ("history", Metadata, Json(history)),
     ("topics", Metadata, Json(topics::list)),
     ("topic", Metadata, Json(topics::describe)),

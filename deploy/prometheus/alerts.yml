@@ -57,6 +57,36 @@ groups:
           summary: "A replica that was not in sync has become a leader in {{ $labels.job }}"
           description: "Acknowledged records may be lost. The controller's log names the partitions."
 
+  # A quorum without an active controller causes ChiplogControllerCountNotOne and ChiplogKraftQuorumUnreachable.
+  - name: chiplog-quorum
+    rules:
+      - alert: ChiplogKraftVoterBehind
+        expr: max by (job, voter) (chiplog_kraft_voter_lag_seconds) > 5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Voter {{ $labels.voter }} of {{ $labels.job }} is down or behind its leader"
+          description: "The quorum survives one failure fewer. Start the node, or check its disk and network. Stop no other voter until `chiplog metadata-quorum describe --replication` shows no lag."
+
+      - alert: ChiplogKraftFrequentElections
+        # A rolling restart of three voters stays below this.
+        expr: max by (job) (changes({__name__=~"kafka_server_raft_?metrics_current_epoch"}[15m])) > 5
+        labels:
+          severity: warning
+        annotations:
+          summary: "The quorum of {{ $labels.job }} holds elections again and again"
+          description: "No metadata changes during an election. The voters' logs say why each began. Check their disks and network, or raise controller.quorum.fetch.timeout.ms."
+
+      - alert: ChiplogKraftBrokersFenced
+        expr: max by (job) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} registered brokers of {{ $labels.job }} are fenced"
+          description: "They have ended, send no heartbeats, or are still starting. Start them, or remove those that are gone for good with `chiplog cluster unregister`."
+
   - name: chiplog-node
     rules:
       - alert: ChiplogNodeNotScraped

@@ -320,6 +320,13 @@ series! {
     KraftFenced = gauge("chiplog_kraft_fenced"), [],
         "1 if the controller's last response to a heartbeat called this broker fenced.";
 
+    FencedBrokerCount = mbean_gauge(CONTROLLER, "FencedBrokerCount"), [],
+        "Brokers that are registered and fenced, also those that were stopped; 0 except on the active controller.";
+    KraftVoterLagRecords = gauge("chiplog_kraft_voter_lag_records"), [voter],
+        "Metadata records of the leader that a voter lacks. Only the leader has it, for the voters that have fetched from it.";
+    KraftVoterLagSeconds = gauge("chiplog_kraft_voter_lag_seconds"), [voter],
+        "Time since a voter last had all records of the leader, or else since the election. Only the leader has it.";
+
     ExporterBrokers = gauge("kafka_brokers"), [],
         "Live brokers of the cluster.";
     ExporterBrokerInfo = gauge("kafka_broker_info"), [id, address],

@@ -11,7 +11,7 @@ const BEGIN: &str = "<!-- series: begin -->\n";
 const END: &str = "<!-- series: end -->";
 
 /// The first series of each table, with its heading.
-const HEADINGS: [(MetricSeries, &str); 10] = [
+const HEADINGS: [(MetricSeries, &str); 11] = [
     (MetricSeries::BytesIn, "Topics"),
     (MetricSeries::LeaderCount, "Replicas and logs"),
     (MetricSeries::ActiveControllerCount, "Controller"),
@@ -19,6 +19,7 @@ const HEADINGS: [(MetricSeries, &str); 10] = [
     (MetricSeries::ProduceQuotaByteRate, "Quotas"),
     (MetricSeries::BrokerState, "Broker and coordinators"),
     (MetricSeries::RaftCurrentState, "KRaft broker"),
+    (MetricSeries::FencedBrokerCount, "KRaft controller"),
     (MetricSeries::ExporterBrokers, "kafka_exporter's series"),
     (MetricSeries::ProcessCpuSeconds, "Process"),
     (MetricSeries::BuildInfo, "chiplog's own series"),

@@ -10,6 +10,8 @@ mod rolling_restart;
 mod systemd;
 mod tls;
 
+pub use systemd::SystemdNotifySocket;
+
 use chiplog_tests::cluster::POLL;
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::ToolOutput;

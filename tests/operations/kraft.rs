@@ -2,6 +2,9 @@
 //! probes and the console follow the quorum of a KRaft cluster.
 
 mod mistaken_settings;
+mod own_quorum;
 mod quorum;
 mod storage;
 mod voters;
+
+pub use own_quorum::start_combined_nodes;

@@ -10,4 +10,5 @@ mod image;
 mod log_format;
 mod long;
 mod overlay_root;
+mod quorum_files;
 mod testcontainers;

@@ -8,6 +8,7 @@ import { countColumn } from "../widgets/columns.js";
 import { badge, meter, muted, pageHeader, status } from "../widgets/figures.js";
 import { emptyState } from "../widgets/states.js";
 import { listParameters, pagedList } from "../widgets/table.js";
+import { quorumCard } from "./quorum.js";
 
 const DISK_WARNING_RATIO = 0.8;
 const DISK_ALARM_RATIO = 0.95;
@@ -51,7 +52,7 @@ export function brokersPage() {
       { title: "Fullest disk", kind: "number", cell: ({ logDirs }) => diskUse(logDirs) },
     ],
   });
-  return { trail: [{ label: "Brokers" }], content: [pageHeader("Brokers"), list] };
+  return { trail: [{ label: "Brokers" }], content: [pageHeader("Brokers"), list, quorumCard()] };
 }
 
 /** @param {BrokerJson} broker */

@@ -71,4 +71,22 @@ pub(super) fn add(
     }
     let fetch_age = figures.leader_responded_at.elapsed();
     samples.add(MetricSeries::KraftLastFetchAge, &[], fetch_age);
+    if let Some(voter) = figures.voter {
+        let fenced = image
+            .brokers()
+            .filter(|it| it.fenced && voter.is_active_controller);
+        samples.add(MetricSeries::FencedBrokerCount, &[], fenced.count());
+        add_voter_lags(samples, status);
+    }
+}
+
+fn add_voter_lags(samples: &mut MetricSamplesOfScrape, status: &KraftBrokerStatus) {
+    for lag in status.observer_statistics.voter_lags() {
+        let labels = [lag.id.0.into()];
+        if let Some(records) = lag.records {
+            samples.add(MetricSeries::KraftVoterLagRecords, &labels, records);
+        }
+        let time = lag.caught_up_at.map(|at| at.elapsed()).unwrap_or_default();
+        samples.add(MetricSeries::KraftVoterLagSeconds, &labels, time);
+    }
 }

@@ -5,10 +5,15 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
+use raft::RaftReplica;
 
 /// The figures of the observer, which any thread can read.
 #[derive(Debug)]
-pub struct KraftObserverStatistics(Mutex<KraftObserverFigures>);
+pub struct KraftObserverStatistics {
+    figures: Mutex<KraftObserverFigures>,
+    /// Empty unless this node leads the quorum.
+    voter_lags: Mutex<Vec<KraftVoterLag>>,
+}
 
 /// The observer's state at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -44,10 +49,20 @@ pub struct KraftVoterFigures {
     pub is_active_controller: bool,
 }
 
+/// How far a voter is behind this node, the leader.
+#[derive(Clone, Copy, Debug)]
+pub struct KraftVoterLag {
+    pub id: BrokerId,
+    /// `None` until it has fetched records in this epoch.
+    pub records: Option<i64>,
+    /// When it last had the whole log, or else when this leader first listed it. `None` for the leader itself.
+    pub caught_up_at: Option<Instant>,
+}
+
 impl Default for KraftObserverStatistics {
     fn default() -> Self {
         let now = Instant::now();
-        Self(Mutex::new(KraftObserverFigures {
+        let figures = Mutex::new(KraftObserverFigures {
             quorum_epoch: LeaderEpoch(0),
             high_watermark: None,
             log_end: Offset::ZERO,
@@ -58,17 +73,43 @@ impl Default for KraftObserverStatistics {
             snapshot_written_bytes: 0,
             snapshot_written_at: now,
             voter: None,
-        }))
+        });
+        Self {
+            figures,
+            voter_lags: Mutex::default(),
+        }
     }
 }
 
 impl KraftObserverStatistics {
     pub fn figures(&self) -> KraftObserverFigures {
-        *self.0.lock().expect("lock poisoned")
+        *self.figures.lock().expect("lock poisoned")
+    }
+
+    pub fn voter_lags(&self) -> Vec<KraftVoterLag> {
+        self.voter_lags.lock().expect("lock poisoned").clone()
+    }
+
+    /// Takes the lags from what the voter of this node knows at `now`.
+    pub fn update_voter_lags(&self, raft: &RaftReplica, now: Instant) {
+        let voters = raft.describe().map_or(Vec::new(), |it| it.voters);
+        let (me, end) = (raft.leader().map(|it| it.id), raft.log_end().offset);
+        let mut lags = self.voter_lags.lock().expect("lock poisoned");
+        let updated = voters.iter().map(|voter| {
+            let id = voter.key.id;
+            let known = voter.since_caught_up.and_then(|it| now.checked_sub(it));
+            let before = || lags.iter().find(|it| it.id == id)?.caught_up_at;
+            KraftVoterLag {
+                id,
+                records: voter.log_end.map(|it| (end.0 - it.0).max(0)),
+                caught_up_at: (Some(id) != me).then(|| known.or_else(before).unwrap_or(now)),
+            }
+        });
+        *lags = updated.collect();
     }
 
     /// Changes figures under the lock, so `change` must only assign them.
     pub fn update(&self, change: impl FnOnce(&mut KraftObserverFigures)) {
-        change(&mut self.0.lock().expect("lock poisoned"));
+        change(&mut self.figures.lock().expect("lock poisoned"));
     }
 }

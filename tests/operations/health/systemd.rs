@@ -28,10 +28,18 @@ impl SystemdNotifySocket {
         SystemdNotifySocket { socket, variable }
     }
 
-    /// Lets a node notify this socket, with a watchdog of 600 ms.
+    /// Lets a node notify this socket.
     pub fn of(&self, setup: Setup) -> Setup {
-        let setup = setup.variable("NOTIFY_SOCKET", &self.variable);
-        setup.variable("WATCHDOG_USEC", "600000")
+        let variables = self.variables().into_iter();
+        variables.fold(setup, |setup, (name, value)| setup.variable(name, value))
+    }
+
+    /// The variables for this socket, with a watchdog of 600 ms.
+    pub fn variables(&self) -> [(&str, &str); 2] {
+        [
+            ("NOTIFY_SOCKET", &self.variable),
+            ("WATCHDOG_USEC", "600000"),
+        ]
     }
 
     /// Receives messages until one contains `text`, and returns that one.

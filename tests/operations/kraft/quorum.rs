@@ -236,6 +236,9 @@ fn show_the_quorum(cluster: &Cluster) {
         "{report}"
     );
     wait_for_console(&http, json!(active));
+    let quorum = &http.request("GET", "/api/quorum", CONSOLE, b"").json()["quorum"];
+    assert_eq!(quorum["leaderId"], active, "{quorum}");
+    assert_eq!(quorum["observers"][0]["id"], 1, "{quorum}");
     let form = json!({ "topic": "created" }).to_string();
     let created = http.request("POST", "/api/topics/create", CONSOLE, form.as_bytes());
     created.text_with_status(200);

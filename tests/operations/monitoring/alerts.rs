@@ -16,6 +16,18 @@ fn promtool_accepts_the_rules() {
     assert!(output.status.success(), "{output:?}");
 }
 
+#[test]
+fn alerts_of_the_quorum_fire_at_their_thresholds() {
+    let output = Command::new("promtool")
+        .args(["test", "rules"])
+        .arg(project_path(
+            "tests/operations/monitoring/quorum_alerts.yml",
+        ))
+        .output()
+        .expect("the Debian package prometheus is installed");
+    assert!(output.status.success(), "{output:?}");
+}
+
 mod long {
     use std::collections::BTreeSet;
     use std::fs;
@@ -39,7 +51,6 @@ mod long {
     use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
     const FILE_LIMIT: usize = 500;
-    /// The alert that a cluster with ZooKeeper cannot have.
     const OF_KRAFT: &str = "KraftQuorumUnreachable";
 
     /// Broker 1 is the only controller. Broker 2 has two directories, a certificate and a proxy to
@@ -66,7 +77,32 @@ mod long {
         test.expire_a_session();
         test.lose_two_brokers();
         test.stop_the_controller();
-        assert_eq!(test.untested, BTreeSet::from([OF_KRAFT.to_owned()]));
+        test.untested.retain(|alert| !alert.starts_with("Kraft"));
+        assert_eq!(test.untested, BTreeSet::new());
+    }
+
+    #[test]
+    fn alerts_of_combined_nodes_fire_and_clear() {
+        const OF_ONE_NODE: [&str; 2] = ["KraftVoterBehind", "KraftBrokersFenced"];
+        const OF_A_MAJORITY: [&str; 2] = ["ControllerCountNotOne", OF_KRAFT];
+        let mut cluster = crate::kraft::start_combined_nodes();
+        let rules = shortened(&fs::read_to_string(project_path(ALERTS)).unwrap());
+        let targets: Vec<_> = cluster.brokers().map(PrometheusTarget::of).collect();
+        let prometheus = PrometheusTestServer::start(&targets, "strimzi", Some(&rules));
+        let firing = |alert| format!("ALERTS{{{}, alertstate=\"firing\"}}", selector(alert, ""));
+        let active = cluster.active_controller();
+        for (id, alerts) in [(active % 3 + 1, OF_ONE_NODE), (active, OF_A_MAJORITY)] {
+            cluster[id].kill();
+            for alert in alerts {
+                prometheus.wait_for(&firing(alert));
+            }
+        }
+        cluster.stop_all_by(Signal::KILL);
+        cluster.start_all_again();
+        for alert in OF_ONE_NODE.into_iter().chain(OF_A_MAJORITY) {
+            let scraped = "sum(min_over_time(up[8s])) == 3";
+            prometheus.wait_for(&format!("absent({}) and on () {scraped}", firing(alert)));
+        }
     }
 
     #[test]

@@ -2,26 +2,49 @@
 
 use std::fs;
 
+use chiplog_tests::cluster::Cluster;
 use serde_json::Value;
 
 use super::traffic::cluster_after_traffic;
 use super::{NAMING_SCHEMES, parse_pairs, project_path, with_variables};
 use crate::prometheus::{PrometheusTarget, PrometheusTestServer};
 
+/// The dashboard that is empty in a cluster with ZooKeeper.
+const OF_QUORUM: &str = "chiplog-quorum";
+
 #[test]
 fn all_panels_and_variables_have_data_in_each_naming_scheme() {
+    let expressions = expressions_of_dashboards(|uid| uid != OF_QUORUM);
+    assert!(expressions.len() > 50, "{expressions:?}");
+    assert_all_have_data(&cluster_after_traffic(&|setup| setup), &expressions);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn all_panels_of_the_quorum_have_data_in_each_naming_scheme() {
+        let expressions = expressions_of_dashboards(|uid| uid == OF_QUORUM);
+        assert!(expressions.len() > 10, "{expressions:?}");
+        assert_all_have_data(&crate::kraft::start_combined_nodes(), &expressions);
+    }
+}
+
+fn expressions_of_dashboards(has_uid: impl Fn(&str) -> bool) -> Vec<String> {
     let files = fs::read_dir(project_path("deploy/grafana")).expect("readable");
     let texts = files.map(|file| fs::read(file.expect("readable").path()).expect("readable"));
-    let dashboards = texts.map(|text| serde_json::from_slice(&text).expect("JSON"));
-    let expressions: Vec<_> = dashboards.flat_map(|it| expressions_of(&it)).collect();
-    assert!(expressions.len() > 50, "{expressions:?}");
-    let cluster = cluster_after_traffic(&|setup| setup);
+    let dashboards = texts.map(|text| serde_json::from_slice::<Value>(&text).expect("JSON"));
+    let chosen = dashboards.filter(|it| has_uid(it["uid"].as_str().expect("a text")));
+    chosen.flat_map(|it| expressions_of(&it)).collect()
+}
+
+fn assert_all_have_data(cluster: &Cluster, expressions: &[String]) {
     let targets: Vec<_> = cluster.brokers().map(PrometheusTarget::of).collect();
     let servers =
         NAMING_SCHEMES.map(|scheme| (scheme, PrometheusTestServer::start(&targets, scheme, None)));
     for (scheme, prometheus) in servers {
         prometheus.wait_for("sum(up) == 3");
-        let empty = prometheus.without_result(expressions.clone());
+        let empty = prometheus.without_result(expressions.to_vec());
         assert!(empty.is_empty(), "{scheme}: no data:\n{}", empty.join("\n"));
     }
 }

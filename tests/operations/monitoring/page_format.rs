@@ -16,6 +16,8 @@ use crate::metrics_page::MetricsPage;
 
 /// The table in docs/metrics.md whose series only a KRaft broker has.
 pub const KRAFT_SERIES_HEADING: &str = "KRaft broker";
+/// The table whose series only a KRaft controller has.
+pub const KRAFT_CONTROLLER_SERIES_HEADING: &str = "KRaft controller";
 /// The cleaner uses only idle time, so on a busy machine it may never have run.
 const OF_CLEANER: &str = "chiplog_cleaner_last_success_timestamp_seconds";
 
@@ -46,7 +48,9 @@ fn pages_are_well_formed_and_have_all_documented_series() {
     });
     let all = pages.concat();
     assert!(!all.contains("\nchiplog_injected"));
-    let mut missing = documented_series(|heading| heading != KRAFT_SERIES_HEADING);
+    let mut missing = documented_series(|heading| {
+        ![KRAFT_SERIES_HEADING, KRAFT_CONTROLLER_SERIES_HEADING].contains(&heading)
+    });
     assert!(missing.len() > 100, "{missing:?}");
     missing.retain(|name| !all.contains(&format!("# TYPE {name} ")));
     missing.retain(|name| name != OF_CLEANER);

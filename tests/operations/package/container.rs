@@ -11,6 +11,7 @@ use tempfile::{NamedTempFile, TempDir};
 
 use super::image::{ContainerTestImage, assert_round_trip};
 use super::overlay_root::output_of;
+use super::quorum_files::{deployed_file, variables_of_broker};
 
 /// Whether a client with these settings is served.
 fn is_served(bootstrap: &str, settings: &str) -> bool {
@@ -233,19 +234,6 @@ fn users_and_certificates_of_bitnami() {
     );
 }
 
-/// The variables of the first broker: the shared ones come first in the file, and its own follow.
-fn variables_of_first_broker(compose: &str) -> Vec<(&str, &str)> {
-    let (first, _) = compose
-        .split_once("  broker2:")
-        .expect("it has a second broker");
-    let pairs = first
-        .lines()
-        .filter_map(|line| line.trim().split_once(": "));
-    pairs
-        .filter(|(name, _)| name.starts_with("KAFKA_"))
-        .collect()
-}
-
 #[test]
 fn broker_of_the_compose_file_joins_zookeeper_with_a_login() {
     let test = "package::container::broker_of_the_compose_file_joins_zookeeper_with_a_login";
@@ -266,9 +254,8 @@ fn broker_of_the_compose_file_joins_zookeeper_with_a_login() {
             image.root.path("/server.jaas").display()
         ),
     );
-    let compose = fs::read_to_string(tests_directory().join("../deploy/compose/compose.yaml"));
-    let (compose, connect) = (compose.expect("readable"), zookeeper.connect());
-    let mut variables = variables_of_first_broker(&compose);
+    let compose = deployed_file("compose/compose-zookeeper.yaml");
+    let (mut variables, connect) = (variables_of_broker(&compose, 1), zookeeper.connect());
     variables.extend([
         ("KAFKA_ZOOKEEPER_CONNECT", &*connect),
         ("KAFKA_ZOOKEEPER_SET_ACL", "true"),

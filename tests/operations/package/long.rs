@@ -108,6 +108,7 @@ fn assert_files_are_installed(machine: &DebianSystemdMachine) {
     );
     machine.run("zgrep -q 'add.-scram' /usr/share/man/man1/chiplog-serve.1.gz");
     machine.run("bash -ec '. /usr/share/bash-completion/completions/chiplog; complete -p chiplog'");
+    machine.run("cd /usr/share/chiplog/examples && ls combined.properties controller.properties");
     let copyright = machine.run("cat /usr/share/doc/chiplog/copyright");
     for part in ["  rustls ", "  zstd-sys ", "Leon Sorokin", "Apache License"] {
         assert!(copyright.contains(part), "{part}");

@@ -13,7 +13,8 @@ pub const HOST_NAME: &str = "f00dcafe";
 /// The search path of programs in Debian and in Docker.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-const HOSTS: &str = "127.0.0.1 localhost\n127.0.0.2 f00dcafe broker1\n";
+const HOSTS: &str = "127.0.0.1 localhost\n127.0.0.2 f00dcafe broker1 node1 controller1\n\
+                     127.0.0.3 broker2 node2 controller2\n127.0.0.4 broker3 node3 controller3\n";
 
 const MOUNT: &str = r#"
     mount -t tmpfs -o mode=755 tmpfs "$0"

@@ -19,8 +19,9 @@ const FILES: [(&str, &str); 6] = [
 ];
 
 /// Directories of the workspace with their place in the package.
-const DIRECTORIES: [(&str, &str); 3] = [
+const DIRECTORIES: [(&str, &str); 4] = [
     ("docs", "usr/share/doc/chiplog"),
+    ("deploy/examples", "usr/share/chiplog/examples"),
     ("deploy/prometheus", "usr/share/chiplog/prometheus"),
     ("deploy/grafana", "usr/share/chiplog/grafana"),
 ];
@@ -34,8 +35,9 @@ const COMPLETIONS: [(&str, &str); 3] = [
 const DESCRIPTION: &str = "\
 log server that speaks Apache Kafka's protocol
  Kafka's clients and tools connect to it unchanged, and its files on disk are
- Kafka's. It runs as a standalone node or as a cluster with ZooKeeper, and has
- metrics for Prometheus, a web console and the command line tools.";
+ Kafka's. It runs as a standalone node, or as a cluster with its own quorum,
+ with ZooKeeper or with Kafka's controllers. It has metrics for Prometheus, a
+ web console and the command line tools.";
 
 /// What differs between two packages of the same source.
 pub struct DebianPackageBuildInputs<'c> {

@@ -38,6 +38,7 @@ pub(super) fn state(node: &KraftBrokerStatus, raft: &RaftReplica) {
         node.set_quorum_problem(None);
     }
     let (end, now) = (raft.log_end(), Instant::now());
+    node.observer_statistics.update_voter_lags(raft, now);
     node.observer_statistics.update(|it| {
         it.quorum_epoch = raft.epoch();
         it.voter = Some(KraftVoterFigures {

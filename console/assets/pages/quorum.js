@@ -1,0 +1,61 @@
+// The KRaft quorum, below the list of brokers.
+
+import { count, duration } from "../format.js";
+import { useApi } from "../live-data.js";
+import { badge, card, muted, status } from "../widgets/figures.js";
+import { emptyState, whenLoaded } from "../widgets/states.js";
+import { table } from "../widgets/table.js";
+
+const TITLE = "Metadata quorum";
+/** As in the alert ChiplogKraftVoterBehind. */
+const BEHIND_MS = 5000;
+
+/** @returns {View} Nothing in a cluster without a quorum. */
+export function quorumCard() {
+  const live = useApi("quorum");
+  if (!live.data?.quorum && !live.data?.unavailableReason) return null;
+  return whenLoaded(live, ({ quorum, unavailableReason }) =>
+    quorum
+      ? card(TITLE, muted(summary(quorum)), replicaTable(quorum))
+      : card(TITLE, null, emptyState("warning", "The quorum is not known", unavailableReason)),
+  );
+}
+
+/** @param {QuorumJson} quorum */
+function summary({ leaderId, epoch, highWatermark }) {
+  return `Leader ${leaderId} · epoch ${count(epoch)} · high watermark ${count(highWatermark)}`;
+}
+
+/** @param {QuorumJson} quorum */
+function replicaTable({ leaderId, voters, observers }) {
+  const rows = [
+    ...voters.map((row) => ({ ...row, role: row.id === leaderId ? "Leader" : "Voter" })),
+    ...observers.map((row) => ({ ...row, role: "Observer" })),
+  ];
+  return table(rows, {
+    label: "voters and observers",
+    // A node whose disk was replaced is listed twice.
+    keyOf: (row) => rows.indexOf(row),
+    columns: [
+      { title: "Node", cell: ({ id }) => `Node ${id}` },
+      { title: "Role", cell: ({ role }) => badge(role, role === "Leader" ? "accent" : "idle") },
+      { title: "Health", cell: health },
+      { title: "Log end", kind: "number", cell: ({ logEndOffset }) => count(logEndOffset) },
+      { title: "Lag", hint: "In records", kind: "number", cell: ({ lag }) => count(lag) },
+      {
+        title: "Last fetch",
+        kind: "number",
+        cell: ({ sinceFetchMs }) =>
+          sinceFetchMs === null ? muted() : `${duration(sinceFetchMs)} ago`,
+      },
+    ],
+  });
+}
+
+/** @param {QuorumReplicaJson} replica */
+function health({ sinceFetchMs, sinceCaughtUpMs }) {
+  if (sinceFetchMs === null || sinceFetchMs > BEHIND_MS) return status("Not fetching", "bad");
+  return sinceCaughtUpMs === null || sinceCaughtUpMs > BEHIND_MS
+    ? status("Behind", "warn")
+    : status("Caught up", "good");
+}
