@@ -6,7 +6,9 @@ use protocol::ids::PartitionIndex;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
-use crate::partition_change::{TargetReplicasLeaderAndIsr, is_available};
+use crate::kraft_control::KraftBrokerSessions;
+use crate::partition_change::TargetReplicasLeaderAndIsr;
+use crate::partition_rules::leader_election::ElectionStrategy;
 use crate::record::MetadataRecord;
 use crate::topics::within_limit;
 
@@ -31,13 +33,29 @@ pub fn elect(
     election: ElectLeadersType,
     requested: &PartitionsToElect,
 ) -> Result<MetadataRecordsAndResponse<ElectLeadersResults>, ApiError> {
+    elect_with_log_ends(image, None, election, requested)
+}
+
+/// Like [`elect`] at a KRaft controller, whose sessions have the log ends that brokers have reported.
+pub fn elect_with_log_ends(
+    image: &MetadataImage,
+    sessions: Option<&KraftBrokerSessions>,
+    election: ElectLeadersType,
+    requested: &PartitionsToElect,
+) -> Result<MetadataRecordsAndResponse<ElectLeadersResults>, ApiError> {
     let mut records = Vec::new();
     let mut results = ElectLeadersResults::new();
     let Some(requested) = requested else {
         for topic in image.topics() {
             let mut needed = Vec::new();
             for index in topic.partitions.keys() {
-                match elect_one(image, election, &topic.name, *index, &mut records) {
+                match elect_one(
+                    (image, sessions),
+                    election,
+                    &topic.name,
+                    *index,
+                    &mut records,
+                ) {
                     Err(rejection) if rejection.code == ErrorCode::ElectionNotNeeded => {}
                     result => needed.push((index.0, result)),
                 }
@@ -49,7 +67,13 @@ pub fn elect(
     let mut messages = ErrorMessageBudget::default();
     for (name, partitions) in requested {
         let elected = partitions.iter().map(|index| {
-            let result = elect_one(image, election, name, PartitionIndex(*index), &mut records);
+            let result = elect_one(
+                (image, sessions),
+                election,
+                name,
+                PartitionIndex(*index),
+                &mut records,
+            );
             (*index, messages.admit(result))
         });
         results.push((name.clone(), elected.collect()));
@@ -58,7 +82,7 @@ pub fn elect(
 }
 
 fn elect_one(
-    image: &MetadataImage,
+    (image, sessions): (&MetadataImage, Option<&KraftBrokerSessions>),
     election: ElectLeadersType,
     name: &str,
     index: PartitionIndex,
@@ -80,8 +104,7 @@ fn elect_one(
     let mut target = TargetReplicasLeaderAndIsr::unchanged(partition);
     match election {
         ElectLeadersType::Preferred => {
-            target.leader = preferred
-                .filter(|id| partition.isr.contains(id) && is_available(image, partition, *id));
+            target.leader = target.choose(ElectionStrategy::Preferred, image, partition);
             if target.leader.is_none() {
                 return Err(ApiError::silent(ErrorCode::PreferredLeaderNotAvailable));
             }
@@ -89,7 +112,8 @@ fn elect_one(
         ElectLeadersType::Unclean => {
             target.elect(image, partition);
             if target.leader.is_none() {
-                target.elect_unclean(image, partition);
+                let end_of = |id| sessions?.log_end(image, id, (topic, index, partition));
+                target.elect_unclean(image, partition, name, end_of);
             }
             if target.leader.is_none() {
                 return Err(ApiError::silent(ErrorCode::EligibleLeadersNotAvailable));

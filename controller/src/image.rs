@@ -21,7 +21,7 @@ mod topics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protocol::ids::{BrokerId, ProducerId, Uuid};
+use protocol::ids::{BrokerId, PartitionIndex, ProducerId, Uuid};
 
 pub use brokers::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED,
@@ -179,6 +179,16 @@ impl MetadataImage {
     pub fn overrides(&self, kind: ConfigResourceType, name: &str) -> Arc<ConfigOverrides> {
         let overrides = self.configs.get(&(kind, name.into()));
         overrides.cloned().unwrap_or_default()
+    }
+
+    /// The partitions that have eligible replicas, without a walk over all others.
+    pub fn partitions_with_eligible(
+        &self,
+    ) -> impl Iterator<Item = (&TopicImage, PartitionIndex, &PartitionImage)> {
+        self.topics.with_eligible.keys().filter_map(|(id, index)| {
+            let topic = self.topic_by_id(*id)?;
+            Some((&**topic, *index, topic.partition(*index)?))
+        })
     }
 
     /// The overrides of one topic.

@@ -12,6 +12,7 @@ pub mod registration;
 mod sessions;
 #[cfg(test)]
 mod tests;
+pub mod unclean_starts;
 
 use std::time::Instant;
 

@@ -8,7 +8,8 @@
 //! [`kraft_control`] has what only the active controller of a KRaft quorum decides.
 //!
 //! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; [`zk_control`]
-//! decides as the controller of such a cluster, which includes every leader fail-over.
+//! decides as the controller of such a cluster, which includes every leader fail-over. All kinds of controller
+//! choose leaders and ISRs by [`partition_rules`].
 //!
 //! This crate reads no clock and does no I/O; randomness is passed in as `RandomSource`. Records have
 //! KRaft's format, so that Kafka's tools can read the log.
@@ -29,6 +30,7 @@ pub mod kraft_control;
 pub mod metadata_version;
 pub mod partition_change;
 mod partition_invariants;
+pub mod partition_rules;
 mod placement;
 pub mod producer_ids;
 pub mod quotas;

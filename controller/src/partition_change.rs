@@ -1,16 +1,25 @@
-//! Changes of a partition's replicas, ISR and leader in a metadata log. In ZooKeeper mode,
-//! [`crate::zk_control`] decides them.
+//! Changes of a partition's replicas, ISR and leader in a metadata log: applies [`crate::partition_rules`] to the
+//! image, and makes a record of the result. In ZooKeeper mode, [`crate::zk_control`] does that with znodes.
 //!
 //! The reasons for a change are in [`crate::elect_leaders`], [`crate::reassignments`],
 //! [`crate::unregister_broker`] and [`crate::kraft_control`]. Invariants: a leader is active and, unless
 //! elected uncleanly, in sync; a record contains only fields that change.
 
+pub(crate) mod candidates_in_image;
+
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
+use self::candidates_in_image::{candidates, is_held_back, min_insync_replicas};
 use crate::image::{
     ConfigResourceType, LeaderRecoveryState, METADATA_VERSION, MetadataImage, PartitionImage,
 };
 use crate::partition_invariants::assert_valid;
+use crate::partition_rules::ReplicaLogEnd;
+use crate::partition_rules::candidates::RecordLoss;
+use crate::partition_rules::leader_election::{
+    ElectionCandidates, ElectionStrategy, choose, isr_without,
+};
+use crate::partition_rules::reassignment::{AwaitedReplicas, is_complete};
 use crate::record::{MetadataRecord, PartitionChangeRecord, raw_ids};
 
 /// Below this level of metadata.version (3.6-IV0), brokers need a new leader epoch to notice that the ISR has shrunk.
@@ -39,6 +48,10 @@ pub(crate) struct TargetReplicasLeaderAndIsr {
     pub adding: Vec<BrokerId>,
     pub leader: Option<BrokerId>,
     pub recovery: LeaderRecoveryState,
+    /// In-sync replicas that may have lost records.
+    pub unclean: Vec<BrokerId>,
+    /// Whether this change is an unclean election, after which no replica is eligible.
+    pub gives_up_records: bool,
 }
 
 impl TargetReplicasLeaderAndIsr {
@@ -50,38 +63,69 @@ impl TargetReplicasLeaderAndIsr {
             adding: partition.adding.clone(),
             leader: partition.leader,
             recovery: partition.recovery,
+            unclean: partition.unclean.clone(),
+            gives_up_records: false,
         }
     }
 
     /// Removes a replica from the ISR, unless it is the last one: no other has all records.
     pub fn remove_from_isr(&mut self, broker: BrokerId) {
-        if self.isr.iter().any(|id| *id != broker) {
-            self.isr.retain(|id| *id != broker);
-        }
+        self.isr = isr_without(&self.isr, |id| *id == broker);
     }
 
-    /// Completes the reassignment if the added replicas are in sync. The others that remain must be in sync only if
-    /// the number of replicas falls (KAFKA-15665), so that one that is not moved cannot block it (KAFKA-19975).
-    pub fn complete_reassignment(&mut self) {
+    /// Completes the reassignment, if there is one and enough replicas are in sync.
+    pub fn complete_reassignment(
+        &mut self,
+        image: &MetadataImage,
+        now: &PartitionImage,
+        topic: &str,
+    ) {
+        if self.adding.is_empty() && self.removing.is_empty() {
+            return;
+        }
         let stays = |id: &BrokerId| !self.removing.contains(id);
         let replicas: Vec<_> = self.replicas.iter().copied().filter(stays).collect();
-        let isr: Vec<_> = self.isr.iter().copied().filter(stays).collect();
-        let awaited = match self.removing.len() > self.adding.len() {
-            true => &replicas,
-            false => &self.adding,
+        let awaited = AwaitedReplicas::Added {
+            adding: &self.adding,
+            removing: &self.removing,
+            eligible: &now.eligible_leaders,
+            min_insync_replicas: min_insync_replicas(image, topic, &replicas),
         };
-        if !isr.is_empty() && awaited.iter().all(|id| isr.contains(id)) {
-            (self.replicas, self.isr) = (replicas, isr);
+        if is_complete(&replicas, &self.isr, awaited) {
+            self.isr.retain(stays);
+            self.replicas = replicas;
             self.removing.clear();
             self.adding.clear();
         }
     }
 
-    /// Keeps the leader if it is eligible; otherwise elects the first eligible replica.
+    /// Keeps the leader if it can lead; otherwise elects the first in-sync replica that can.
     pub fn elect(&mut self, image: &MetadataImage, now: &PartitionImage) {
-        let present = self.leader.filter(|id| self.replicas.contains(id));
-        let candidates = present.iter().chain(&self.replicas);
-        self.leader = first_eligible(candidates, &self.isr, |id| is_available(image, now, id));
+        let stays = |id: &BrokerId| {
+            self.replicas.contains(id) && self.isr.contains(id) && is_available(image, now, *id)
+        };
+        let next = || self.choose(ElectionStrategy::Offline { unclean: false }, image, now);
+        self.leader = self.leader.filter(stays).or_else(next);
+    }
+
+    /// The leader that this election would have.
+    pub fn choose(
+        &self,
+        election: ElectionStrategy,
+        image: &MetadataImage,
+        now: &PartitionImage,
+    ) -> Option<BrokerId> {
+        let (mut online, mut isr) = (self.replicas.clone(), self.isr.clone());
+        online.retain(|id| is_available(image, now, *id));
+        isr.retain(|id| !is_held_back(image, now, &self.replicas, *id));
+        let among = ElectionCandidates {
+            replicas: &self.replicas,
+            removing: &self.removing,
+            isr: &isr,
+            online: &online,
+            shutting_down: &[],
+        };
+        choose(election, among).map(|elected| elected.leader)
     }
 
     /// Like [`Self::elect`], with an unclean election as the last resort if the topic allows it.
@@ -93,36 +137,53 @@ impl TargetReplicasLeaderAndIsr {
         allows_unclean_by_default: bool,
     ) {
         self.elect(image, now);
-        if self.leader.is_none()
-            && unclean_override(image, topic).unwrap_or(allows_unclean_by_default)
-        {
-            self.elect_unclean(image, now);
+        if self.leader.is_none() && allows_unclean(image, topic, allows_unclean_by_default) {
+            self.elect_unclean(image, now, topic, |_| None);
         }
     }
 
-    /// Elects the first available replica, if there is one, and gives up the records that it lacks.
-    pub fn elect_unclean(&mut self, image: &MetadataImage, now: &PartitionImage) {
-        if let Some(id) = self
-            .replicas
-            .iter()
-            .copied()
-            .find(|id| is_available(image, now, *id))
-        {
-            (self.leader, self.isr) = (Some(id), vec![id]);
-            self.recovery = LeaderRecoveryState::Recovering;
+    /// Elects the best available replica, if there is one, and gives up the records that it lacks. That is the longest
+    /// log of the candidates, or without their ends an in-sync or eligible replica, or else the first one.
+    pub fn elect_unclean(
+        &mut self,
+        image: &MetadataImage,
+        now: &PartitionImage,
+        topic: &str,
+        end_of: impl Fn(BrokerId) -> Option<ReplicaLogEnd>,
+    ) {
+        let candidates = candidates(image, now, topic, &self.replicas);
+        let compared = candidates.compared(RecordLoss::Accepted);
+        let leader = (candidates.longest_log(&compared, end_of))
+            .or_else(|| {
+                compared
+                    .iter()
+                    .copied()
+                    .min_by_key(|id| !self.isr.contains(id))
+            })
+            .or_else(|| self.choose(ElectionStrategy::Offline { unclean: true }, image, now));
+        let Some(leader) = leader else { return };
+        if !self.isr.contains(&leader) {
+            (self.recovery, self.gives_up_records) = (LeaderRecoveryState::Recovering, true);
         }
+        (self.leader, self.isr) = (Some(leader), vec![leader]);
     }
 
     /// The record of the change; `None` if nothing changes.
     pub fn record(
-        self,
+        mut self,
         image: &MetadataImage,
         topic_id: Uuid,
         index: PartitionIndex,
         now: &PartitionImage,
     ) -> Option<MetadataRecord> {
         let before = Self::unchanged(now);
-        if self == before {
+        if self == before && now.eligible_leaders.is_empty() {
+            return None;
+        }
+        let eligible = self.eligible(image, topic_id, now);
+        self.unclean
+            .retain(|id| self.leader.is_none() && self.isr.contains(id) && !eligible.is_empty());
+        if self == before && eligible == now.eligible_leaders {
             return None;
         }
         assert_valid(Some(&before), &self, &self.replicas);
@@ -145,6 +206,9 @@ impl TargetReplicasLeaderAndIsr {
             removing_replicas: changed(&self.removing, &now.removing),
             adding_replicas: changed(&self.adding, &now.adding),
             directories,
+            chiplog_eligible: (!eligible.is_empty() || !now.eligible_leaders.is_empty())
+                .then(|| raw_ids(&eligible)),
+            chiplog_unclean: raw_ids(&self.unclean),
             ..PartitionChangeRecord::default()
         };
         if raises_epoch {
@@ -155,16 +219,23 @@ impl TargetReplicasLeaderAndIsr {
         }
         Some(MetadataRecord::PartitionChange(record))
     }
-}
 
-/// The leader of a clean election, with ZooKeeper too: the first candidate that is in sync and available.
-pub(crate) fn first_eligible<'a>(
-    candidates: impl IntoIterator<Item = &'a BrokerId>,
-    isr: &[BrokerId],
-    is_available: impl Fn(BrokerId) -> bool,
-) -> Option<BrokerId> {
-    let mut candidates = candidates.into_iter().copied();
-    candidates.find(|id| isr.contains(id) && is_available(*id))
+    /// The eligible replicas after the change.
+    pub fn eligible(
+        &self,
+        image: &MetadataImage,
+        topic_id: Uuid,
+        now: &PartitionImage,
+    ) -> Vec<BrokerId> {
+        let may_have_any = !self.gives_up_records && self.isr.len() < self.replicas.len();
+        let Some(topic) = image.topic_by_id(topic_id).filter(|_| may_have_any) else {
+            return Vec::new();
+        };
+        let mut eligible = candidates(image, now, &topic.name, &self.replicas)
+            .eligible_with(&self.isr, &self.replicas);
+        eligible.retain(|id| candidates_in_image::reports_log_ends(image, *id));
+        eligible
+    }
 }
 
 /// Whether a replica may lead and stay in the ISR: its broker is active, and has its directory online.
@@ -181,14 +252,14 @@ pub(crate) fn is_available(
     broker.is_some_and(|broker| directory.is_none_or(|it| broker.has_online_directory(it)))
 }
 
-/// `unclean.leader.election.enable` of the topic, or else the cluster's default, if one of them is set.
-fn unclean_override(image: &MetadataImage, topic: &str) -> Option<bool> {
+/// `unclean.leader.election.enable` of the topic, or else the cluster's default, or else that of the file.
+pub(crate) fn allows_unclean(image: &MetadataImage, topic: &str, by_default: bool) -> bool {
     let levels = [
         image.topic_overrides(topic),
         image.overrides(ConfigResourceType::Broker, ""),
     ];
-    let given = levels.iter().find_map(|it| it.get(UNCLEAN_ELECTIONS))?;
-    Some(given.trim().eq_ignore_ascii_case("true"))
+    let given = levels.iter().find_map(|it| it.get(UNCLEAN_ELECTIONS));
+    given.map_or(by_default, |it| it.trim().eq_ignore_ascii_case("true"))
 }
 
 /// The directories of all replicas; new replicas get their broker's default.

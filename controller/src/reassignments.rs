@@ -61,7 +61,7 @@ fn reassign_one(
         }
         None => reverted(image, now, name, index)?,
     };
-    target.complete_reassignment();
+    target.complete_reassignment(image, now, name);
     target.elect(image, now);
     Ok(target.record(image, topic.id, PartitionIndex(index), now))
 }

@@ -51,6 +51,7 @@ pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
         fenced: true,
         in_controlled_shutdown: false,
         log_dirs: registration.log_dirs.clone(),
+        chiplog_min_insync_replicas: 0,
     })
 }
 

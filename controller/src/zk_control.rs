@@ -1,7 +1,6 @@
 //! The decisions of the controller of a cluster with ZooKeeper: who leads each partition, which
-//! replicas are in sync, and what brokers are sent about it. The rules are Kafka 3.9's for
-//! ZooKeeper; those for KRaft are in [`crate::partition_change`], [`crate::elect_leaders`] and
-//! [`crate::reassignments`].
+//! replicas are in sync, and what brokers are sent about it. It decides as Kafka 3.9 does with
+//! ZooKeeper, by the rules of [`crate::partition_rules`].
 //!
 //! A [`ActiveZkControllerStateMachine`] lasts from the election of the controller to its resignation. It is given [`ControllerEvent`]s
 //! and returns [`ControllerAction`]s:
@@ -14,7 +13,7 @@
 //! ```
 //!
 //! A leader fail-over: `live_brokers.rs` finds the broker that is gone, `term.rs` passes that to its partitions,
-//! `partition/next_leader_and_isr.rs` decides each new state with `leader_election.rs`, and after the write
+//! `partition/next_leader_and_isr.rs` decides each new state with `partition_rules`, and after the write
 //! `request_batch.rs` collects the requests for the brokers.
 //!
 //! - A partition has at most one write in flight. What happens meanwhile is decided on what was
@@ -28,8 +27,6 @@
 //!   check fails.
 
 mod event;
-mod isr_proposal;
-mod leader_election;
 mod live_brokers;
 mod partition;
 mod pending_responses;
@@ -41,14 +38,13 @@ mod term;
 mod tests;
 mod valid_transitions;
 
+pub use crate::partition_rules::{LeaderIsrProposal, ReplicaLogEnd};
 pub use event::{
     ControllerAction, ControllerEvent, IsrProposalRequest, PartitionZnodeWriteId,
     PartitionZnodeWriteOutcome, PendingControllerRequestId, ReassignmentZnodeSnapshot,
-    ReplicaLogEnd, ReplicaLogEndOffsetsRequest, RequestedDeletions, TopicDeletionSkipReason,
-    TopicNameOrId, TopicZnodeSnapshot, VersionedPartitionState, ZkTopicPartition,
+    ReplicaLogEndOffsetsRequest, RequestedDeletions, TopicDeletionSkipReason, TopicNameOrId,
+    TopicZnodeSnapshot, VersionedPartitionState, ZkTopicPartition,
 };
-pub use isr_proposal::LeaderIsrProposal;
-pub use leader_election::{ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose};
 pub use live_brokers::{LiveBroker, ReplicaOfflineReason};
 pub use partition::{ElectionType, LeaderlessReason};
 pub use request_batch::{

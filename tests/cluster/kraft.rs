@@ -14,6 +14,7 @@ mod operator_errors;
 mod own_quorum;
 mod replication;
 mod single_broker;
+mod unclean_starts;
 mod voter_commands;
 
 use chiplog_tests::cluster::{

@@ -11,6 +11,7 @@ mod jars;
 mod later_versions;
 mod layouts;
 mod names;
+mod private_fields;
 mod schema;
 mod table;
 
@@ -44,15 +45,16 @@ pub fn run(purpose: CodegenMode, directory: Option<&str>) -> Result<(), XtaskErr
             target_directory().join("peers/libs")
         }
     };
-    let messages = jars::schemas(&directory, KAFKA_VERSION)?
-        .iter()
-        .map(|(path, text)| {
-            schema::parse(&later_versions::added_to(path, text))
+    let schemas = jars::schemas(&directory, KAFKA_VERSION)?;
+    let parsed = |amend: fn(&str, &str) -> String| {
+        let messages = schemas.iter().map(|(path, text)| {
+            schema::parse(&amend(path, &later_versions::added_to(path, text)))
                 .map_err(|e| XtaskError::new(format!("{path}: {e}")))
-        })
-        .collect::<Result<Vec<MessageSchema>, XtaskError>>()?;
-    let modules = modules(messages)?;
-    let files = files(&modules);
+        });
+        modules(messages.collect::<Result<_, _>>()?)
+    };
+    let modules = parsed(private_fields::added_to)?;
+    let files = files(&modules, &parsed(|_, text| text.to_owned())?);
     match purpose {
         CodegenMode::Write => {
             for folder in ["protocol/src/messages", "protocol/src/records"] {
@@ -70,17 +72,21 @@ pub fn run(purpose: CodegenMode, directory: Option<&str>) -> Result<(), XtaskErr
     Ok(())
 }
 
-/// All generated files by their paths in the workspace.
-fn files(modules: &[GeneratedModuleSchemas]) -> BTreeMap<PathBuf, String> {
+/// All generated files by their paths in the workspace. The layouts describe what Kafka reads, so they lack chiplog's
+/// own fields.
+fn files(
+    modules: &[GeneratedModuleSchemas],
+    of_kafka: &[GeneratedModuleSchemas],
+) -> BTreeMap<PathBuf, String> {
     let source = Path::new("protocol/src");
     let mut files = BTreeMap::new();
     for module in modules {
         files.insert(source.join(module.path()), emit::module(&module.messages));
     }
     table::files(modules, source, &mut files);
-    files.insert("protocol/tests/layouts.txt".into(), layouts::text(modules));
+    files.insert("protocol/tests/layouts.txt".into(), layouts::text(of_kafka));
     let records = "tools/src/dump_log/record_layouts.txt";
-    files.insert(records.into(), layouts::records_text(modules));
+    files.insert(records.into(), layouts::records_text(of_kafka));
     files
 }
 

@@ -72,6 +72,8 @@ pub struct RegisteredBroker {
     pub log_dirs: Vec<Uuid>,
     /// Whether it is registered in ZooKeeper, during a migration.
     pub is_migrating_zk_broker: bool,
+    /// `min.insync.replicas` in its file. Only a chiplog broker reports it, and only a chiplog controller records it.
+    pub min_insync_replicas: Option<usize>,
 }
 
 impl RegisteredBroker {

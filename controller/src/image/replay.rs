@@ -162,6 +162,9 @@ impl MetadataImage {
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
             is_migrating_zk_broker: record.is_migrating_zk_broker,
+            min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
+                .ok()
+                .filter(|it| *it > 0),
         };
         Arc::make_mut(&mut self.brokers).insert(broker.id, Arc::new(broker));
     }
@@ -222,6 +225,10 @@ impl MetadataImage {
     }
 
     fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), MetadataRecordReplayError> {
+        let eligible = record
+            .eligible_leader_replicas
+            .as_ref()
+            .or(record.chiplog_eligible.as_ref());
         let partition = PartitionImage {
             replicas: broker_ids(&record.replicas),
             directories: per_replica(&record.directories, record.replicas.len()),
@@ -232,7 +239,8 @@ impl MetadataImage {
             recovery: recovery("PartitionRecord", record.leader_recovery_state)?,
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: PartitionEpoch(record.partition_epoch),
-            eligible_leaders: broker_ids(record.eligible_leader_replicas.as_deref().unwrap_or(&[])),
+            eligible_leaders: eligible.map_or(Vec::new(), |ids| broker_ids(ids)),
+            unclean: broker_ids(&record.chiplog_unclean),
             last_eligible_leaders: broker_ids(record.last_known_elr.as_deref().unwrap_or(&[])),
         };
         let index = PartitionIndex(record.partition_id);
@@ -257,6 +265,13 @@ impl MetadataImage {
         change(&mut next.isr, &record.isr);
         change(&mut next.removing, &record.removing_replicas);
         change(&mut next.adding, &record.adding_replicas);
+        // A controller of Kafka does not maintain the lists, so its change ends them.
+        let may_outdate =
+            record.isr.is_some() || record.replicas.is_some() || record.leader != NO_LEADER_CHANGE;
+        if may_outdate || record.chiplog_eligible.is_some() {
+            next.eligible_leaders = broker_ids(record.chiplog_eligible.as_deref().unwrap_or(&[]));
+            next.unclean = broker_ids(&record.chiplog_unclean);
+        }
         change(&mut next.eligible_leaders, &record.eligible_leader_replicas);
         change(&mut next.last_eligible_leaders, &record.last_known_elr);
         let directories = record.directories.as_deref().unwrap_or(&next.directories);
@@ -278,9 +293,16 @@ impl MetadataImage {
         index: PartitionIndex,
         partition: PartitionImage,
     ) -> Result<(), MetadataRecordReplayError> {
-        let topic = Arc::make_mut(&mut self.topics).by_id_mut(id);
+        let topics = Arc::make_mut(&mut self.topics);
+        let has_eligible = !partition.eligible_leaders.is_empty();
+        let topic = topics.by_id_mut(id);
         let topic = topic.ok_or(MetadataRecordReplayError::UnknownTopic(id))?;
         topic.partitions.insert(index, partition);
+        if has_eligible {
+            topics.with_eligible.insert((id, index), ());
+        } else if topics.with_eligible.contains_key(&(id, index)) {
+            topics.with_eligible.remove(&(id, index));
+        }
         Ok(())
     }
 

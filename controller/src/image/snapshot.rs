@@ -68,6 +68,7 @@ pub(crate) fn broker_record(broker: &RegisteredBroker) -> MetadataRecord {
         fenced: broker.fenced,
         in_controlled_shutdown: broker.in_controlled_shutdown,
         log_dirs: broker.log_dirs.clone(),
+        chiplog_min_insync_replicas: broker.min_insync_replicas.map_or(0, |it| it as i32),
     })
 }
 
@@ -91,5 +92,7 @@ pub(crate) fn partition_record(
         // These fields exist from metadata.version 4.0 on.
         eligible_leader_replicas: None,
         last_known_elr: None,
+        chiplog_eligible: Some(raw_ids(&partition.eligible_leaders)).filter(|ids| !ids.is_empty()),
+        chiplog_unclean: raw_ids(&partition.unclean),
     })
 }

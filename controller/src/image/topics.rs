@@ -52,8 +52,10 @@ pub struct PartitionImage {
     pub leader_epoch: LeaderEpoch,
     /// The number of changes so far.
     pub partition_epoch: PartitionEpoch,
-    /// Replicas outside the ISR that can be elected (KIP-966).
+    /// Replicas outside the ISR that have all committed records (KIP-966).
     pub eligible_leaders: Vec<BrokerId>,
+    /// In-sync replicas that may have lost records, and lead only after a comparison with the eligible ones.
+    pub unclean: Vec<BrokerId>,
     /// The last known eligible leaders (KIP-966).
     pub last_eligible_leaders: Vec<BrokerId>,
 }
@@ -61,6 +63,11 @@ pub struct PartitionImage {
 impl PartitionImage {
     pub(crate) fn is_reassigning(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
+    }
+
+    /// Whether the controller needs the ends of the replicas' logs to elect a leader.
+    pub fn awaits_log_ends(&self) -> bool {
+        self.leader.is_none() && !self.unclean.is_empty()
     }
 
     /// The replicas whose log directory is lost.
@@ -96,6 +103,8 @@ pub(super) struct TopicsImage {
     pub by_name: CopyOnWriteSortedMap<Arc<str>, Arc<TopicImage>>,
     pub names: CopyOnWriteSortedMap<Uuid, Arc<str>>,
     pub collisions: CopyOnWriteSortedMap<String, BTreeSet<Arc<str>>>,
+    /// The partitions that have eligible replicas, which are usually few.
+    pub with_eligible: CopyOnWriteSortedMap<(Uuid, PartitionIndex), ()>,
 }
 
 impl TopicsImage {
@@ -121,6 +130,11 @@ impl TopicsImage {
             names.remove(&topic.name);
             if names.is_empty() {
                 self.collisions.remove(&key);
+            }
+        }
+        for (index, partition) in &topic.partitions {
+            if !partition.eligible_leaders.is_empty() {
+                self.with_eligible.remove(&(id, *index));
             }
         }
         Some(topic)

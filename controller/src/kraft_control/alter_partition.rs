@@ -1,16 +1,18 @@
 //! AlterPartition: a leader changes its ISR (KIP-497, KIP-903).
 
-use std::collections::BTreeSet;
-
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 
 use super::registered;
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
-use crate::image::{LeaderRecoveryState, MetadataImage, PartitionImage};
+use crate::image::{MetadataImage, PartitionImage};
 use crate::partition_change::{TargetReplicasLeaderAndIsr, is_available};
+use crate::partition_rules::LeaderIsrProposal;
+use crate::partition_rules::isr_proposal::{
+    CurrentLeaderAndIsr, IsrProposalChecks, IsrProposalVerdict,
+};
 use crate::record::MetadataRecord;
-use crate::zk_control::{LeaderIsrProposal, TopicNameOrId};
+use crate::zk_control::TopicNameOrId;
 
 /// The state of each partition after its change, or why it was refused.
 pub type AlteredPartitions = Vec<Result<PartitionImage, ErrorCode>>;
@@ -46,11 +48,10 @@ fn alter_one(
             .partition(*index)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?,
     );
-    check(image, sender, now, proposal)?;
     let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-    target.isr = proposal.isr.iter().map(|(id, _)| *id).collect();
+    target.isr = checked_isr(image, sender, now, proposal)?;
     target.recovery = proposal.recovery;
-    target.complete_reassignment();
+    target.complete_reassignment(image, now, &topic.name);
     target.elect(image, now);
     let leader = target.leader;
     if let Some(record) = target.record(image, topic_id, *index, now) {
@@ -67,40 +68,26 @@ fn alter_one(
         .ok_or(ErrorCode::NewLeaderElected)
 }
 
-fn check(
+fn checked_isr(
     image: &MetadataImage,
     sender: BrokerId,
     now: &PartitionImage,
     proposal: &LeaderIsrProposal,
-) -> Result<(), ErrorCode> {
-    if proposal.leader_epoch > now.leader_epoch || proposal.partition_epoch > now.partition_epoch {
-        // Another controller has decided since.
-        return Err(ErrorCode::NotController);
-    }
-    if proposal.leader_epoch < now.leader_epoch {
-        return Err(ErrorCode::FencedLeaderEpoch);
-    }
-    if now.leader != Some(sender) {
-        return Err(ErrorCode::InvalidRequest);
-    }
-    if proposal.partition_epoch < now.partition_epoch {
-        return Err(ErrorCode::InvalidUpdateVersion);
-    }
-    let members = BTreeSet::from_iter(proposal.isr.iter().map(|(id, _)| *id));
-    let is_valid_isr = members.len() == proposal.isr.len()
-        && members.contains(&sender)
-        && members.iter().all(|id| now.replicas.contains(id));
-    let is_valid_recovery = proposal.recovery == LeaderRecoveryState::Recovered
-        || (members.len() == 1 && now.recovery == LeaderRecoveryState::Recovering);
-    if !is_valid_isr || !is_valid_recovery {
-        return Err(ErrorCode::InvalidRequest);
-    }
-    let is_eligible = |(id, epoch): &(BrokerId, BrokerEpoch)| {
-        let is_current = *epoch == BrokerEpoch::NONE || registered(image, *id, *epoch).is_ok();
-        is_current && is_available(image, now, *id)
+) -> Result<Vec<BrokerId>, ErrorCode> {
+    let current = CurrentLeaderAndIsr {
+        leader: now.leader,
+        leader_epoch: now.leader_epoch,
+        partition_epoch: now.partition_epoch,
+        isr: &now.isr,
+        recovery: now.recovery,
     };
-    match proposal.isr.iter().all(is_eligible) {
-        true => Ok(()),
-        false => Err(ErrorCode::IneligibleReplica),
+    let checks = IsrProposalChecks::Kraft {
+        replicas: &now.replicas,
+    };
+    let online_epoch = |id| Some(image.broker(id)?.epoch).filter(|_| is_available(image, now, id));
+    match proposal.check(sender, current, checks, online_epoch) {
+        IsrProposalVerdict::Accepted(isr) => Ok(isr),
+        IsrProposalVerdict::Unchanged => Ok(now.isr.clone()),
+        IsrProposalVerdict::Rejected(code) => Err(code),
     }
 }

@@ -12,7 +12,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
 use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
-use super::{KraftBrokerSessions, KraftDecisionContext, registered};
+use super::{KraftBrokerSessions, KraftDecisionContext, registered, unclean_starts};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::RegisteredBroker;
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
@@ -29,8 +29,15 @@ pub fn heartbeat(
         BrokerEpoch(request.broker_epoch),
     );
     let broker = registered(context.image, id, epoch).map_err(ApiError::silent)?;
-    sessions.extended(broker, context.now).offset = Offset(request.current_metadata_offset);
-    let mut records = after_failed_directories(context, broker, &request.offline_log_dirs);
+    let session = sessions.extended(broker, context.now);
+    session.offset = Offset(request.current_metadata_offset);
+    session.log_ends = unclean_starts::reported_log_ends(context.image, request);
+    let mut records = Vec::from_iter(unclean_starts::amend_registration(broker, request));
+    records.extend(after_failed_directories(
+        context,
+        broker,
+        &request.offline_log_dirs,
+    ));
     let image = &context.image_after(&records);
     let context = &KraftDecisionContext {
         image,
@@ -54,7 +61,10 @@ pub fn heartbeat(
         (false, false) if wants_to_serve => (Vec::new(), false),
         (false, false) => (fence(context, broker), true),
     };
+    let image = &context.image_after(&changes);
+    let after = KraftDecisionContext { image, ..*context };
     records.extend(changes);
+    records.extend(unclean_starts::elect_longest_logs(&after, sessions));
     let outcome = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced,

@@ -7,6 +7,7 @@ use super::{KraftDecisionContext, registered};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::{MetadataImage, PartitionImage, TopicImage};
 use crate::partition_change::{TargetReplicasLeaderAndIsr, is_available};
+use crate::partition_rules::leader_election::ElectionStrategy;
 use crate::record::MetadataRecord;
 use crate::replica_directories::{self, AssignedDirectory};
 
@@ -25,12 +26,11 @@ pub fn elect_missing_leaders(context: &KraftDecisionContext<'_>) -> Vec<Metadata
 /// Returns the lead to preferred replicas that are in sync.
 pub fn elect_preferred_leaders(image: &MetadataImage) -> Vec<MetadataRecord> {
     let elected = partitions(image).filter_map(|(topic, index, now)| {
-        let preferred = now.replicas.first().copied();
-        let leader = preferred.filter(|id| {
-            now.leader != preferred && now.isr.contains(id) && is_available(image, now, *id)
-        })?;
+        if now.leader.as_ref() == now.replicas.first() {
+            return None;
+        }
         let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-        target.leader = Some(leader);
+        target.leader = Some(target.choose(ElectionStrategy::Preferred, image, now)?);
         target.record(image, topic.id, index, now)
     });
     elected.take(PREFERRED_ELECTIONS_MAX).collect()
@@ -104,7 +104,8 @@ pub(super) fn leads_any(image: &MetadataImage, broker: BrokerId) -> bool {
     partitions(image).any(|(.., now)| now.leader == Some(broker))
 }
 
-type PartitionOfTopic<'a> = (&'a TopicImage, PartitionIndex, &'a PartitionImage);
+/// A partition with its topic and index.
+pub type PartitionOfTopic<'a> = (&'a TopicImage, PartitionIndex, &'a PartitionImage);
 
 fn partitions(image: &MetadataImage) -> impl Iterator<Item = PartitionOfTopic<'_>> {
     image.topics().flat_map(|topic| {

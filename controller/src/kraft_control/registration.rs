@@ -9,7 +9,7 @@ use protocol::messages::controller_registration::ControllerRegistrationRequest;
 
 use super::heartbeat::fence;
 use super::leadership::after_loss_of;
-use super::{KraftBrokerSessions, KraftDecisionContext};
+use super::{KraftBrokerSessions, KraftDecisionContext, unclean_starts};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::{METADATA_VERSION, MetadataImage, RegisteredBroker};
 use crate::record::{
@@ -60,6 +60,12 @@ pub fn register_broker(
         Some(former) => fence(context, former),
         None => Vec::new(),
     };
+    if same.is_none() && unclean_starts::may_have_lost_records(former.map(|it| it.epoch), request) {
+        records.extend(unclean_starts::hold_back(
+            &context.image_after(&records),
+            id,
+        ));
+    }
     let log_dirs = match same {
         // A directory that has failed since returns only with a new process.
         Some(same) if !same.log_dirs.is_empty() => same.log_dirs.clone(),
@@ -92,6 +98,7 @@ pub fn register_broker(
         fenced: same.is_none_or(|it| it.fenced),
         in_controlled_shutdown: same.is_some_and(|it| it.in_controlled_shutdown),
         log_dirs,
+        chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0),
     }));
     Ok(MetadataRecordsAndResponse {
         records,

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use protocol::ids::{BrokerEpoch, BrokerId, Offset};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 
+use super::leadership::PartitionOfTopic;
 use crate::image::{MetadataImage, RegisteredBroker};
+use crate::partition_rules::ReplicaLogEnd;
 
 /// What the active controller has heard from the registered brokers.
 #[derive(Clone, Debug)]
@@ -17,7 +19,7 @@ pub struct KraftBrokerSessions {
     heard: BTreeMap<BrokerId, KraftBrokerSession>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct KraftBrokerSession {
     epoch: BrokerEpoch,
     heard_at: Instant,
@@ -25,6 +27,8 @@ pub(super) struct KraftBrokerSession {
     pub offset: Offset,
     /// The record that the other brokers must have applied before this one may stop.
     pub shutdown_offset: Option<Offset>,
+    /// What its last heartbeat reported of partitions without a leader. No log grows within such a leader epoch.
+    pub log_ends: BTreeMap<(Uuid, PartitionIndex, LeaderEpoch), ReplicaLogEnd>,
 }
 
 impl KraftBrokerSessions {
@@ -39,15 +43,16 @@ impl KraftBrokerSessions {
 
     /// Extends a session. To be called when a heartbeat arrives, since its decision may have to wait (KAFKA-15019).
     pub fn on_contact(&mut self, broker: &RegisteredBroker, now: Instant) {
-        let new = KraftBrokerSession {
+        let new = || KraftBrokerSession {
             epoch: broker.epoch,
             heard_at: now,
             offset: Offset(-1),
             shutdown_offset: None,
+            log_ends: BTreeMap::new(),
         };
-        let session = self.heard.entry(broker.id).or_insert(new);
+        let session = self.heard.entry(broker.id).or_insert_with(new);
         if session.epoch != broker.epoch {
-            *session = new;
+            *session = new();
         }
         session.heard_at = session.heard_at.max(now);
     }
@@ -58,6 +63,17 @@ impl KraftBrokerSessions {
         unfenced
             .map(|broker| (self.end_of(broker), broker.id))
             .min()
+    }
+
+    /// Where a replica's log ends, if the registered process has reported that in the partition's leader epoch.
+    pub(crate) fn log_end(
+        &self,
+        image: &MetadataImage,
+        broker: BrokerId,
+        (topic, index, now): PartitionOfTopic<'_>,
+    ) -> Option<ReplicaLogEnd> {
+        let reported = &self.of(image.broker(broker)?)?.log_ends;
+        reported.get(&(topic.id, index, now.leader_epoch)).copied()
     }
 
     pub(super) fn end_of(&self, broker: &RegisteredBroker) -> Instant {

@@ -3,6 +3,8 @@
 mod brokers;
 mod partitions;
 mod random_events;
+mod random_losses;
+mod unclean_starts;
 
 use std::time::Duration;
 

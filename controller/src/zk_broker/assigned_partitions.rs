@@ -71,6 +71,7 @@ fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> ReceivedLeaderA
             leader_epoch: LeaderEpoch(state.leader_epoch),
             partition_epoch: PartitionEpoch(state.partition_epoch),
             eligible_leaders: Vec::new(),
+            unclean: Vec::new(),
             last_eligible_leaders: Vec::new(),
         },
         is_new: state.is_new,

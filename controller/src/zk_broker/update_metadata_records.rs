@@ -124,6 +124,7 @@ fn broker_records(
                 in_controlled_shutdown: false,
                 log_dirs: known.map_or(Vec::new(), |known| known.log_dirs.clone()),
                 is_migrating_zk_broker: false,
+                min_insync_replicas: None,
             }));
         }
     }
@@ -210,6 +211,7 @@ fn published(state: &UpdateMetadataPartitionState<'_>) -> Option<PartitionImage>
         leader_epoch: LeaderEpoch(state.leader_epoch),
         partition_epoch: PartitionEpoch(state.zk_version),
         eligible_leaders: Vec::new(),
+        unclean: Vec::new(),
         last_eligible_leaders: Vec::new(),
     })
 }

@@ -5,15 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use protocol::error::ErrorCode;
-use protocol::ids::{
-    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, Uuid,
-};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, Uuid};
 
-use super::isr_proposal::LeaderIsrProposal;
 use super::live_brokers::LiveBroker;
 use super::partition::ElectionType;
 use super::request_batch::BrokerControlRequests;
 use crate::decision::ApiError;
+use crate::partition_rules::isr_proposal::CurrentLeaderAndIsr;
+use crate::partition_rules::{LeaderIsrProposal, ReplicaLogEnd};
 use crate::zookeeper::{PartitionState, ReassignPartitionsZnode, TopicAssignment};
 
 /// A partition, by the name of its topic.
@@ -38,6 +37,18 @@ pub struct VersionedPartitionState {
     pub state: PartitionState,
     /// The version of the znode.
     pub epoch: PartitionEpoch,
+}
+
+impl VersionedPartitionState {
+    pub(super) fn leader_and_isr(&self) -> CurrentLeaderAndIsr<'_> {
+        CurrentLeaderAndIsr {
+            leader: self.state.leader,
+            leader_epoch: self.state.leader_epoch,
+            partition_epoch: self.epoch,
+            isr: &self.state.isr,
+            recovery: self.state.recovery,
+        }
+    }
 }
 
 /// Identifies a request whose response is sent later.
@@ -85,15 +96,6 @@ pub struct ReplicaLogEndOffsetsRequest {
     pub broker_epoch: BrokerEpoch,
     /// The partitions. The leader epochs identify late responses, and are not sent.
     pub partitions: Vec<(ZkTopicPartition, LeaderEpoch)>,
-}
-
-/// Where a replica's log ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReplicaLogEnd {
-    /// The log end offset.
-    pub offset: Offset,
-    /// The leader epoch of the last record; `None` if the log is empty, or if the broker does not report it.
-    pub epoch: Option<LeaderEpoch>,
 }
 
 /// The topics below `/admin/delete_topics`, each with the czxid of its znode there. A topic that was

@@ -15,12 +15,12 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
 use super::event::{PartitionZnodeWriteId, VersionedPartitionState, ZkTopicPartition};
-use super::isr_proposal::IsrProposalVerdict;
 use super::live_brokers::LiveBrokers;
 use super::pending_responses::{
     AlterPartitionResult, AlterPartitionResultPosition, ElectionResult, PartitionResultPosition,
 };
 use super::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::partition_rules::isr_proposal::{IsrProposalChecks, IsrProposalVerdict};
 use crate::zookeeper::{PartitionState, ReplicaAssignment, ReplicaLogDataLossStatus};
 pub use leaderless::LeaderlessReason;
 use longest_log_election::ReplicaLogEndRequestState;
@@ -435,12 +435,12 @@ impl ControllerPartitionState {
         };
         self.is_published = false;
         let QueuedIsrProposal { from, proposal, .. } = &proposed;
-        let epoch = context.controller_epoch;
         let is_ambiguous = |(id, epoch): &(BrokerId, BrokerEpoch)| {
             let is_unfenced = *epoch == BrokerEpoch::NONE && self.pending.unfenced.contains(id);
             (is_unfenced || self.pending.maybe_rejected.contains(id)) && !now.state.isr.contains(id)
         };
-        match proposal.check(*from, context.name, now, epoch, context.live_brokers) {
+        let (checks, online_epoch) = (IsrProposalChecks::ZooKeeper, |id| context.online_epoch(id));
+        match proposal.check(*from, now.leader_and_isr(), checks, online_epoch) {
             IsrProposalVerdict::Unchanged => {
                 ControllerPartitionAction::Respond(proposed.result_position, Ok(now.clone()))
             }
@@ -454,9 +454,14 @@ impl ControllerPartitionState {
                 self.waiting.proposals.push_front(proposed);
                 self.next_step(context)
             }
-            IsrProposalVerdict::Accepted(mut state) => {
-                state.eligible =
-                    self.eligible(context, &now.state, &state.isr, &self.assignment.replicas);
+            IsrProposalVerdict::Accepted(isr) => {
+                let state = PartitionState {
+                    eligible: self.eligible(context, &now.state, &isr, &self.assignment.replicas),
+                    isr,
+                    recovery: proposal.recovery,
+                    controller_epoch: context.controller_epoch,
+                    ..now.state.clone()
+                };
                 self.begin_write(
                     context.attempt,
                     state,

@@ -25,6 +25,10 @@ pub struct BrokerHeartbeatRequest {
     pub want_shut_down: bool,
     /// Versions 1 as tag 0.
     pub offline_log_dirs: Vec<Uuid>,
+    /// Versions 0 to 1 as tag 10000.
+    pub chiplog_min_insync_replicas: i32,
+    /// Versions 0 to 1 as tag 10001.
+    pub chiplog_log_ends: Vec<ChiplogLogEnd>,
 }
 
 impl Default for BrokerHeartbeatRequest {
@@ -36,6 +40,8 @@ impl Default for BrokerHeartbeatRequest {
             want_fence: false,
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
+            chiplog_min_insync_replicas: 0,
+            chiplog_log_ends: Vec::new(),
         }
     }
 }
@@ -75,10 +81,14 @@ impl BrokerHeartbeatRequest {
         let want_fence = d.bool();
         let want_shut_down = d.bool();
         let mut offline_log_dirs = Vec::new();
+        let mut chiplog_min_insync_replicas = 0;
+        let mut chiplog_log_ends = Vec::new();
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 1 => offline_log_dirs = d.array(16, version, element::read_uuid),
+                10000 => chiplog_min_insync_replicas = d.i32(),
+                10001 => chiplog_log_ends = d.array(37, version, ChiplogLogEnd::read),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -89,6 +99,8 @@ impl BrokerHeartbeatRequest {
             want_fence,
             want_shut_down,
             offline_log_dirs,
+            chiplog_min_insync_replicas,
+            chiplog_log_ends,
         }
     }
 
@@ -108,8 +120,60 @@ impl BrokerHeartbeatRequest {
                 e.array(&self.offline_log_dirs, version, element::write_uuid);
                 e.end_tag(tag);
             }
+            if self.chiplog_min_insync_replicas != 0 {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.i32(self.chiplog_min_insync_replicas);
+                e.end_tag(tag);
+            }
+            if !self.chiplog_log_ends.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10001);
+                e.array(&self.chiplog_log_ends, version, ChiplogLogEnd::write);
+                e.end_tag(tag);
+            }
             e.end_tags(tags);
         }
+    }
+}
+
+/// Part of `BrokerHeartbeatRequest`, versions 0 and up.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ChiplogLogEnd {
+    /// Versions 0 to 1.
+    pub topic_id: Uuid,
+    /// Versions 0 to 1.
+    pub partition_index: i32,
+    /// Versions 0 to 1.
+    pub leader_epoch: i32,
+    /// Versions 0 to 1.
+    pub last_epoch: i32,
+    /// Versions 0 to 1.
+    pub end_offset: i64,
+}
+
+impl ChiplogLogEnd {
+    pub(crate) fn read(d: &mut WireDecoder<'_>, _version: i16) -> Self {
+        let topic_id = d.uuid();
+        let partition_index = d.i32();
+        let leader_epoch = d.i32();
+        let last_epoch = d.i32();
+        let end_offset = d.i64();
+        d.skip_tags();
+        Self {
+            topic_id,
+            partition_index,
+            leader_epoch,
+            last_epoch,
+            end_offset,
+        }
+    }
+
+    pub(crate) fn write(&self, e: &mut WireEncoder, _version: i16) {
+        e.uuid(self.topic_id);
+        e.i32(self.partition_index);
+        e.i32(self.leader_epoch);
+        e.i32(self.last_epoch);
+        e.i64(self.end_offset);
+        e.no_tags();
     }
 }
 

@@ -33,6 +33,10 @@ pub struct BrokerRegistrationRequest<'a> {
     pub log_dirs: Vec<Uuid>,
     /// Versions 3 to 4; default -1.
     pub previous_broker_epoch: i64,
+    /// Versions 0 to 4 as tag 10000.
+    pub chiplog_min_insync_replicas: i32,
+    /// Versions 0 to 4 as tag 10001.
+    pub chiplog_without_power_loss: bool,
 }
 
 impl Default for BrokerRegistrationRequest<'_> {
@@ -47,6 +51,8 @@ impl Default for BrokerRegistrationRequest<'_> {
             is_migrating_zk_broker: false,
             log_dirs: Vec::new(),
             previous_broker_epoch: -1,
+            chiplog_min_insync_replicas: 0,
+            chiplog_without_power_loss: false,
         }
     }
 }
@@ -91,6 +97,8 @@ impl<'a> BrokerRegistrationRequest<'a> {
             is_migrating_zk_broker: self.is_migrating_zk_broker,
             log_dirs: self.log_dirs,
             previous_broker_epoch: self.previous_broker_epoch,
+            chiplog_min_insync_replicas: self.chiplog_min_insync_replicas,
+            chiplog_without_power_loss: self.chiplog_without_power_loss,
         }
     }
 
@@ -108,7 +116,16 @@ impl<'a> BrokerRegistrationRequest<'a> {
             Vec::new()
         };
         let previous_broker_epoch = if version >= 3 { d.i64() } else { -1 };
-        d.skip_tags();
+        let mut chiplog_min_insync_replicas = 0;
+        let mut chiplog_without_power_loss = false;
+        let mut tags = d.tags();
+        while let Some(tag) = d.next_tag(&mut tags) {
+            match tag {
+                10000 => chiplog_min_insync_replicas = d.i32(),
+                10001 => chiplog_without_power_loss = d.bool(),
+                _ => d.skip_tag(&tags),
+            }
+        }
         Self {
             broker_id,
             cluster_id,
@@ -119,6 +136,8 @@ impl<'a> BrokerRegistrationRequest<'a> {
             is_migrating_zk_broker,
             log_dirs,
             previous_broker_epoch,
+            chiplog_min_insync_replicas,
+            chiplog_without_power_loss,
         }
     }
 
@@ -140,7 +159,20 @@ impl<'a> BrokerRegistrationRequest<'a> {
         if version >= 3 {
             e.i64(self.previous_broker_epoch);
         }
-        e.no_tags();
+        if e.is_flexible() {
+            let mut tags = e.begin_tags();
+            if self.chiplog_min_insync_replicas != 0 {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.i32(self.chiplog_min_insync_replicas);
+                e.end_tag(tag);
+            }
+            if self.chiplog_without_power_loss {
+                let tag = e.begin_tag(&mut tags, 10001);
+                e.bool(self.chiplog_without_power_loss);
+                e.end_tag(tag);
+            }
+            e.end_tags(tags);
+        }
     }
 }
 

@@ -34,6 +34,8 @@ pub struct RegisterBrokerRecord<'a> {
     pub in_controlled_shutdown: bool,
     /// Versions 3 as tag 0.
     pub log_dirs: Vec<Uuid>,
+    /// Versions 0 to 3 as tag 10000.
+    pub chiplog_min_insync_replicas: i32,
 }
 
 impl Default for RegisterBrokerRecord<'_> {
@@ -49,6 +51,7 @@ impl Default for RegisterBrokerRecord<'_> {
             fenced: true,
             in_controlled_shutdown: false,
             log_dirs: Vec::new(),
+            chiplog_min_insync_replicas: 0,
         }
     }
 }
@@ -94,6 +97,7 @@ impl<'a> RegisterBrokerRecord<'a> {
             fenced: self.fenced,
             in_controlled_shutdown: self.in_controlled_shutdown,
             log_dirs: self.log_dirs,
+            chiplog_min_insync_replicas: self.chiplog_min_insync_replicas,
         }
     }
 
@@ -108,10 +112,12 @@ impl<'a> RegisterBrokerRecord<'a> {
         let fenced = d.bool();
         let in_controlled_shutdown = if version >= 1 { d.bool() } else { false };
         let mut log_dirs = Vec::new();
+        let mut chiplog_min_insync_replicas = 0;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 3 => log_dirs = d.array(16, version, element::read_uuid),
+                10000 => chiplog_min_insync_replicas = d.i32(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -126,6 +132,7 @@ impl<'a> RegisterBrokerRecord<'a> {
             fenced,
             in_controlled_shutdown,
             log_dirs,
+            chiplog_min_insync_replicas,
         }
     }
 
@@ -155,6 +162,11 @@ impl<'a> RegisterBrokerRecord<'a> {
             if version >= 3 && !self.log_dirs.is_empty() {
                 let tag = e.begin_tag(&mut tags, 0);
                 e.array(&self.log_dirs, version, element::write_uuid);
+                e.end_tag(tag);
+            }
+            if self.chiplog_min_insync_replicas != 0 {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.i32(self.chiplog_min_insync_replicas);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -392,6 +404,10 @@ pub struct PartitionRecord {
     pub eligible_leader_replicas: Option<Vec<i32>>,
     /// Versions 2 as tag 2; nullable in 2; default null.
     pub last_known_elr: Option<Vec<i32>>,
+    /// Versions 0 to 2 as tag 10000; nullable in 0 to 2; default null.
+    pub chiplog_eligible: Option<Vec<i32>>,
+    /// Versions 0 to 2 as tag 10001.
+    pub chiplog_unclean: Vec<i32>,
 }
 
 impl Default for PartitionRecord {
@@ -410,6 +426,8 @@ impl Default for PartitionRecord {
             directories: Vec::new(),
             eligible_leader_replicas: None,
             last_known_elr: None,
+            chiplog_eligible: None,
+            chiplog_unclean: Vec::new(),
         }
     }
 }
@@ -460,6 +478,8 @@ impl PartitionRecord {
         };
         let mut eligible_leader_replicas = None;
         let mut last_known_elr = None;
+        let mut chiplog_eligible = None;
+        let mut chiplog_unclean = Vec::new();
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -470,6 +490,8 @@ impl PartitionRecord {
                 2 if version >= 2 => {
                     last_known_elr = d.nullable_array(4, version, element::read_i32)
                 }
+                10000 => chiplog_eligible = d.nullable_array(4, version, element::read_i32),
+                10001 => chiplog_unclean = d.array(4, version, element::read_i32),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -487,6 +509,8 @@ impl PartitionRecord {
             directories,
             eligible_leader_replicas,
             last_known_elr,
+            chiplog_eligible,
+            chiplog_unclean,
         }
     }
 
@@ -530,6 +554,20 @@ impl PartitionRecord {
             if version >= 2 && self.last_known_elr.is_some() {
                 let tag = e.begin_tag(&mut tags, 2);
                 e.nullable_array(self.last_known_elr.as_deref(), version, element::write_i32);
+                e.end_tag(tag);
+            }
+            if self.chiplog_eligible.is_some() {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.nullable_array(
+                    self.chiplog_eligible.as_deref(),
+                    version,
+                    element::write_i32,
+                );
+                e.end_tag(tag);
+            }
+            if !self.chiplog_unclean.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10001);
+                e.array(&self.chiplog_unclean, version, element::write_i32);
                 e.end_tag(tag);
             }
             e.end_tags(tags);
@@ -647,6 +685,10 @@ pub struct PartitionChangeRecord {
     pub eligible_leader_replicas: Option<Vec<i32>>,
     /// Versions 2 as tag 7; nullable in 2; default null.
     pub last_known_elr: Option<Vec<i32>>,
+    /// Versions 0 to 2 as tag 10000; nullable in 0 to 2; default null.
+    pub chiplog_eligible: Option<Vec<i32>>,
+    /// Versions 0 to 2 as tag 10001.
+    pub chiplog_unclean: Vec<i32>,
 }
 
 impl Default for PartitionChangeRecord {
@@ -663,6 +705,8 @@ impl Default for PartitionChangeRecord {
             directories: None,
             eligible_leader_replicas: None,
             last_known_elr: None,
+            chiplog_eligible: None,
+            chiplog_unclean: Vec::new(),
         }
     }
 }
@@ -707,6 +751,8 @@ impl PartitionChangeRecord {
         let mut directories = None;
         let mut eligible_leader_replicas = None;
         let mut last_known_elr = None;
+        let mut chiplog_eligible = None;
+        let mut chiplog_unclean = Vec::new();
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
@@ -725,6 +771,8 @@ impl PartitionChangeRecord {
                 7 if version >= 2 => {
                     last_known_elr = d.nullable_array(4, version, element::read_i32)
                 }
+                10000 => chiplog_eligible = d.nullable_array(4, version, element::read_i32),
+                10001 => chiplog_unclean = d.array(4, version, element::read_i32),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -740,6 +788,8 @@ impl PartitionChangeRecord {
             directories,
             eligible_leader_replicas,
             last_known_elr,
+            chiplog_eligible,
+            chiplog_unclean,
         }
     }
 
@@ -808,6 +858,20 @@ impl PartitionChangeRecord {
             if version >= 1 && self.directories.is_some() {
                 let tag = e.begin_tag(&mut tags, 8);
                 e.nullable_array(self.directories.as_deref(), version, element::write_uuid);
+                e.end_tag(tag);
+            }
+            if self.chiplog_eligible.is_some() {
+                let tag = e.begin_tag(&mut tags, 10000);
+                e.nullable_array(
+                    self.chiplog_eligible.as_deref(),
+                    version,
+                    element::write_i32,
+                );
+                e.end_tag(tag);
+            }
+            if !self.chiplog_unclean.is_empty() {
+                let tag = e.begin_tag(&mut tags, 10001);
+                e.array(&self.chiplog_unclean, version, element::write_i32);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

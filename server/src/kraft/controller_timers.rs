@@ -46,6 +46,7 @@ pub fn start(
     ring::spawn(publish_forever(shard.clone(), settings.clone()));
     ring::spawn(register(shard.clone(), endpoints));
     ring::spawn(fence_forever(shard.clone()));
+    ring::spawn(super::watch_log_comparisons::watch_forever(shard.clone()));
     let no_op = |_: &KraftDecisionContext<'_>| vec![MetadataRecord::NoOp(NoOpRecord {})];
     let preferred =
         |context: &KraftDecisionContext<'_>| leadership::elect_preferred_leaders(context.image);

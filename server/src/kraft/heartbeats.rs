@@ -85,7 +85,7 @@ pub(super) async fn send_until_shutdown(
                 return Err(KraftHeartbeatError::FailedDirectoryUnreported(timeout));
             }
         }
-        let response = match send(connection, &state).await {
+        let response = match send(connection, registration, &state).await {
             Ok(response) => response,
             Err(ControllerRequestError::Rejected(
                 code @ (ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered),
@@ -128,6 +128,7 @@ pub(super) async fn send_until_shutdown(
 
 async fn send(
     connection: &mut KraftLifecycleConnection<'_>,
+    registration: &KraftBrokerRegistration,
     state: &KraftHeartbeatUrgentState,
 ) -> Result<BrokerHeartbeatResponse, ControllerRequestError> {
     let status = connection.status;
@@ -139,6 +140,8 @@ async fn send(
             want_fence: !state.is_ready_to_unfence,
             want_shut_down: state.is_leaving,
             offline_log_dirs: state.failed_directories.clone(),
+            chiplog_min_insync_replicas: registration.min_insync_replicas,
+            chiplog_log_ends: status.log_ends(),
         };
         request.encode(encoder, version)
     });

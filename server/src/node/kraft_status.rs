@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use controller::image::AdvertisedEndpoint;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
 use protocol::messages::api_versions::ApiVersion;
+use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
 use super::kraft_statistics::KraftObserverStatistics;
 use super::listener_security::ListenerSecurity;
@@ -42,6 +43,7 @@ pub struct KraftBrokerStatus {
     epoch: AtomicI64,
     installed_offset: AtomicI64,
     failed_directories: Mutex<Vec<Uuid>>,
+    log_ends: Mutex<Vec<ChiplogLogEnd>>,
     /// When the controller last accepted a heartbeat or the registration.
     last_heartbeat_at: Mutex<Option<Instant>>,
     heartbeat_requests: AtomicU64,
@@ -75,6 +77,7 @@ impl KraftBrokerStatus {
             epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             installed_offset: AtomicI64::new(-1),
             failed_directories: Mutex::default(),
+            log_ends: Mutex::default(),
             last_heartbeat_at: Mutex::default(),
             heartbeat_requests: AtomicU64::new(0),
             is_registration_outdated: AtomicBool::new(false),
@@ -224,6 +227,20 @@ impl KraftBrokerStatus {
             failed.push(directory);
             drop(failed);
             self.wake();
+        }
+    }
+
+    /// The ends of the logs that the controller compares to elect their leaders.
+    pub fn log_ends(&self) -> Vec<ChiplogLogEnd> {
+        locked(&self.log_ends).clone()
+    }
+
+    /// Has all further heartbeats report these ends, and the next one sent at once if they are new.
+    pub fn set_log_ends(&self, ends: Vec<ChiplogLogEnd>) {
+        let is_new = !ends.is_empty() && *locked(&self.log_ends) != ends;
+        *locked(&self.log_ends) = ends;
+        if is_new {
+            self.request_heartbeat();
         }
     }
 

@@ -202,6 +202,7 @@ pub fn unassigned_partition() -> PartitionImage {
         leader_epoch: LeaderEpoch(-1),
         partition_epoch: PartitionEpoch(-1),
         eligible_leaders: Vec::new(),
+        unclean: Vec::new(),
         last_eligible_leaders: Vec::new(),
     }
 }

@@ -86,6 +86,7 @@ fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionI
         leader_epoch: LeaderEpoch(epoch),
         partition_epoch: PartitionEpoch(0),
         eligible_leaders: Vec::new(),
+        unclean: Vec::new(),
         last_eligible_leaders: Vec::new(),
     }
 }

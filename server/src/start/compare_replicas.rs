@@ -304,7 +304,8 @@ fn report_withheld(replicas: &[String], holder: &str) {
         tracing::error!(
             "the last in-sync replicas {} lack committed records that {holder}, so their partitions have no leader. \
              If they are from a backup, stop this broker and put the newer logs back. Otherwise elect another \
-             replica with `chiplog leader-election --election-type unclean`",
+             replica with `chiplog leader-election --election-type unclean`, unless chiplog's controller elects an \
+             eligible one after a loss of power",
             names.join(", ")
         );
     }

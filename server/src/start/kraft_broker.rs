@@ -31,7 +31,9 @@ use crate::entropy::random_uuid;
 use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
 use crate::kraft::registration::KraftBrokerRegistration;
-use crate::kraft::{lifecycle, publish_images, reload_controller_stores, watch_registrations};
+use crate::kraft::{
+    lifecycle, publish_images, reload_controller_stores, report_log_ends, watch_registrations,
+};
 use crate::listeners::accept::{self, BoundListener, ListenerBindError};
 use crate::listeners::advertised;
 use crate::metadata::assign_directories::record_deleted_logs;
@@ -92,11 +94,15 @@ pub fn prepare(
     // the kernel has chosen must be kept.
     listeners.retain(|bound| bound.listener.port == 0);
     let opener = KraftLogDirOpener::begin(&config)?;
+    let without_power_loss = restored_directories::without_power_loss(&opener);
+    let log_dirs = opener.directories().usable_ids();
     let registration = KraftBrokerRegistration {
         incarnation: random_uuid(),
         endpoints: advertised::endpoints(&config, &ports),
         rack: config.rack.clone(),
-        log_dirs: opener.directories().usable_ids(),
+        is_without_power_loss: log_dirs.iter().all(|id| without_power_loss.contains(id)),
+        log_dirs,
+        min_insync_replicas: config.values.count("min.insync.replicas") as i32,
         previous_epoch: opener.previous_broker_epoch(),
         migrating_zk_level: None,
     };
@@ -142,7 +148,6 @@ pub fn prepare(
         return Err(BrokerStartOrRunError::Kraft(error.to_string()));
     }
     copy_end.forget();
-    let without_power_loss = restored_directories::without_power_loss(&opener);
     restored_directories::begin_run(&opener, kraft.status.epoch(), offset);
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
@@ -350,6 +355,10 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
         kraft.feed.clone(),
     ));
     ring::spawn(watch_registrations::watch_forever(
+        shard.clone(),
+        status.clone(),
+    ));
+    ring::spawn(report_log_ends::report_forever(
         shard.clone(),
         status.clone(),
     ));

@@ -431,6 +431,7 @@ impl Pair {
             leader_epoch: LeaderEpoch(epoch),
             partition_epoch: PartitionEpoch(100 * epoch),
             eligible_leaders: Vec::new(),
+            unclean: Vec::new(),
             last_eligible_leaders: Vec::new(),
         }
     }

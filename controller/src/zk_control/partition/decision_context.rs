@@ -1,6 +1,6 @@
 //! What a decision about one partition needs to know of the rest of the cluster.
 
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerEpoch, BrokerId};
 
 use crate::zk_control::event::{PartitionZnodeWriteId, ZkTopicPartition};
 use crate::zk_control::live_brokers::LiveBrokers;
@@ -26,5 +26,12 @@ pub(in crate::zk_control) struct LeaderAndIsrDecisionContext<'a> {
 impl LeaderAndIsrDecisionContext<'_> {
     pub(super) fn is_online(&self, broker: BrokerId) -> bool {
         self.live_brokers.is_online(broker, self.name)
+    }
+
+    /// The broker epoch of a replica that is online.
+    pub(super) fn online_epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
+        self.live_brokers
+            .epoch(broker)
+            .filter(|_| self.is_online(broker))
     }
 }

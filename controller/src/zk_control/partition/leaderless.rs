@@ -48,7 +48,8 @@ impl ControllerPartitionState {
             return Some(LeaderlessReason::AnyReplica(absent(replicas)));
         };
         let requested = self.awaited_log_ends(context);
-        let trusted = self.trusted(now);
+        let candidates = self.candidates(context, now);
+        let trusted = candidates.trusted();
         Some(if !requested.is_empty() {
             LeaderlessReason::LogEnds(requested)
         } else if self.accepts_loss(context) {
@@ -63,7 +64,7 @@ impl ControllerPartitionState {
         } else {
             LeaderlessReason::Candidates {
                 unclean: now.unclean.clone(),
-                needed: self.candidates_needed(context, now),
+                needed: candidates.needed(),
                 absent: absent(&trusted),
             }
         })

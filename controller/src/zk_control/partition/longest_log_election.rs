@@ -1,35 +1,12 @@
-//! Eligible replicas, and the election after unclean starts (KIP-966).
-//!
-//! A record is committed only while at least `min.insync.replicas` replicas are in sync. A replica
-//! whose removal leaves fewer therefore has every committed record until the ISR has grown again: it
-//! is eligible. The in-sync and the eligible replicas are the candidates.
-//!
-//! A crash only cuts the end off a log. If fewer than `min.insync.replicas` candidates lost records,
-//! the longest log of any `min.insync.replicas` of them has every committed record:
-//!
-//! ```text
-//! min.insync.replicas 2; 100 records are committed
-//! 3 and 2 are cut off       leader 1, ISR [1], eligible [2]
-//! 1 starts uncleanly        no leader, ISR [1], eligible [2], unclean [1]
-//! 2 is back; ends 60, 100   leader 2, ISR [2], eligible [1]
-//! ```
-//!
-//! A replica that reports an incomplete log is not trusted to have the committed records, and is not eligible.
-//! If no other candidate is left, any replica may be the one that has them, so all logs are compared:
-//!
-//! ```text
-//! min.insync.replicas 1; 3, 2 and 1 stop    no leader, ISR [1]
-//! 1 starts with an older copy               no leader, ISR [1], unclean [1], incomplete [1]
-//! 2 and 3 are back; ends 10, 100, 100       leader 2, ISR [2]
-//! ```
-
-use std::cmp::Reverse;
+//! The election after unclean starts (KIP-966): asks brokers where their logs end, and applies
+//! `partition_rules::candidates` to the responses.
 
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::{ControllerPartitionState, LeaderAndIsrDecisionContext, UnhandledReplicaFailures};
-use crate::zk_control::event::ReplicaLogEnd;
-use crate::zk_control::leader_election::ElectedLeaderAndIsr;
+use crate::partition_rules::ReplicaLogEnd;
+use crate::partition_rules::candidates::{PartitionCandidates, RecordLoss, min_insync};
+use crate::partition_rules::leader_election::ElectedLeaderAndIsr;
 use crate::zookeeper::{PartitionState, ReplicaLogDataLossStatus};
 
 /// What is known about the end of a replica's log.
@@ -44,7 +21,7 @@ pub(super) enum ReplicaLogEndRequestState {
 impl LeaderAndIsrDecisionContext<'_> {
     /// The size of the ISR below which a leader with these replicas commits nothing.
     pub(super) fn min_insync(&self, replicas: &[BrokerId]) -> usize {
-        self.min_insync_replicas.min(replicas.len()).max(1)
+        min_insync(self.min_insync_replicas, replicas)
     }
 }
 
@@ -92,11 +69,7 @@ impl ControllerPartitionState {
         isr: &[BrokerId],
         replicas: &[BrokerId],
     ) -> Vec<BrokerId> {
-        if isr.len() >= context.min_insync(replicas) {
-            return Vec::new();
-        }
-        let is_eligible = |id: &BrokerId| self.is_trusted(*id, now) && !isr.contains(id);
-        replicas.iter().copied().filter(is_eligible).collect()
+        self.candidates(context, now).eligible_with(isr, replicas)
     }
 
     /// The brokers for whose responses the election waits.
@@ -128,54 +101,37 @@ impl ControllerPartitionState {
         self.pending.incomplete.contains(&broker) || now.incomplete.contains(&broker)
     }
 
-    fn is_trusted(&self, broker: BrokerId, now: &PartitionState) -> bool {
-        now.is_candidate(broker) && !self.is_incomplete(broker, now)
-    }
-
-    /// The candidates that have not reported an incomplete log.
-    pub(super) fn trusted(&self, now: &PartitionState) -> Vec<BrokerId> {
-        let replicas = self.assignment.replicas.iter().copied();
-        replicas.filter(|id| self.is_trusted(*id, now)).collect()
-    }
-
-    /// How many more trusted candidates have to be online for an election. Each incomplete log is one of the
-    /// losses that `min.insync.replicas` allows for, so one candidate less is needed, but at least one.
-    pub(super) fn candidates_needed(
-        &self,
+    pub(super) fn candidates<'a>(
+        &'a self,
         context: &LeaderAndIsrDecisionContext<'_>,
-        now: &PartitionState,
-    ) -> usize {
-        let mut candidates = self.assignment.replicas.clone();
-        candidates.retain(|id| now.is_candidate(*id));
-        let trusted = self.trusted(now);
-        let incomplete = candidates.len() - trusted.len();
-        let needed = context.min_insync(&candidates).saturating_sub(incomplete);
-        let online = trusted.iter().filter(|id| context.is_online(**id));
-        needed.max(1).saturating_sub(online.count())
+        now: &'a PartitionState,
+    ) -> PartitionCandidates<'a> {
+        let replicas = &self.assignment.replicas;
+        let online = replicas.iter().copied().filter(|id| context.is_online(*id));
+        let unclean = now.unclean.iter().chain(&self.pending.unclean);
+        let incomplete = now.incomplete.iter().chain(&self.pending.incomplete);
+        PartitionCandidates {
+            replicas,
+            isr: &now.isr,
+            eligible: now.eligible.clone(),
+            unclean: unclean.copied().collect(),
+            incomplete: incomplete.copied().collect(),
+            online: online.collect(),
+            min_insync_replicas: context.min_insync_replicas,
+        }
     }
 
-    /// The replicas whose logs are compared; empty while too few are online. Eligible replicas do
-    /// not replace an ISR that is only absent: it may have records that were written with acks=1.
+    /// The replicas whose logs are compared; empty while too few are online.
     pub(super) fn compared(
         &self,
         context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Vec<BrokerId> {
-        let mut online = self.assignment.replicas.clone();
-        online.retain(|id| context.is_online(*id));
-        let is_due = if online.iter().any(|id| self.is_trusted(*id, now)) {
-            online.retain(|id| now.is_candidate(*id));
-            let is_isr_back = now.isr.iter().any(|id| self.started_uncleanly(*id, now));
-            is_isr_back && self.candidates_needed(context, now) == 0
-        } else if now.isr.iter().any(|id| self.is_incomplete(*id, now)) {
-            online.len() == self.assignment.replicas.len()
-        } else {
-            return Vec::new();
+        let loss = match self.accepts_loss(context) {
+            true => RecordLoss::Accepted,
+            false => RecordLoss::Refused,
         };
-        match is_due || self.accepts_loss(context) {
-            true => online,
-            false => Vec::new(),
-        }
+        self.candidates(context, now).compared(loss)
     }
 
     /// Elects the longest log of those `compared`; `None` until all have responded.
@@ -185,16 +141,10 @@ impl ControllerPartitionState {
         now: &PartitionState,
         compared: &[BrokerId],
     ) -> Option<ElectedLeaderAndIsr> {
-        let leader = match compared {
-            [only] => *only,
-            _ => {
-                let end = |id: &BrokerId| Some((*id, self.log_end(context, now, *id)?));
-                let ends: Option<Vec<_>> = compared.iter().map(end).collect();
-                let is_trusted = |(id, _): &(BrokerId, ReplicaLogEnd)| self.is_trusted(*id, now);
-                let (trusted, others): (Vec<_>, Vec<_>) = ends?.into_iter().partition(is_trusted);
-                choose_log(&trusted, &others)?
-            }
-        };
+        let end_of = |id| self.log_end(context, now, id);
+        let leader = self
+            .candidates(context, now)
+            .longest_log(compared, end_of)?;
         let are_too_few = compared.len() < context.min_insync(&self.assignment.replicas);
         let accepts_loss = are_too_few && self.accepts_loss(context) && !now.isr.contains(&leader);
         Some(ElectedLeaderAndIsr {
@@ -226,31 +176,4 @@ impl ControllerPartitionState {
             epoch: None,
         })
     }
-}
-
-/// The longest `trusted` log, unless one of the `others` has all its records and more. Those may end with
-/// records that were never committed, so a later epoch proves nothing while a trusted log exists.
-fn choose_log(
-    trusted: &[(BrokerId, ReplicaLogEnd)],
-    others: &[(BrokerId, ReplicaLogEnd)],
-) -> Option<BrokerId> {
-    let Some((best, end)) = longest(trusted) else {
-        return longest(others).map(|(id, _)| id);
-    };
-    let mut longer = others.to_vec();
-    longer.retain(|(_, other)| {
-        let continues =
-            end.offset <= Offset::ZERO || (end.epoch.is_some() && other.epoch == end.epoch);
-        continues && other.offset > end.offset
-    });
-    Some(longest(&longer).map_or(best, |(id, _)| id))
-}
-
-/// The log with the highest end among those whose last record has the latest epoch, or an unknown one. Of equal
-/// logs it is the first, the preferred replica.
-fn longest(logs: &[(BrokerId, ReplicaLogEnd)]) -> Option<(BrokerId, ReplicaLogEnd)> {
-    let latest = logs.iter().filter_map(|(_, end)| end.epoch).max();
-    let logs = logs.iter().copied();
-    logs.filter(|(_, end)| end.epoch.is_none() || end.epoch == latest)
-        .min_by_key(|(_, end)| Reverse(end.offset))
 }

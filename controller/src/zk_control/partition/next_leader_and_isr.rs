@@ -6,8 +6,8 @@ use protocol::ids::{BrokerId, LeaderEpoch};
 use super::reassignment::CompletedReassignmentStep;
 use super::{ControllerPartitionState, ElectionType, LeaderAndIsrDecisionContext};
 use crate::image::LeaderRecoveryState;
-use crate::zk_control::leader_election::{
-    ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose,
+use crate::partition_rules::leader_election::{
+    ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose, isr_without,
 };
 use crate::zk_control::valid_transitions::{PartitionPhase, PartitionTransitionEffect};
 use crate::zookeeper::PartitionState;
@@ -87,15 +87,11 @@ impl ControllerPartitionState {
         context: &LeaderAndIsrDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<LeaderAndIsrChange> {
-        let intact = now
-            .isr
-            .iter()
-            .filter(|id| !self.pending.crashed.contains(id));
-        let mut isr: Vec<BrokerId> = intact.copied().collect();
-        let leader = now.leader.filter(|leader| isr.contains(leader));
-        if isr.is_empty() {
-            isr.clone_from(&now.isr);
-        }
+        let has_crashed = |id: &BrokerId| self.pending.crashed.contains(id);
+        let isr = isr_without(&now.isr, has_crashed);
+        let leader = now
+            .leader
+            .filter(|id| now.isr.contains(id) && !has_crashed(id));
         let replicas = || self.assignment.replicas.iter().chain(&now.isr).copied();
         let online: Vec<_> = replicas()
             .filter(|id| context.live_brokers.is_online(*id, context.name))
@@ -104,7 +100,8 @@ impl ControllerPartitionState {
             .filter(|id| context.live_brokers.is_leaving(*id, context.name))
             .collect();
         let among = ElectionCandidates {
-            assignment: &self.assignment,
+            replicas: &self.assignment.replicas,
+            removing: &self.assignment.removing,
             isr: &isr,
             online: &online,
             shutting_down: &shutting_down,

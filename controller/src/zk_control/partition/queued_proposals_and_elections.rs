@@ -6,7 +6,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::{ControllerPartitionState, ElectionType, InFlightPartitionZnodeWrite};
-use crate::zk_control::isr_proposal::LeaderIsrProposal;
+use crate::partition_rules::LeaderIsrProposal;
 use crate::zk_control::pending_responses::{
     AlterPartitionResultPosition, ElectionResult, PartitionResultPosition,
 };

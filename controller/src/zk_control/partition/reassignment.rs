@@ -14,7 +14,8 @@ use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
 use super::{ControllerPartitionState, LeaderAndIsrDecisionContext};
-use crate::zk_control::leader_election::{ElectionCandidates, ElectionStrategy, choose};
+use crate::partition_rules::leader_election::{ElectionCandidates, ElectionStrategy, choose};
+use crate::partition_rules::reassignment::{AwaitedReplicas, is_complete};
 use crate::zk_control::valid_transitions::ReplicaPhase;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
@@ -64,7 +65,8 @@ impl ControllerPartitionState {
         let (mut leader, mut isr) = (now.leader, now.isr.clone());
         if leader.as_ref().is_some_and(leaves) {
             let among = ElectionCandidates {
-                assignment: &remaining,
+                replicas: &remaining.replicas,
+                removing: &remaining.removing,
                 isr: &isr,
                 online: &self.recipients(context, None),
                 shutting_down: &[],
@@ -104,7 +106,7 @@ impl ControllerPartitionState {
         let is_in_sync = |id: &&BrokerId| now.leader.is_some() && now.isr.contains(id);
         let in_sync = |replicas: &[BrokerId]| replicas.iter().filter(is_in_sync).count();
         let target = self.assignment.target();
-        if !target.is_empty() && in_sync(&target) == target.len() {
+        if now.leader.is_some() && is_complete(&target, &now.isr, AwaitedReplicas::All) {
             return Some(ReplicaAssignment {
                 replicas: target,
                 ..ReplicaAssignment::default()

@@ -7,9 +7,10 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::{ActiveZkControllerStateMachine, PendingControllerActions};
+use crate::partition_rules::ReplicaLogEnd;
 use crate::zk_control::event::{
-    ControllerAction, IsrProposalRequest, PendingControllerRequestId, ReplicaLogEnd,
-    ReplicaLogEndOffsetsRequest, TopicNameOrId, ZkTopicPartition,
+    ControllerAction, IsrProposalRequest, PendingControllerRequestId, ReplicaLogEndOffsetsRequest,
+    TopicNameOrId, ZkTopicPartition,
 };
 use crate::zk_control::partition::QueuedIsrProposal;
 use crate::zk_control::pending_responses::{AlterPartitionResultPosition, PartitionResultPosition};

@@ -4,14 +4,16 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::ErrorMessageBudget;
-use controller::elect_leaders::{ElectLeadersType, PartitionsToElect, elect};
+use controller::elect_leaders::{ElectLeadersType, PartitionsToElect, elect, elect_with_log_ends};
 use protocol::error::ErrorCode;
 use protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
+use crate::kraft::controller_timers::decide;
 use crate::metadata::change::MetadataChangeShardRequest;
+use crate::node::metadata_mode::MetadataMode;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations;
@@ -27,6 +29,14 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let elected = match election {
         Ok(election) if shard.node.zk_broker().is_some() => {
             admin_operations::elect(&shard, election, requested).await
+        }
+        Ok(election) if matches!(shard.node.metadata_mode, MetadataMode::KraftController(_)) => {
+            decide(&shard, move |context, status| {
+                status.with_sessions(|it| {
+                    elect_with_log_ends(context.image, Some(it), election, &requested)
+                })
+            })
+            .await
         }
         Ok(election) => {
             let change =

@@ -4,13 +4,13 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::ApiError;
 use controller::kraft_control::{
     self, alter_partition::alter_partitions, leadership, registration,
 };
 use controller::partition_change::TopicIdPartition;
 use controller::producer_ids::next_block;
 use controller::replica_directories::AssignedDirectory;
+use controller::{ApiError, MetadataRecordsAndResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::messages::allocate_producer_ids::{
@@ -31,6 +31,7 @@ use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::error_responses;
 use crate::kraft::controller_timers::decide;
 use crate::kraft::voter::KraftVoterHandle;
+use crate::kraft::watch_log_comparisons::{elected_by, report_elected};
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -74,7 +75,10 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
     let image = voter.committed().image;
     let sender = kraft_control::registered(&image, broker, BrokerEpoch(body.broker_epoch));
     let mut decision = pin!(decide(&shard, move |context, status| {
-        status.with_sessions(|it| kraft_control::heartbeat::heartbeat(context, it, &body))
+        let MetadataRecordsAndResponse { records, outcome } =
+            status.with_sessions(|it| kraft_control::heartbeat::heartbeat(context, it, &body))?;
+        let outcome = (outcome, elected_by(context.image, &records));
+        Ok(MetadataRecordsAndResponse { records, outcome })
     }));
     // The decision waits behind uncommitted changes, and a broker sends one heartbeat at a time.
     let decided = loop {
@@ -87,7 +91,8 @@ pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome 
         }
     };
     match decided {
-        Ok(response) => {
+        Ok((response, elected)) => {
+            report_elected(&elected);
             if sender.is_ok_and(|it| it.fenced != response.is_fenced) {
                 let what = if response.is_fenced {
                     "fenced"

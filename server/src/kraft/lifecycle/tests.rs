@@ -166,6 +166,8 @@ fn with_session(
         rack: None,
         log_dirs: vec![DIRECTORY],
         previous_epoch: BrokerEpoch(5),
+        is_without_power_loss: true,
+        min_insync_replicas: 2,
         migrating_zk_level,
     };
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
@@ -211,6 +213,8 @@ fn a_broker_registers_is_unfenced_and_hands_over() {
         want_fence: false,
         want_shut_down: true,
         offline_log_dirs: vec![DIRECTORY],
+        chiplog_min_insync_replicas: 2,
+        chiplog_log_ends: Vec::new(),
     };
     assert_eq!(controller.heartbeats.last(), Some(&expected));
 }

@@ -2,9 +2,6 @@
 
 use protocol::ids::BrokerId;
 
-use crate::partition_change::first_eligible;
-use crate::zookeeper::ReplicaAssignment;
-
 /// The reason for an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionStrategy {
@@ -26,7 +23,9 @@ pub enum ElectionStrategy {
 #[derive(Clone, Copy, Debug)]
 pub struct ElectionCandidates<'a> {
     /// All replicas, in order of preference.
-    pub assignment: &'a ReplicaAssignment,
+    pub replicas: &'a [BrokerId],
+    /// Replicas that a reassignment removes.
+    pub removing: &'a [BrokerId],
     /// The ISR before the election.
     pub isr: &'a [BrokerId],
     /// Replicas whose broker and log directory are available and not shutting down.
@@ -54,14 +53,17 @@ pub fn choose(
     among: ElectionCandidates<'_>,
 ) -> Option<ElectedLeaderAndIsr> {
     let ElectionCandidates {
-        assignment,
+        replicas,
+        removing,
         isr,
         online,
         shutting_down,
     } = among;
-    let replicas = &assignment.replicas;
     let is_online = |id: &BrokerId| online.contains(id);
-    let first_of = |ids: &[BrokerId]| first_eligible(ids, isr, |id| online.contains(&id));
+    let first_of = |ids: &[BrokerId]| {
+        let mut ids = ids.iter().copied();
+        ids.find(|id| isr.contains(id) && is_online(id))
+    };
     let only = |ids: &[BrokerId], keep: &dyn Fn(&BrokerId) -> bool| -> Vec<BrokerId> {
         ids.iter().copied().filter(|id| keep(id)).collect()
     };
@@ -89,13 +91,13 @@ pub fn choose(
                 })
         }
         ElectionStrategy::Reassigned => {
-            let targets = only(replicas, &|id| !assignment.removing.contains(id));
+            let targets = only(replicas, &|id| !removing.contains(id));
             let leader = first_of(&targets)?;
             Some(clean(leader, isr.to_vec(), targets))
         }
         ElectionStrategy::Preferred => {
             let leader = first_of(replicas.get(..1)?)?;
-            Some(clean(leader, isr.to_vec(), replicas.clone()))
+            Some(clean(leader, isr.to_vec(), replicas.to_vec()))
         }
         ElectionStrategy::ControlledShutdown => {
             let leader = first_of(replicas)?;
@@ -106,6 +108,12 @@ pub fn choose(
             Some(clean(leader, isr, recipients))
         }
     }
+}
+
+/// The ISR without the replicas that leave. If all do, it stays as it is: no other replica has all records.
+pub fn isr_without(isr: &[BrokerId], leaves: impl Fn(&BrokerId) -> bool) -> Vec<BrokerId> {
+    let rest: Vec<_> = isr.iter().copied().filter(|id| !leaves(id)).collect();
+    if rest.is_empty() { isr.to_vec() } else { rest }
 }
 
 #[cfg(test)]
@@ -124,14 +132,10 @@ mod tests {
 
     /// Elects among the replicas 1, 2 and 3, and 4, which is being removed.
     fn check(election: ElectionStrategy, cases: &[Case<'_>]) {
-        let assignment = ReplicaAssignment {
-            replicas: ids(&[1, 2, 3, 4]),
-            adding: Vec::new(),
-            removing: ids(&[4]),
-        };
         for (isr, online, shutting_down, expected) in cases {
             let among = ElectionCandidates {
-                assignment: &assignment,
+                replicas: &ids(&[1, 2, 3, 4]),
+                removing: &ids(&[4]),
                 isr: &ids(isr),
                 online: &ids(online),
                 shutting_down: &ids(shutting_down),

@@ -1,0 +1,252 @@
+//! Eligible replicas, and the election after a loss of power.
+
+use protocol::messages::broker_heartbeat::ChiplogLogEnd;
+
+use super::*;
+use crate::elect_leaders::{ElectLeadersType, elect, elect_with_log_ends};
+use crate::image::DIRECTORY_LOST;
+use crate::kraft_control::unclean_starts::{LogComparisonWait, drop_outdated_eligible, waiting};
+use crate::record::PartitionChangeRecord;
+use crate::unregister_broker::unregister;
+
+impl TestController {
+    /// Partition 0 on chiplog's brokers 0, 1 and 2, whose registrations a controller of Kafka has accepted.
+    pub(super) fn with_min_insync(level: i16, min_insync_replicas: i32) -> Self {
+        let mut this = Self::new(level, &[&[0, 1, 2]]);
+        for id in 0..4 {
+            this.beat(id, |it| {
+                it.chiplog_min_insync_replicas = min_insync_replicas
+            });
+        }
+        this
+    }
+
+    /// Fences a broker, and registers a new process of it after an unclean start, with a change.
+    pub(super) fn restart(
+        &mut self,
+        id: i32,
+        change: impl FnOnce(&mut BrokerRegistrationRequest<'_>),
+    ) {
+        let mut request = registration_of(id, 100 + self.next_offset.0 as u128);
+        request.chiplog_min_insync_replicas =
+            self.broker(id).min_insync_replicas.unwrap_or(0) as i32;
+        change(&mut request);
+        self.beat(id, |it| it.want_fence = true);
+        self.register(&request).unwrap();
+    }
+
+    /// A heartbeat with the end of the log of partition 0.
+    pub(super) fn report(&mut self, id: i32, last_epoch: i32, end_offset: i64) {
+        let end = ChiplogLogEnd {
+            topic_id: self.image.topic("t").unwrap().id,
+            partition_index: 0,
+            leader_epoch: self.partition(0).leader_epoch.0,
+            last_epoch,
+            end_offset,
+        };
+        self.beat(id, |it| it.chiplog_log_ends = vec![end]);
+    }
+
+    fn fence_all(&mut self, ids: &[i32]) {
+        for id in ids {
+            self.beat(*id, |it| it.want_fence = true);
+        }
+    }
+
+    fn eligible(&self) -> Vec<i32> {
+        raw_ids(&self.partition(0).eligible_leaders)
+    }
+
+    fn wait(&self) -> Option<LogComparisonWait> {
+        waiting(&self.image, &self.sessions)
+            .map(|(_, wait)| wait)
+            .next()
+    }
+}
+
+/// Broker 0 is back with 60 records, and waits for broker 1, which is eligible.
+fn after_power_loss(level: i16) -> TestController {
+    let mut controller = TestController::with_min_insync(level, 2);
+    controller.fence_all(&[2, 1]);
+    controller.restart(0, |_| {});
+    assert_eq!(controller.wait(), Some(LogComparisonWait::UncleanBroker));
+    controller.report(0, 0, 60);
+    assert_eq!(controller.leader_and_isr(0), (-1, vec![0]));
+    controller
+}
+
+#[test]
+fn replicas_are_eligible_while_the_isr_is_below_the_minimum() {
+    let mut controller = TestController::with_min_insync(21, 2);
+    for (isr, eligible) in [
+        (&[0, 1][..], &[][..]),
+        (&[0], &[1]),
+        (&[0, 2], &[]),
+        (&[0, 1, 2], &[]),
+        (&[0], &[1, 2]),
+    ] {
+        controller.alter(0, 0, controller.proposal(0, isr)).unwrap();
+        assert_eq!(controller.eligible(), eligible, "ISR {isr:?}");
+    }
+    assert_eq!(drop_outdated_eligible(&controller.image), []);
+    controller.commit(&[config_record(
+        (ConfigResourceType::Broker, ""),
+        "min.insync.replicas",
+        Some("1"),
+    )]);
+    controller.commit(&drop_outdated_eligible(&controller.image));
+    assert_eq!(controller.image.partitions_with_eligible().count(), 0);
+}
+
+#[test]
+fn the_longest_log_leads_after_a_power_loss() {
+    for (level, end, leader) in [(21, 100, 1), (7, 100, 1), (21, 50, 0)] {
+        let mut controller = after_power_loss(level);
+        let (needed, absent) = (1, broker_ids(&[1]));
+        assert_eq!(
+            controller.wait(),
+            Some(LogComparisonWait::Candidates { needed, absent })
+        );
+        controller.commit(&leadership::elect_preferred_leaders(&controller.image));
+        controller
+            .finish(elect(&controller.image, ElectLeadersType::Preferred, &None))
+            .unwrap();
+        controller.fail_over();
+        controller.report(1, 0, end);
+        assert_eq!(
+            controller.wait(),
+            Some(LogComparisonWait::LogEnds(broker_ids(&[0])))
+        );
+        let mut loaded = MetadataImage::new("c");
+        apply(&mut loaded, &controller.replayed.records());
+        assert_eq!(loaded, controller.image);
+        controller.report(0, 0, 60);
+        assert_eq!(controller.leader_and_isr(0), (leader, vec![leader]));
+        assert_eq!(controller.eligible(), [1 - leader]);
+        assert_eq!(
+            controller.partition(0).recovery,
+            LeaderRecoveryState::Recovered
+        );
+    }
+}
+
+#[test]
+fn a_replica_that_is_no_candidate_leads_if_it_continues_the_longest_log() {
+    for (last_epoch, leader) in [(1, 2), (0, 1), (2, 1)] {
+        let mut controller = after_power_loss(21);
+        controller.report(2, last_epoch, 100);
+        controller.report(1, 1, 80);
+        assert_eq!(controller.leader_and_isr(0).0, leader);
+    }
+}
+
+#[test]
+fn a_broker_that_lost_nothing_or_cannot_report_leads_at_once() {
+    for case in ["closed", "killed", "kafka"] {
+        let mut controller = TestController::with_min_insync(21, 2);
+        controller.fence_all(&[2, 1]);
+        let epoch = controller.broker(0).epoch;
+        controller.restart(0, |it| match case {
+            "closed" => it.previous_broker_epoch = epoch.0,
+            "killed" => it.chiplog_without_power_loss = true,
+            _ => it.chiplog_min_insync_replicas = 0,
+        });
+        controller.beat(0, |_| {});
+        assert_eq!(controller.leader_and_isr(0), (0, vec![0]), "{case}");
+    }
+}
+
+#[test]
+fn a_later_clean_start_or_an_earlier_report_does_not_end_the_wait() {
+    let mut controller = after_power_loss(21);
+    controller.restart(0, |it| it.chiplog_without_power_loss = true);
+    controller.beat(0, |_| {});
+    controller.report(1, 0, 50);
+    assert_eq!(
+        controller.wait(),
+        Some(LogComparisonWait::LogEnds(broker_ids(&[0])))
+    );
+}
+
+#[test]
+fn an_eligible_replica_replaces_an_incomplete_log() {
+    let mut controller = after_power_loss(21);
+    controller.assign(0, 0, DIRECTORY_LOST).unwrap();
+    controller.report(2, 0, 10);
+    assert_eq!(controller.leader_and_isr(0).0, -1);
+    controller.report(1, 0, 100);
+    assert_eq!(
+        (controller.leader_and_isr(0).0, controller.eligible()),
+        (1, vec![])
+    );
+}
+
+#[test]
+fn operators_can_end_the_wait() {
+    for way in ["election", "setting", "unregister", "reassign", "minimum"] {
+        let mut controller = after_power_loss(21);
+        let topic = (ConfigResourceType::Topic, "t");
+        match way {
+            "election" => {
+                _ = controller.finish(elect(&controller.image, ElectLeadersType::Unclean, &None))
+            }
+            "setting" => controller.allow_unclean_elections(),
+            "unregister" => _ = controller.finish(unregister(&controller.image, BrokerId(1))),
+            "reassign" => controller.reassign(0, Some(&[0])).unwrap(),
+            _ => controller.commit(&[config_record(topic, "min.insync.replicas", Some("1"))]),
+        }
+        controller.commit(&drop_outdated_eligible(&controller.image));
+        controller.report(0, 0, 60);
+        assert_eq!(controller.leader_and_isr(0), (0, vec![0]), "{way}");
+        assert_eq!(controller.partition(0).unclean, [], "{way}");
+    }
+}
+
+#[test]
+fn an_unclean_election_takes_the_longest_available_candidate() {
+    let mut controller = TestController::with_min_insync(21, 3);
+    controller.fence_all(&[2, 1]);
+    controller.restart(0, |_| {});
+    controller.report(0, 0, 60);
+    controller.report(2, 0, 100);
+    assert_eq!(controller.leader_and_isr(0).0, -1);
+    let sessions = Some(&controller.sessions);
+    let elected = elect_with_log_ends(
+        &controller.image,
+        sessions,
+        ElectLeadersType::Unclean,
+        &None,
+    );
+    controller.finish(elected).unwrap();
+    assert_eq!(
+        (controller.leader_and_isr(0).0, controller.eligible()),
+        (2, vec![])
+    );
+}
+
+#[test]
+fn a_change_by_kafka_ends_the_lists() {
+    let mut controller = after_power_loss(21);
+    controller.assign(0, 0, directory(0, 1)).unwrap();
+    assert!(controller.partition(0).awaits_log_ends());
+    controller.commit(&[MetadataRecord::PartitionChange(PartitionChangeRecord {
+        topic_id: controller.image.topic("t").unwrap().id,
+        partition_id: 0,
+        leader: 0,
+        ..Default::default()
+    })]);
+    assert!(controller.eligible().is_empty());
+    assert_eq!(controller.partition(0).unclean, []);
+}
+
+#[test]
+fn a_reassignment_keeps_candidates_until_enough_others_are_in_sync() {
+    let mut controller = TestController::with_min_insync(21, 2);
+    controller.reassign(0, Some(&[3, 1, 2])).unwrap();
+    controller
+        .alter(0, 0, controller.proposal(0, &[0, 3]))
+        .unwrap();
+    assert!(controller.partition(0).is_reassigning());
+    let _ = controller.alter(0, 0, controller.proposal(0, &[0, 3, 1]));
+    assert_eq!(controller.leader_and_isr(0), (3, vec![3, 1]));
+}

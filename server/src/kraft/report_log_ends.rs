@@ -1,0 +1,64 @@
+//! Has the broker's heartbeats report where its logs end, for the partitions whose election waits for that
+//! (`controller/kraft_control/unclean_starts`). No partition waits under Kafka's controllers.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protocol::ids::LeaderEpoch;
+use protocol::messages::broker_heartbeat::ChiplogLogEnd;
+
+use crate::node::kraft_status::KraftBrokerStatus;
+use crate::partition::TopicIdAndPartitionIndex;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::offset_lookup::epoch_of_last_record;
+
+/// Runs on the metadata shard.
+pub async fn report_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
+    while !shard.is_stopping() {
+        let (offset, image) = (status.installed_offset(), shard.image());
+        let awaited: Arc<[_]> = (image.partitions_with_eligible())
+            .filter(|(.., state)| {
+                state.awaits_log_ends() && state.replicas.contains(&status.broker_id)
+            })
+            .map(|(topic, index, _)| TopicIdAndPartitionIndex::new(topic.id, index))
+            .collect();
+        drop(image);
+        let ends = match awaited.is_empty() {
+            true => Vec::new(),
+            false => shard
+                .broadcast(|| LogEndsShardRequest(awaited.clone()))
+                .await
+                .concat(),
+        };
+        status.set_log_ends(ends);
+        let changed = status.wait_until(|now| (now.installed_offset() != offset).then_some(()));
+        changed.await;
+    }
+}
+
+/// The ends of those of these logs that a shard has, and that no leader can change in their leader epoch.
+struct LogEndsShardRequest(Arc<[TopicIdAndPartitionIndex]>);
+
+impl ShardRequest for LogEndsShardRequest {
+    type Response = Vec<ChiplogLogEnd>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let end_of = |key: &TopicIdAndPartitionIndex| {
+            let partition = shard.partition(key)?;
+            if partition.leader().is_ok() || partition.followed_leader().is_some() {
+                return None;
+            }
+            let leader_epoch = partition.leader_epoch().0;
+            let log = partition.log().ok()?;
+            Some(ChiplogLogEnd {
+                topic_id: key.topic_id,
+                partition_index: key.partition.0,
+                leader_epoch,
+                last_epoch: epoch_of_last_record(&log).unwrap_or(LeaderEpoch::NONE).0,
+                end_offset: log.log_end_offset().0,
+            })
+        };
+        done.put(self.0.iter().filter_map(end_of).collect());
+    }
+}

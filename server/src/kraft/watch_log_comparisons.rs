@@ -1,0 +1,121 @@
+//! Says in the active controller's log which partitions wait for a comparison of their logs and how that has ended, and
+//! drops eligible replicas that are outdated. Runs on the controller's shard.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use controller::kraft_control::unclean_starts::{
+    LogComparisonWait, drop_outdated_eligible, waiting,
+};
+use controller::{MetadataImage, MetadataRecord, MetadataRecordsAndResponse};
+use protocol::ids::{BrokerId, PartitionIndex};
+
+use super::controller_timers::decide;
+use super::voter::KraftVoterHandle;
+use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::shard::Shard;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The number of partitions that a line names.
+const NAMED_MAX: usize = 50;
+
+/// The names of partitions, by their unclean replicas and what they wait for.
+type WaitingPartitionNames = BTreeMap<(Vec<BrokerId>, LogComparisonWait), Vec<String>>;
+
+pub async fn watch_forever(shard: Rc<Shard>) {
+    let voter = KraftVoterHandle::of(&shard);
+    let (status, mut reported) = (&voter.status, WaitingPartitionNames::new());
+    loop {
+        status.node.wait_until(|_| status.led_epoch()).await;
+        ring::timer::sleep(INTERVAL).await;
+        if !drop_outdated_eligible(&voter.committed().image).is_empty() {
+            let dropped = decide(&shard, |context, _| {
+                let records = drop_outdated_eligible(context.image);
+                Ok(MetadataRecordsAndResponse {
+                    records,
+                    outcome: (),
+                })
+            });
+            // After a loss of the lead, the next controller does it.
+            let _ = dropped.await;
+        }
+        let (image, mut found) = (voter.committed().image, WaitingPartitionNames::new());
+        if status.led_epoch().is_some() {
+            status.with_sessions(|sessions| {
+                for ((topic, index, now), wait) in waiting(&image, sessions) {
+                    let names = found.entry((now.unclean.clone(), wait)).or_default();
+                    names.push(format!("{}-{}", topic.name, index.0));
+                }
+            });
+        }
+        for (key @ (unclean, wait), names) in &found {
+            if reported.get(key) != Some(names) {
+                report_wait(unclean, wait, names);
+            }
+        }
+        reported = found;
+    }
+}
+
+/// The partitions that waited in `image` and get a leader from the `records` of a heartbeat, by that leader.
+pub fn elected_by(image: &MetadataImage, records: &[MetadataRecord]) -> BTreeMap<i32, Vec<String>> {
+    let mut elected = BTreeMap::<_, Vec<_>>::new();
+    for record in records {
+        if let MetadataRecord::PartitionChange(change) = record
+            && change.leader >= 0
+            && let Some(topic) = image.topic_by_id(change.topic_id)
+            && let Some(before) = topic.partition(PartitionIndex(change.partition_id))
+            && before.awaits_log_ends()
+        {
+            let names = elected.entry(change.leader).or_default();
+            names.push(format!("{}-{}", topic.name, change.partition_id));
+        }
+    }
+    elected
+}
+
+/// Logs the result of [`elected_by`], once the records are committed.
+pub fn report_elected(elected: &BTreeMap<i32, Vec<String>>) {
+    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 10);
+    for (leader, names) in elected {
+        if let Some(more) = LINES.due(leader) {
+            tracing::info!(
+                count = names.len(),
+                partitions = %first_of(names),
+                "elected broker {leader}, which has the longest available log after an unclean start{more}"
+            );
+        }
+    }
+}
+
+fn report_wait(unclean: &[BrokerId], wait: &LogComparisonWait, names: &[String]) {
+    let listed =
+        |ids: &[BrokerId]| Vec::from_iter(ids.iter().map(|id| id.0.to_string())).join(", ");
+    let awaited = match wait {
+        LogComparisonWait::UncleanBroker => format!("broker {} to be unfenced", listed(unclean)),
+        LogComparisonWait::Candidates { needed, absent } if *needed < absent.len() => {
+            format!(
+                "{needed} of the brokers {} to compare the logs",
+                listed(absent)
+            )
+        }
+        LogComparisonWait::Candidates { absent, .. } => {
+            format!("broker {} to compare the logs", listed(absent))
+        }
+        LogComparisonWait::LogEnds(silent) => {
+            format!("broker {} to report the ends of the logs", listed(silent))
+        }
+    };
+    tracing::warn!(
+        count = names.len(),
+        partitions = %first_of(names),
+        "no leader: waiting for {awaited}, since broker {} may have lost records. If a broker does not return, \
+         `chiplog leader-election --election-type unclean` ends the wait, and may lose records",
+        listed(unclean)
+    );
+}
+
+fn first_of(names: &[String]) -> String {
+    names[..names.len().min(NAMED_MAX)].join(",")
+}
