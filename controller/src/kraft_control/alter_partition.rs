@@ -11,7 +11,7 @@ use crate::partition_rules::LeaderIsrProposal;
 use crate::partition_rules::isr_proposal::{
     CurrentLeaderAndIsr, IsrProposalChecks, IsrProposalVerdict,
 };
-use crate::record::MetadataRecord;
+use crate::record::{MetadataRecord, PartitionChangeRecord};
 use crate::zk_control::TopicNameOrId;
 
 /// The state of each partition after its change, or why it was refused.
@@ -49,7 +49,21 @@ fn alter_one(
             .ok_or(ErrorCode::UnknownTopicOrPartition)?,
     );
     let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-    target.isr = checked_isr(image, sender, now, proposal)?;
+    target.isr = match checked_isr(image, sender, now, proposal) {
+        // After this refusal the leader no longer waits for the replica, so a late copy of the request must not be
+        // accepted. A record without changes raises the partition epoch, which outdates that copy.
+        Err(code @ ErrorCode::IneligibleReplica) if may_become_eligible(image, proposal) => {
+            let record = MetadataRecord::PartitionChange(PartitionChangeRecord {
+                partition_id: index.0,
+                topic_id,
+                ..PartitionChangeRecord::default()
+            });
+            image.apply(&record).expect("the partition exists");
+            records.push(record);
+            return Err(code);
+        }
+        isr => isr?,
+    };
     target.recovery = proposal.recovery;
     target.complete_reassignment(image, now, &topic.name);
     target.elect(image, now);
@@ -66,6 +80,14 @@ fn alter_one(
         .filter(|_| leader == Some(sender))
         .cloned()
         .ok_or(ErrorCode::NewLeaderElected)
+}
+
+/// A fenced broker is unfenced with the same epoch, and a later controller may have registered an unknown epoch.
+fn may_become_eligible(image: &MetadataImage, proposal: &LeaderIsrProposal) -> bool {
+    proposal.isr.iter().any(|(id, epoch)| {
+        let broker = image.broker(*id);
+        broker.is_none_or(|it| it.fenced || it.epoch < *epoch)
+    })
 }
 
 fn checked_isr(

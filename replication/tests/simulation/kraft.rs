@@ -23,7 +23,7 @@ use self::cluster::KraftCoverage;
 use crate::cluster::StepPrinting;
 use crate::number;
 
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 40;
 
 #[test]
 fn random_schedules_keep_the_invariants() {

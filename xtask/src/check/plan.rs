@@ -79,13 +79,15 @@ const CHAOS_ON_COMBINED_NODES: &[EnvVariable] = &[
     ("CHIPLOG_CHAOS_FAULTS", "all"),
 ];
 
-/// The long simulation of replication, with only the simulated crates optimised.
+/// The long simulations of replication, also that of a KRaft cluster, with only the simulated crates optimised.
 const REPLICATION_SIMULATION: &[&str] = &[
     "test",
     "--workspace",
     "--locked",
     "--config=profile.dev.package.chiplog-replication.opt-level=2",
     "--config=profile.dev.package.chiplog-controller.opt-level=1",
+    "--config=profile.dev.package.chiplog-raft.opt-level=1",
+    "--config=profile.dev.package.chiplog-protocol.opt-level=1",
     "--test=simulation",
     "random_schedules_keep",
 ];

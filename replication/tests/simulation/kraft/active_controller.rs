@@ -11,7 +11,7 @@ use controller::image::{
 use controller::kraft_control::alter_partition::alter_partitions;
 use controller::kraft_control::{
     self, KraftBrokerSessions, KraftDecisionContext, activation, heartbeat, leadership,
-    registration,
+    registration, unclean_starts,
 };
 use controller::record::NoOpRecord;
 use controller::replica_directories::AssignedDirectory;
@@ -24,7 +24,7 @@ use controller::{
     record_codec,
 };
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Uuid};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use protocol::messages::broker_registration::BrokerRegistrationRequest;
 use raft::RaftOffsetAndEpoch;
@@ -47,6 +47,7 @@ pub enum KraftRequest {
     AssignDirectory((BrokerId, BrokerEpoch), AssignedDirectory),
     FenceExpired,
     ElectPreferred,
+    DropOutdatedEligible,
     NoOp,
     CreateTopic,
     DeleteTopic,
@@ -329,6 +330,9 @@ impl KraftCluster {
                 done(decision.records)
             }
             KraftRequest::ElectPreferred => done(leadership::elect_preferred_leaders(image)),
+            KraftRequest::DropOutdatedEligible => {
+                done(unclean_starts::drop_outdated_eligible(image))
+            }
             KraftRequest::NoOp => done(vec![MetadataRecord::NoOp(NoOpRecord {})]),
             KraftRequest::CreateTopic => done(self.create_topic(image)?),
             KraftRequest::DeleteTopic => {
@@ -337,6 +341,11 @@ impl KraftCluster {
                     id: Uuid::ZERO,
                 };
                 done(delete(image, &[topic]).records)
+            }
+            KraftRequest::Reassign(index, None)
+                if leaves_too_few(image, *index, self.options.min_insync_replicas) =>
+            {
+                done(Vec::new())
             }
             KraftRequest::Reassign(index, replicas) => {
                 let topics = [(TOPIC.to_owned(), vec![(*index, replicas.clone())])];
@@ -371,6 +380,18 @@ impl KraftCluster {
         let draw = &mut || self.quorum.rng.bits();
         Ok(create(image, &defaults, &[topic], CommitOrValidate::Commit, draw)?.records)
     }
+}
+
+/// Whether cancelling a reassignment leaves fewer than `min.insync.replicas` replicas with all committed records. The
+/// guarantee does not cover that, so the simulated operator does not do it.
+fn leaves_too_few(image: &MetadataImage, index: i32, min_insync_replicas: usize) -> bool {
+    let partition = image
+        .topic(TOPIC)
+        .and_then(|it| it.partition(PartitionIndex(index)));
+    partition.is_some_and(|it| {
+        let candidates = it.isr.iter().chain(&it.eligible_leaders);
+        candidates.filter(|id| !it.adding.contains(id)).count() < min_insync_replicas
+    })
 }
 
 fn with_response<T>(

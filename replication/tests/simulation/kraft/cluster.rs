@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use controller::MetadataImage;
+use controller::{MetadataImage, reassignments};
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
 use super::active_controller::{KraftControllerProcess, KraftRequest};
-use super::lifecycle::KraftBrokerProcess;
+use super::lifecycle::{KraftBrokerProcess, KraftLastRun};
 use super::metadata::{KraftImageHistory, KraftMetadataReader};
 use super::network::{KraftEvent, KraftNetwork};
 use super::quorum::cluster::{SimulatedQuorumKind, SimulatedRaftCluster};
@@ -39,13 +39,19 @@ pub enum KraftCoverage {
     OutdatedProposal,
     Truncated,
     LostRecords,
+    /// A replica that could have been elected has lost records.
+    CandidateLostRecords,
+    /// A replica outside the ISR was elected.
+    EligibleElected,
+    /// The controller waited for the ends of the logs.
+    LogsCompared,
     ReplicaMoved,
     TopicReplaced,
 }
 
 impl KraftCoverage {
     /// What the random schedules of the standard check must reach.
-    pub const EXPECTED: [Self; 11] = [
+    pub const EXPECTED: [Self; 14] = [
         Self::Acknowledged,
         Self::SessionExpired,
         Self::ControlledShutdown,
@@ -55,6 +61,9 @@ impl KraftCoverage {
         Self::OutdatedProposal,
         Self::Truncated,
         Self::LostRecords,
+        Self::CandidateLostRecords,
+        Self::EligibleElected,
+        Self::LogsCompared,
         Self::ReplicaMoved,
         Self::TopicReplaced,
     ];
@@ -84,8 +93,7 @@ pub struct KraftCluster {
     pub options: KraftClusterOptions,
     pub quorum: SimulatedRaftCluster,
     pub processes: Vec<Option<KraftProcess>>,
-    /// The content of each node's `.kafka_cleanshutdown`.
-    pub clean_epochs: Vec<BrokerEpoch>,
+    pub last_runs: Vec<KraftLastRun>,
     /// Of all topics that have ever existed.
     pub partitions: Vec<KraftPartition>,
     pub network: KraftNetwork,
@@ -113,7 +121,13 @@ impl KraftCluster {
             options,
             quorum,
             processes: (0..nodes).map(|_| None).collect(),
-            clean_epochs: vec![BrokerEpoch::NONE; nodes],
+            last_runs: vec![
+                KraftLastRun {
+                    clean_epoch: BrokerEpoch::NONE,
+                    has_lost_power: true
+                };
+                nodes
+            ],
             partitions: Vec::new(),
             network: KraftNetwork::default(),
             history: KraftImageHistory::default(),
@@ -244,13 +258,14 @@ impl KraftCluster {
             return;
         };
         let is_broker = self.options.brokers.contains(&node);
-        let previous_epoch = std::mem::replace(&mut self.clean_epochs[node], BrokerEpoch::NONE);
+        let last_run = self.last_runs[node];
+        self.last_runs[node].clean_epoch = BrokerEpoch::NONE;
         self.processes[node] = Some(KraftProcess {
             run,
             metadata: KraftMetadataReader::default(),
             controller: (node < self.options.controllers)
                 .then(|| KraftControllerProcess::new(self.quorum.now())),
-            broker: is_broker.then(|| KraftBrokerProcess::new(previous_epoch)),
+            broker: is_broker.then(|| KraftBrokerProcess::new(last_run)),
         });
         self.schedule(0, KraftEvent::Tick(node, run));
     }
@@ -308,6 +323,7 @@ impl KraftCluster {
             })
         };
         self.present_partitions().count() == PARTITIONS
+            && reassignments::in_progress(self.committed(), None).is_empty()
             && self.present_partitions().all(KraftPartition::has_converged)
             && self.processes.iter().enumerate().all(is_current)
     }

@@ -4,7 +4,7 @@ use controller::MetadataImage;
 use controller::features::SUPPORTED;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
-use protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, ChiplogLogEnd};
 use protocol::messages::broker_registration::{BrokerRegistrationRequest, Feature};
 use raft::RaftReplica;
 
@@ -14,9 +14,18 @@ use super::metadata::CLUSTER_ID;
 
 const HEARTBEAT_INTERVAL_MS: u64 = 600;
 
-pub struct KraftBrokerProcess {
+/// What a broker's directories show of the end of its last run.
+#[derive(Clone, Copy)]
+pub struct KraftLastRun {
     /// From `.kafka_cleanshutdown`.
+    pub clean_epoch: BrokerEpoch,
+    /// The machine has started again since a process last loaded the logs.
+    pub has_lost_power: bool,
+}
+
+pub struct KraftBrokerProcess {
     previous_epoch: BrokerEpoch,
+    is_without_power_loss: bool,
     pub epoch: BrokerEpoch,
     /// The image that its replicas have; `None` until the logs are loaded.
     pub installed: Option<MetadataImage>,
@@ -31,9 +40,10 @@ pub struct KraftBrokerProcess {
 }
 
 impl KraftBrokerProcess {
-    pub fn new(previous_epoch: BrokerEpoch) -> Self {
+    pub fn new(last_run: KraftLastRun) -> Self {
         Self {
-            previous_epoch,
+            previous_epoch: last_run.clean_epoch,
+            is_without_power_loss: !last_run.has_lost_power,
             epoch: BrokerEpoch::NONE,
             installed: None,
             installed_end: Offset::ZERO,
@@ -67,7 +77,7 @@ impl KraftCluster {
         {
             return;
         }
-        let number = self.quorum.next_number();
+        let (number, log_ends) = (self.quorum.next_number(), self.awaited_log_ends(node));
         let broker = self.broker(node);
         (broker.call, broker.request_due_ms) = (Some(number), now_ms + SESSION_MS / 2);
         let request = match broker.epoch {
@@ -84,6 +94,8 @@ impl KraftCluster {
                     features: features.into(),
                     log_dirs: vec![directory_of(node, 0), directory_of(node, 1)],
                     previous_broker_epoch: broker.previous_epoch.0,
+                    chiplog_min_insync_replicas: 1,
+                    chiplog_without_power_loss: broker.is_without_power_loss,
                     ..BrokerRegistrationRequest::default()
                 }))
             }
@@ -93,10 +105,31 @@ impl KraftCluster {
                 current_metadata_offset: broker.installed_end.0 - 1,
                 want_fence: broker.installed.is_none(),
                 want_shut_down: broker.is_leaving,
-                offline_log_dirs: Vec::new(),
+                chiplog_min_insync_replicas: 1,
+                chiplog_log_ends: log_ends,
+                ..BrokerHeartbeatRequest::default()
             }),
         };
         self.call_controller(node, number, request);
+    }
+
+    /// The ends of the broker's logs whose partitions wait for them to elect a leader.
+    fn awaited_log_ends(&self, node: usize) -> Vec<ChiplogLogEnd> {
+        let broker = self.processes[node]
+            .as_ref()
+            .and_then(|it| it.broker.as_ref());
+        let ends = self.partitions.iter().filter_map(|partition| {
+            let state = partition.state_in(broker?.installed.as_ref()?)?;
+            let replica = &partition.replicas[node];
+            (state.awaits_log_ends() && replica.process.is_some()).then(|| ChiplogLogEnd {
+                topic_id: partition.key.topic,
+                partition_index: partition.key.index.0,
+                leader_epoch: state.leader_epoch.0,
+                last_epoch: replica.log.epoch_of_last_record().map_or(-1, |it| it.0),
+                end_offset: replica.log.end().0,
+            })
+        });
+        ends.collect()
     }
 
     pub fn on_session_response(
@@ -154,7 +187,7 @@ impl KraftCluster {
         self.partitions
             .iter_mut()
             .for_each(|it| it.replicas[node].flush());
-        self.clean_epochs[node] = self.broker(node).epoch;
+        self.last_runs[node].clean_epoch = self.broker(node).epoch;
         if node < self.options.controllers {
             self.quorum.step(node, RaftReplica::begin_stop);
         }

@@ -22,13 +22,13 @@ pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
     cluster
         .quorum
         .trace(0, format_args!("{:?}", cluster.options));
-    cluster.quorum.network.fault_percent = rng.one_of(&[0, 2, 5]);
     let [quorum_percent, broker_percent] = [0; 2].map(|_| rng.one_of(&[10, 25, 50]));
     // Most seeds spend their faults on a cluster that has records.
     if !rng.one_in(8) {
         cluster
             .run_until(|it| it.committed().brokers().filter(|it| !it.fenced).count() >= REPLICAS);
     }
+    cluster.quorum.network.fault_percent = rng.one_of(&[0, 2, 5]);
     for _ in 0..ROUNDS {
         if cluster.committed().topic(TOPIC).is_none() {
             cluster.operate(KraftRequest::CreateTopic);
@@ -93,7 +93,7 @@ impl KraftCluster {
             return;
         }
         let until_ms = self.quorum.now_ms + rng.below(2 * SESSION_MS);
-        let fault = rng.below(10_usize);
+        let fault = rng.below(11_usize);
         self.quorum
             .trace(node, format_args!("has the fault {fault}"));
         match fault {
@@ -105,7 +105,9 @@ impl KraftCluster {
             3 => self.shut_down(node),
             4 | 5 => {
                 self.kill(node);
-                self.lose_unflushed(node, rng.one_of(&[0, 2, i64::MAX]));
+                if rng.percent(70) {
+                    self.lose_unflushed(node, rng.one_of(&[0, 2, i64::MAX]));
+                }
                 let longest_ms = rng.one_of(&[50, 4000_u64]);
                 self.start_after(node, rng.below(longest_ms));
             }
@@ -120,8 +122,20 @@ impl KraftCluster {
                 .partitions
                 .iter_mut()
                 .for_each(|it| it.replicas[node].flush()),
+            8 if rng.one_in(3) => self.cut_power_of_all(node, rng),
             _ => self.quorum.network.cuts.clear(),
         }
+    }
+
+    /// `first` is the first to lose records.
+    fn cut_power_of_all(&mut self, first: usize, rng: &mut Rng) {
+        self.kill(first);
+        self.lose_unflushed(first, i64::MAX);
+        for node in 0..self.processes.len() {
+            self.quorum.crash(node);
+            self.start_after(node, rng.below(SESSION_MS));
+        }
+        self.follow_quorum();
     }
 
     fn act_as_operator(&mut self, rng: &mut Rng) {
@@ -143,7 +157,8 @@ impl KraftCluster {
                 self.operate(KraftRequest::DeleteTopic);
                 self.operate(KraftRequest::CreateTopic);
             }
-            7 | 8 => self.operate(KraftRequest::NoOp),
+            7 => self.operate(KraftRequest::NoOp),
+            8 => self.operate(KraftRequest::DropOutdatedEligible),
             9 | 10 => self.move_to_directory(node, index, rng.below(2)),
             11..15 => {
                 let node = rng.below(self.options.controllers);

@@ -12,7 +12,7 @@ use protocol::ids::{BrokerEpoch, Offset, PartitionEpoch};
 use replication::{AssignedReplicasAndIsr, FollowerActionAfterFetch};
 
 use super::active_controller::{KraftRequest, KraftResponse};
-use super::cluster::{KraftCluster, KraftCoverage, REPLICAS, TOPIC, id_of};
+use super::cluster::{KraftCluster, KraftCoverage, TOPIC, id_of};
 use super::lifecycle::incarnation_of;
 use super::metadata::CLUSTER_ID;
 use super::network::KraftMessage;
@@ -52,7 +52,7 @@ impl KraftPartition {
             false => it.process.is_none() && it.log.range().is_empty(),
         };
         self.acknowledged > 0
-            && (self.committed.assigned.len(), self.committed.isr.len()) == (REPLICAS, REPLICAS)
+            && self.committed.isr.len() == self.committed.assigned.len()
             && self.replicas.iter().all(is_equal)
     }
 
@@ -90,7 +90,7 @@ impl KraftPartition {
         (replica.process, replica.flushed, replica.checkpoint) = (None, Offset::ZERO, Offset::ZERO);
     }
 
-    fn state_in<'a>(&self, image: &'a MetadataImage) -> Option<&'a PartitionImage> {
+    pub fn state_in<'a>(&self, image: &'a MetadataImage) -> Option<&'a PartitionImage> {
         image.topic_by_id(self.key.topic)?.partition(self.key.index)
     }
 }
@@ -147,6 +147,15 @@ impl KraftCluster {
                 partition
                     .states
                     .insert(state.partition_epoch, state_of(state));
+                if state
+                    .leader
+                    .is_some_and(|it| !partition.committed.isr.contains(&it))
+                {
+                    self.seen.insert(KraftCoverage::EligibleElected);
+                }
+                if state.awaits_log_ends() {
+                    self.seen.insert(KraftCoverage::LogsCompared);
+                }
                 partition.committed = state_of(state);
                 self.quorum
                     .trace(0, format_args!("{:?} is {state:?}", partition.key));
@@ -173,6 +182,7 @@ impl KraftCluster {
             return;
         }
         broker.installed_end = reader.end;
+        self.last_runs[node].has_lost_power = false;
         self.quorum.trace(
             node,
             format_args!("installs the image up to {}", reader.end),
@@ -361,16 +371,17 @@ impl KraftCluster {
         partition.check();
     }
 
-    /// A node that is down loses up to `most` records of each log that are not flushed, as far as the guarantee goes:
-    /// fewer than `min.insync.replicas` replicas of a partition have lost records and are not in sync again.
+    /// The power of a node that is down fails. It loses up to `most` unflushed records of each log, as far as the
+    /// guarantee goes: fewer than `min.insync.replicas` replicas of a partition have lost records and are not in
+    /// sync again.
     pub fn lose_unflushed(&mut self, node: usize, most: i64) {
+        self.last_runs[node].has_lost_power = true;
         for partition in &mut self.partitions {
             let others = partition
                 .replicas
                 .iter()
                 .filter(|it| it.has_lost_records && it.me != id_of(node));
-            let is_tolerated = others.count() + 1 < self.options.min_insync_replicas
-                && !partition.committed.candidates().any(|it| it == id_of(node));
+            let is_tolerated = others.count() + 1 < self.options.min_insync_replicas;
             let replica = &mut partition.replicas[node];
             let end = replica.flushed.max(Offset(replica.log.end().0 - most));
             if is_tolerated && end < replica.log.end() {
@@ -380,6 +391,9 @@ impl KraftCluster {
                 );
                 replica.crash(end);
                 self.seen.insert(KraftCoverage::LostRecords);
+                if partition.committed.candidates().any(|it| it == id_of(node)) {
+                    self.seen.insert(KraftCoverage::CandidateLostRecords);
+                }
                 partition.check();
             }
         }

@@ -315,6 +315,27 @@ fn a_proposal_for_a_follower_that_has_restarted_empty_is_refused() {
     cluster.converge();
 }
 
+/// A fenced broker returns with the same epoch, so a request that has timed out can be valid after its repetition was
+/// refused.
+#[test]
+fn a_late_copy_of_a_refused_proposal_is_not_accepted() {
+    let mut cluster = cluster_with_a_proposal();
+    let late = cluster.network.held[0].clone();
+    let broker = cluster.broker(THIRD);
+    (broker.call, broker.request_due_ms) = (None, u64::MAX);
+    cluster.quorum.network.cuts.insert((THIRD, LEADER));
+    cluster.run_until(|it| it.is_fenced(THIRD));
+    cluster.release_held();
+    cluster.await_event(KraftCoverage::IneligibleReplica);
+    cluster.await_acknowledgements();
+    cluster.broker(THIRD).request_due_ms = 0;
+    cluster.run_until(|it| !it.is_fenced(THIRD));
+    cluster.deliver(late);
+    cluster.run_for(1000);
+    assert_eq!(cluster.state().isr, [LEADER, SECOND].map(id_of));
+    cluster.converge();
+}
+
 #[test]
 fn a_topic_is_replaced_within_one_difference() {
     let mut cluster = running_cluster();
@@ -363,4 +384,45 @@ fn a_replica_is_moved_away_and_back_within_one_difference() {
     );
     cluster.converge();
     assert!(!cluster.state().assigned.contains(&BrokerId(6)));
+}
+
+/// The ISR shrinks to the leader, which then loses its log and is the first to return.
+fn cluster_whose_last_in_sync_replica_lost_its_log() -> KraftCluster {
+    let mut cluster = running_cluster();
+    cluster.remove_from_isr(THIRD);
+    cluster.await_acknowledgements();
+    cluster.remove_from_isr(SECOND);
+    cluster.kill(LEADER);
+    cluster.lose_unflushed(LEADER, i64::MAX);
+    assert_eq!(
+        cluster.partitions[0].replicas[LEADER].log.end(),
+        Offset::ZERO
+    );
+    cluster.run_until(|it| it.is_fenced(LEADER));
+    cluster.start_after(LEADER, 0);
+    cluster.start_after(THIRD, 0);
+    cluster.run_until(|it| !it.is_fenced(LEADER) && !it.is_fenced(THIRD));
+    cluster.run_for(2 * SESSION_MS);
+    assert_eq!(cluster.state().leader, None);
+    cluster
+}
+
+/// KIP-966.
+#[test]
+fn an_eligible_replica_leads_after_the_last_in_sync_one_has_lost_its_tail() {
+    let mut cluster = cluster_whose_last_in_sync_replica_lost_its_log();
+    cluster.start_after(SECOND, 0);
+    cluster.run_until(|it| it.state().leader.is_some());
+    assert_eq!(cluster.state().leader, Some(id_of(SECOND)));
+    cluster.converge();
+}
+
+#[test]
+fn the_longest_log_leads_after_all_candidates_have_lost_power() {
+    let mut cluster = cluster_whose_last_in_sync_replica_lost_its_log();
+    cluster.lose_unflushed(SECOND, 0);
+    cluster.start_after(SECOND, 0);
+    cluster.run_until(|it| it.state().leader.is_some());
+    assert_eq!(cluster.state().leader, Some(id_of(SECOND)));
+    cluster.converge();
 }
