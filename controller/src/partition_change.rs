@@ -88,7 +88,8 @@ impl TargetReplicasLeaderAndIsr {
         let awaited = AwaitedReplicas::Added {
             adding: &self.adding,
             removing: &self.removing,
-            eligible: &now.eligible_leaders,
+            // One that leaves the ISR in this change becomes eligible.
+            eligible: &[&now.eligible_leaders[..], &now.isr].concat(),
             min_insync_replicas: min_insync_replicas(image, topic, &replicas),
         };
         if is_complete(&replicas, &self.isr, awaited) {

@@ -76,7 +76,7 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
         rest
     };
     let original = without(&now.replicas, &now.adding);
-    let not_caught_up = without(&now.adding, &now.isr);
+    let not_caught_up = without(&without(&now.adding, &now.isr), &now.eligible_leaders);
     let removing = without(&without(&now.replicas, &not_caught_up), replicas);
     let adding = without(replicas, &original);
     TargetReplicasLeaderAndIsr {

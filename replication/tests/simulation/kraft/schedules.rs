@@ -426,3 +426,34 @@ fn the_longest_log_leads_after_all_candidates_have_lost_power() {
     assert_eq!(cluster.state().leader, Some(id_of(SECOND)));
     cluster.converge();
 }
+
+/// Partition 0 is being moved from the leader to broker 6, and only those two are in sync.
+fn cluster_in_a_reassignment() -> KraftCluster {
+    let mut cluster = running_cluster();
+    cluster.remove_from_isr(THIRD);
+    cluster.remove_from_isr(SECOND);
+    cluster.reassign([6, SECOND, THIRD]);
+    cluster.run_until(|it| it.state().isr.len() == 2);
+    cluster.await_acknowledgements();
+    cluster
+}
+
+#[test]
+fn a_reassignment_keeps_a_replica_that_becomes_eligible() {
+    let mut cluster = cluster_in_a_reassignment();
+    cluster.operate(KraftRequest::ElectPreferred);
+    cluster.quorum.network.cuts.insert((LEADER, 6));
+    cluster.run_until(|it| it.state().isr == [BrokerId(6)]);
+    assert_eq!(cluster.state().complete, [id_of(LEADER)]);
+    cluster.converge();
+}
+
+#[test]
+fn a_second_reassignment_keeps_an_added_replica_that_is_eligible() {
+    let mut cluster = cluster_in_a_reassignment();
+    cluster.remove_from_isr(6);
+    cluster.reassign([LEADER, SECOND, THIRD]);
+    cluster.run_until(|it| it.state().assigned[0] == id_of(LEADER));
+    assert_eq!(cluster.state().complete, [BrokerId(6)]);
+    cluster.converge();
+}
