@@ -4,5 +4,7 @@ pub mod committed_offset;
 pub mod damaged_files;
 pub(crate) mod integrity;
 pub mod quorum_state;
+pub mod recovery_backup;
 pub mod snapshot;
 pub mod unverified_end;
+pub mod voter_checkpoint;

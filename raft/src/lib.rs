@@ -24,8 +24,9 @@ pub use observer::{
 };
 pub use quorum_state::{RaftLeader, RaftQuorumState};
 pub use replica::{
-    RaftAppendError, RaftQuorumDescription, RaftReplica, RaftReplicaAction, RaftReplicaDescription,
-    RaftReplicaReport, RaftReplicaSettings, RaftRequest, RaftRequestFailure, RaftResponse,
-    RaftResponseContent, RaftResponseSource, RaftVoterChange, RaftVoterChangeError,
+    RECOVERY_EPOCH_STEP, RaftAppendError, RaftLogDoubt, RaftQuorumDescription, RaftReplica,
+    RaftReplicaAction, RaftReplicaDescription, RaftReplicaReport, RaftReplicaSettings, RaftRequest,
+    RaftRequestFailure, RaftResponse, RaftResponseContent, RaftResponseSource, RaftVoterChange,
+    RaftVoterChangeError,
 };
 pub use voter_set::{RaftEndpoint, RaftListener, RaftReplicaKey, RaftVoter, RaftVoterEntry};

@@ -18,6 +18,8 @@ mod control_records;
 mod elections;
 mod following;
 mod leading;
+mod lost_records;
+mod membership;
 mod requests;
 mod responses;
 mod serve_fetch;
@@ -35,6 +37,8 @@ use self::elections::RaftBallot;
 use self::following::RaftFollowerState;
 use self::leading::RaftLeaderState;
 pub use self::leading::{RaftAppendError, RaftQuorumDescription, RaftReplicaDescription};
+use self::lost_records::RaftDoubtedLog;
+pub use self::lost_records::{RECOVERY_EPOCH_STEP, RaftLogDoubt};
 pub use self::requests::RaftRequest;
 use self::requests::RaftRequestBody;
 pub use self::responses::{RaftResponse, RaftResponseContent, RaftResponseSource};
@@ -43,7 +47,7 @@ pub use self::voter_changes::{RaftVoterChange, RaftVoterChangeError};
 use crate::log_summary::{RaftLogSummary, RaftOffsetAndEpoch};
 use crate::observer::{RaftObserver, RaftObserverSettings};
 use crate::quorum_state::{RaftLeader, RaftQuorumState};
-use crate::voter_set::{RaftEndpoint, RaftListener, RaftReplicaKey, RaftVoter, RaftVoterEntry};
+use crate::voter_set::{RaftEndpoint, RaftListener, RaftReplicaKey, RaftVoterEntry};
 
 /// The settings of a node with the controller role.
 #[derive(Clone, Debug)]
@@ -118,6 +122,7 @@ pub struct RaftReplica {
     /// Whether the node has started and its first, short election timer still counts.
     is_starting: bool,
     is_stopping: bool,
+    doubt: Option<RaftDoubtedLog>,
     now: Instant,
     wall_clock: TimestampMs,
     random: u64,
@@ -133,7 +138,7 @@ impl RaftReplica {
         now: Instant,
     ) -> Option<RaftReplica> {
         let (start, last_epoch) = (log.start(), log.end().epoch);
-        let static_voters = static_voters(&settings, &stored);
+        let static_voters = membership::static_voters(&settings, &stored);
         let fetcher = RaftObserver::new(settings.node.clone(), stored.clone(), log)?;
         let mut replica = RaftReplica {
             random: settings.seed,
@@ -153,11 +158,13 @@ impl RaftReplica {
             epoch_entered_at: now,
             is_starting: true,
             is_stopping: false,
+            doubt: None,
             now,
             wall_clock: TimestampMs(0),
             actions: Vec::new(),
         };
         replica.read_voters();
+        replica.check_settings_at_start();
         replica.resume(last_epoch);
         Some(replica)
     }
@@ -476,20 +483,4 @@ impl RaftReplica {
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         limit.mul_f64((mixed >> 11) as f64 / (1_u64 << 53) as f64)
     }
-}
-
-/// The voters of the settings. Without any, a node that has been the only voter stays that: it was standalone.
-fn static_voters(settings: &RaftReplicaSettings, stored: &RaftQuorumState) -> Vec<RaftVoterEntry> {
-    let node = &settings.node;
-    if node.static_voters.is_empty() && stored.voters == [node.node_id] {
-        return vec![RaftVoterEntry::of_static(
-            node.node_id,
-            settings.listeners.clone(),
-        )];
-    }
-    let entry = |voter: &RaftVoter| {
-        let (name, endpoint) = (node.listener_name.clone(), voter.endpoint.clone());
-        RaftVoterEntry::of_static(voter.id, vec![RaftListener { name, endpoint }])
-    };
-    node.static_voters.iter().map(entry).collect()
 }

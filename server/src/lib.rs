@@ -45,6 +45,9 @@ pub use metadata::bootstrap_credentials::BootstrapScramCredentials;
 pub use metadata::kraft::format_files::{
     encode_bootstrap_checkpoint, encode_initial_voters_snapshot,
 };
+pub use start::recover_quorum_command::{
+    KraftQuorumRecovery, KraftQuorumRecoveryError, StoppedMetadataLogSummary,
+};
 pub use start::recover_zookeeper_command::{RecoverZooKeeperCommandError, recover_zookeeper};
 pub use start::{BrokerStartOrRunError, prepare_process, serve};
 pub use zk::offline_recovery::ZkMetadataRebuildProgress;

@@ -14,6 +14,7 @@ mod lost_logs;
 mod pin_shards;
 mod process_setup;
 mod reconcile_standalone_logs;
+pub(crate) mod recover_quorum_command;
 pub(crate) mod recover_zookeeper_command;
 #[cfg(test)]
 mod replication_tests;

@@ -8,6 +8,7 @@ mod features;
 mod forwarding;
 mod growth;
 mod log_directories;
+mod lost_majority;
 mod metadata_log;
 mod mixed_quorum;
 mod operator_errors;
@@ -16,6 +17,7 @@ mod replication;
 mod single_broker;
 mod unclean_starts;
 mod voter_commands;
+mod voter_errors;
 
 use chiplog_tests::cluster::{
     BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService,

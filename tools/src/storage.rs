@@ -5,6 +5,7 @@ pub mod format;
 mod info;
 mod initial_controllers;
 mod initial_features;
+mod recover_quorum;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,8 @@ pub enum StorageToolSubcommand {
     Format(format::StorageFormatCommandOptions),
     /// Print a random id, for a cluster or a directory.
     RandomUuid,
+    /// Describe the metadata log of a stopped node, and make a controller the only voter after a majority was lost.
+    RecoverQuorum(recover_quorum::StorageRecoverQuorumOptions),
 }
 
 /// The file that names the directories.
@@ -37,6 +40,7 @@ pub fn run(command: &StorageToolSubcommand, out: &mut dyn Write) -> ToolResult {
     match command {
         StorageToolSubcommand::Info(option) => info::run(&read_settings(&option.config)?, out),
         StorageToolSubcommand::Format(options) => format::run(options, out),
+        StorageToolSubcommand::RecoverQuorum(options) => recover_quorum::run(options, out),
         StorageToolSubcommand::RandomUuid => Ok(writeln!(out, "{}", server::random_uuid())?),
     }
 }

@@ -98,7 +98,7 @@ fn boot_id() -> Option<i64> {
 }
 
 /// `None` on a file system without birth times.
-fn birth_time_ns(path: &Path) -> io::Result<Option<i64>> {
+pub(crate) fn birth_time_ns(path: &Path) -> io::Result<Option<i64>> {
     let birth = disk::metadata(path)?.created().ok();
     let since_epoch = birth.and_then(|birth| birth.duration_since(UNIX_EPOCH).ok());
     Ok(since_epoch.and_then(|it| it.as_nanos().try_into().ok()))

@@ -47,7 +47,7 @@ pub fn copy_segments(directory: &Path, from: Offset) -> io::Result<()> {
     Ok(())
 }
 
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let (from, to) = (disk::open_to_read(from)?, disk::create(to)?);
     let (mut chunk, mut position) = (vec![0; COPY_CHUNK_BYTES], 0);
     loop {

@@ -3,11 +3,11 @@
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::{RaftRequest, RaftResponse, RaftVoterChangeError};
+use super::{RaftLogDoubt, RaftRequest, RaftResponse, RaftVoterChangeError};
 use crate::log_summary::RaftOffsetAndEpoch;
 use crate::observer::{RaftLogConflict, RaftObserverReport};
 use crate::quorum_state::{RaftLeader, RaftQuorumState};
-use crate::voter_set::RaftEndpoint;
+use crate::voter_set::{RaftEndpoint, RaftReplicaKey};
 
 /// A step that the server completes before the next one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,14 +113,90 @@ pub enum RaftReplicaReport {
     /// The leader has appended another set of voters.
     #[error("the voters of the metadata quorum are now {0:?}")]
     VotersChanged(Vec<i32>),
+    /// Like `RefusedLeader`, if the leader's epoch is that of a recovery. The node must end for good: with other former
+    /// voters it could elect a second leader.
+    #[error(
+        "the metadata quorum was recovered without this node, and controller {} at {} leads it in epoch {}: {}",
+        .0.id, .0.endpoint, .0.epoch, .1
+    )]
+    Superseded(RaftLeader, RaftLogConflict),
+    /// A node that doubts its log has not heard from these voters.
+    #[error(
+        "not voting while the voters {1:?} are silent: this controller's metadata log {0}, so only they may have all \
+         committed records. Start them. To accept a loss of metadata instead, stop this node and remove \
+         __cluster_metadata-0/chiplog.voter"
+    )]
+    Abstaining(RaftLogDoubt, Vec<i32>),
+    /// A voter's fetch offset has gone back.
+    #[error(
+        "the voter {voter} has lost metadata records: it had acknowledged those below offset {acknowledged}, and now \
+         fetches from offset {offset}. Its directory was formatted again or restored from a backup. Stop no other \
+         voter until it has caught up"
+    )]
+    VoterLostRecords {
+        /// Its node id.
+        voter: BrokerId,
+        /// Its highest fetch offset in this epoch.
+        acknowledged: Offset,
+        /// Its present one.
+        offset: Offset,
+    },
+    /// The voters have another port for this node than it advertises.
+    #[error(
+        "this controller advertises {own}, but the voters of the quorum have it at {listed}, where other nodes look \
+         for it. In a static quorum, make listeners and controller.quorum.voters agree; in a dynamic one, the next \
+         leader that it reaches records the new address"
+    )]
+    OtherPort {
+        /// Its address among the voters.
+        listed: RaftEndpoint,
+        /// Its advertised address.
+        own: RaftEndpoint,
+    },
+    /// The ids of `controller.quorum.voters` differ from those of the leader, or of the last run.
+    #[error(
+        "controller.quorum.voters has the ids {own:?}, but {whose} {others:?}. It must be the same on all nodes and \
+         must not change, or two leaders can be elected"
+    )]
+    OtherStaticVoters {
+        /// The ids in this node's setting.
+        own: Vec<i32>,
+        /// The words before the other ids.
+        whose: &'static str,
+        /// The other ids.
+        others: Vec<i32>,
+    },
+    /// A node that is not among the static voters has asked for a vote.
+    #[error(
+        "node {0} asks for votes, but is not in this node's controller.quorum.voters. That setting must be the same \
+         on all nodes, or two leaders can be elected"
+    )]
+    UnknownCandidate(BrokerId),
+    /// The voter with this node's id has another directory.
+    #[error(
+        "this controller is only an observer: the voter with its node.id has another directory, so the quorum has one \
+         voter less than it counts. Run `chiplog metadata-quorum remove-controller --controller-id {} \
+         --controller-directory-id {}`, and then `add-controller` on this node",
+        .0.id, .0.directory
+    )]
+    OtherDirectory(RaftReplicaKey),
 }
 
 impl RaftReplicaReport {
-    /// Whether the node makes no progress for as long as this repeats.
+    /// Whether an operator has to act if this repeats.
     pub fn is_warning(&self) -> bool {
         match self {
             Self::Fetch(report) => report.is_warning(),
-            Self::RefusedLeader(..) | Self::NoMajority { .. } | Self::RefusedByVoter(..) => true,
+            Self::RefusedLeader(..)
+            | Self::NoMajority { .. }
+            | Self::RefusedByVoter(..)
+            | Self::Superseded(..)
+            | Self::Abstaining(..)
+            | Self::VoterLostRecords { .. }
+            | Self::OtherPort { .. }
+            | Self::OtherStaticVoters { .. }
+            | Self::UnknownCandidate(_)
+            | Self::OtherDirectory(_) => true,
             Self::LeaderLost(_)
             | Self::Candidate(_)
             | Self::Leading(_)

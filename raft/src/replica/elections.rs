@@ -203,13 +203,16 @@ impl RaftReplica {
         if end.offset < Offset::ZERO || end.epoch.0 < 0 || is_too_new || request.sender.id.0 < 0 {
             return Err(ErrorCode::InvalidRequest);
         }
+        self.check_candidate(request.sender.id);
+        self.note_log_end(request.sender.id, end);
         if epoch < self.state.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         self.learn(epoch, None, None);
         self.check_addressee(vote.voter)?;
         let own = self.log_end();
-        let is_up_to_date = (end.epoch, end.offset) >= (own.epoch, own.offset);
+        let is_up_to_date =
+            (end.epoch, end.offset) >= (own.epoch, own.offset) && self.may_support(end);
         if vote.is_pre_vote {
             let has_leader = match &self.role {
                 RaftRole::Leader(_) => true,
@@ -225,6 +228,7 @@ impl RaftReplica {
                 None => self.state.leader.is_none() && is_up_to_date,
             };
         if is_granted {
+            self.end_doubt_in_new_quorum(end);
             self.state.voted = Some(request.sender);
             self.set_role(RaftRole::Unattached);
             self.deadline = self.now + self.election_timer();
@@ -400,6 +404,9 @@ impl RaftReplica {
     }
 
     fn become_candidate(&mut self) {
+        if !self.may_support(self.log_end()) {
+            return;
+        }
         (self.candidacies, self.is_starting) = (self.candidacies.saturating_add(1), false);
         self.enter_epoch(next_epoch(self.state.epoch));
         self.state.voted = Some(self.key());

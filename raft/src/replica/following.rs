@@ -162,6 +162,7 @@ impl RaftReplica {
                 RaftObserverAction::StoreQuorumState(_) => continue,
                 RaftObserverAction::Truncate(end) => RaftReplicaAction::Truncate(end),
                 RaftObserverAction::Append(batches) => {
+                    self.check_voters_of_leader(batches);
                     self.act(RaftReplicaAction::Append(batches.to_vec()));
                     RaftReplicaAction::Sync
                 }
@@ -178,7 +179,7 @@ impl RaftReplica {
                 }
                 RaftObserverAction::RefuseLeader(leader, conflict) => {
                     is_served = false;
-                    RaftReplicaAction::Report(RaftReplicaReport::RefusedLeader(leader, conflict))
+                    RaftReplicaAction::Report(self.refusal_of(leader, conflict))
                 }
                 RaftObserverAction::Report(report) => {
                     is_served &= !report.is_warning();
@@ -188,6 +189,10 @@ impl RaftReplica {
             self.act(action);
         }
         self.read_voters();
+        if is_served {
+            self.end_doubt_if_caught_up();
+            self.check_own_directory();
+        }
         self.pause(RaftRequestLane::Fetch, self.fetcher.delay());
         if let RaftRole::Follower(follower) = &mut self.role
             && !follower.has_leader_resigned

@@ -7,6 +7,7 @@ use protocol::batch::BatchIter;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
+use super::lost_records::RaftAcknowledgedOffsets;
 use super::requests::RaftRequestBody;
 use super::serve_fetch::RaftWaitingFetch;
 use super::{RaftReplica, RaftReplicaAction, RaftReplicaReport, RaftRequestLane, RaftRole};
@@ -26,6 +27,7 @@ pub(super) struct RaftLeaderState {
     /// `None` until a record of this epoch is committed.
     pub high_watermark: Option<Offset>,
     pub replicas: BTreeMap<RaftReplicaKey, RaftReplicaProgress>,
+    pub acknowledged: BTreeMap<RaftReplicaKey, RaftAcknowledgedOffsets>,
     pub waiting: Vec<RaftWaitingFetch>,
     /// The token of the change of voters that waits for its commit.
     pub voter_change: Option<u64>,
@@ -209,13 +211,14 @@ impl RaftReplica {
 
     pub(super) fn become_leader(&mut self, granted: Vec<BrokerId>) {
         let end = self.log_end().offset;
-        self.state.leader = Some(self.key().id);
+        (self.state.leader, self.doubt) = (Some(self.key().id), None);
         self.set_role(RaftRole::Leader(Box::new(RaftLeaderState {
             elected_at: self.now,
             epoch_start: end,
             synced: end,
             high_watermark: None,
             replicas: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
             waiting: Vec::new(),
             voter_change: None,
         })));

@@ -53,6 +53,7 @@ impl RaftReplica {
                 }
             }
             (Ok(()), RaftObserverRequestBody::Fetch { from, wait_max }) => {
+                self.check_fetch_offset(replica, from.offset);
                 match self.instead_of_records(from) {
                     Some(body) => Ok(body),
                     None => {
@@ -149,6 +150,7 @@ impl RaftReplica {
         deadline: Instant,
     ) {
         self.record_fetch(replica, Some(offset));
+        self.note_acknowledged(replica, offset);
         let now = self.now;
         if let RaftRole::Leader(leader) = &mut self.role {
             let progress = leader.replicas.get(&replica);

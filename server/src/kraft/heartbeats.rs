@@ -15,7 +15,7 @@ use super::registration::KraftBrokerRegistration;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
 use crate::inter_broker::controller_client::ControllerRequestError;
-use crate::node::kraft_status::KraftBrokerStatus;
+use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
 
 /// The interval while the broker waits to be unfenced, or for the end of its controlled shutdown.
 const INTERVAL_WHILE_WAITING: Duration = Duration::from_millis(100);
@@ -76,6 +76,7 @@ pub(super) async fn send_until_shutdown(
     let mut backoff = RetryBackoff::default();
     // The list of failed directories only grows.
     let (mut reported_directories, mut unreported_since) = (0, None);
+    let mut first_rejection = None;
     loop {
         let state = KraftHeartbeatUrgentState::of(status);
         if state.failed_directories.len() > reported_directories {
@@ -90,15 +91,26 @@ pub(super) async fn send_until_shutdown(
             Err(ControllerRequestError::Rejected(
                 code @ (ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered),
             )) => {
-                let (id, epoch) = (status.broker_id, status.epoch());
-                return Err(KraftHeartbeatError::NotRegistered { id, epoch, code });
+                if registration.is_migrating() || is_from_own_quorum(status, &mut first_rejection) {
+                    let (id, epoch) = (status.broker_id, status.epoch());
+                    return Err(KraftHeartbeatError::NotRegistered { id, epoch, code });
+                }
+                tracing::warn!(
+                    error = code.name(),
+                    "a controller does not know this broker's registration, and may be of another cluster; retrying \
+                     until it also serves this cluster's metadata log"
+                );
+                connection.pause(backoff.on_failure(PAUSE_MAX)).await;
+                continue;
             }
             Err(error) => {
+                first_rejection = None;
                 tracing::warn!(%error, "could not send a heartbeat to the controller; retrying");
                 connection.pause(backoff.on_failure(PAUSE_MAX)).await;
                 continue;
             }
         };
+        first_rejection = None;
         if backoff.on_success() {
             tracing::info!("the controller accepts heartbeats again");
         }
@@ -124,6 +136,18 @@ pub(super) async fn send_until_shutdown(
             status.wait_until(|now| (KraftHeartbeatUrgentState::of(now) != state).then_some(()));
         let _ = ring::timer::timeout(interval.saturating_sub(INTERVAL_MIN), changed).await;
     }
+}
+
+/// A heartbeat has no cluster id, so a controller of another cluster at the leader's address rejects it too. A fetch has
+/// one. So a rejection counts only if the same controller has served a fetch since its `first` one in a row.
+fn is_from_own_quorum(
+    status: &KraftBrokerStatus,
+    first: &mut Option<(Option<KraftActiveController>, Instant)>,
+) -> bool {
+    let active = status.active_controller();
+    first.take_if(|(controller, _)| *controller != active);
+    let (_, rejected_at) = first.get_or_insert_with(|| (active, Instant::now()));
+    status.observer_statistics.figures().leader_responded_at > *rejected_at
 }
 
 async fn send(

@@ -7,10 +7,10 @@
 //! Invariants: the feed gets no image before a leader has confirmed the copy. After an action has failed, or a
 //! committed record did not apply, nothing more is applied and the broker stops.
 
-pub(super) mod errors;
+pub(crate) mod errors;
 mod install_snapshot;
 mod last_served;
-pub(super) mod log_copy;
+pub(crate) mod log_copy;
 pub(super) mod maintenance;
 pub(super) mod quorum_connection;
 mod repair_copy;

@@ -8,6 +8,7 @@
 
 mod connections;
 mod handle;
+mod log_doubt;
 mod report;
 
 use std::collections::HashMap;
@@ -19,10 +20,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use controller::MetadataImage;
 use engine::log::Log;
+use engine::metadata_log_files::voter_checkpoint::KraftVoterCheckpoint;
 use protocol::ids::{LeaderEpoch, Offset, Uuid};
 use raft::{
     RaftAppendError, RaftListener, RaftOffsetAndEpoch, RaftReplica, RaftReplicaAction,
-    RaftReplicaSettings, RaftResponse, RaftResponseContent, RaftVoterChangeError,
+    RaftReplicaReport, RaftReplicaSettings, RaftResponse, RaftResponseContent,
+    RaftVoterChangeError,
 };
 use ring::DiskCallKind;
 use ring::event::{OneshotSender, first_of};
@@ -91,9 +94,14 @@ impl KraftVoter {
             fetch_timeout: own.fetch_timeout,
             seed: random_u64(),
         };
+        let doubt = log_doubt::at_start(&directory, &quorum_state, &summary)?;
         let raft = RaftReplica::new(settings, quorum_state, summary, Instant::now());
+        let mut raft = raft.ok_or(KraftObserverError::NoController)?;
+        if let Some(cause) = doubt {
+            raft.doubt_log(cause);
+        }
         Ok(Self {
-            raft: raft.ok_or(KraftObserverError::NoController)?,
+            raft,
             image: copy.image(),
             copy: SharedKraftMetadataLogCopy::new(disk, copy, Some(status.clone())),
             status,
@@ -129,6 +137,7 @@ impl KraftVoter {
         )
         .on_snapshot(move |id, start| to_task.push(KraftVoterEvent::SnapshotWritten(id, start)));
         let task = KraftVoterTask {
+            is_log_doubted: self.raft.doubts_log(),
             raft: self.raft,
             connections: Rc::new(KraftVoterConnections::new(
                 handle.clone(),
@@ -158,6 +167,8 @@ struct KraftPendingAppend {
 
 struct KraftVoterTask {
     raft: RaftReplica,
+    /// What `chiplog.voter` says.
+    is_log_doubted: bool,
     handle: Rc<KraftVoterHandle>,
     connections: Rc<KraftVoterConnections>,
     copy: SharedKraftMetadataLogCopy,
@@ -268,6 +279,11 @@ impl KraftVoterTask {
         for action in self.raft.take_actions() {
             self.complete(action).await?;
         }
+        if self.is_log_doubted && !self.raft.doubts_log() {
+            self.is_log_doubted = false;
+            self.store_checkpoint(KraftVoterCheckpoint::Complete)
+                .await?;
+        }
         status.set_log_end(self.raft.log_end().offset);
         status.set_led_epoch(self.raft.established_epoch());
         report::state(&status.node, &self.raft);
@@ -332,9 +348,26 @@ impl KraftVoterTask {
                     done.send(result);
                 }
             }
+            RaftReplicaAction::Report(report @ RaftReplicaReport::Superseded(..)) => {
+                tracing::error!("{report}");
+                let directory = self.store_checkpoint(KraftVoterCheckpoint::Superseded);
+                return Err(KraftObserverError::Superseded(directory.await?));
+            }
             RaftReplicaAction::Report(report) => report::log(&self.handle.status.node, &report),
         }
         Ok(())
+    }
+
+    /// Returns the log's directory.
+    async fn store_checkpoint(
+        &self,
+        state: KraftVoterCheckpoint,
+    ) -> Result<PathBuf, KraftObserverError> {
+        let stored = self.copy.with_copy(DISK_CALL, move |it| {
+            state.write(it.directory())?;
+            Ok(it.directory().to_owned())
+        });
+        Ok(stored.await?)
     }
 
     async fn install(&mut self, id: RaftOffsetAndEpoch) -> Result<(), KraftObserverError> {

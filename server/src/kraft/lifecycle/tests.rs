@@ -274,13 +274,35 @@ fn the_features_of_a_starting_controller_do_not_end_the_start() {
 }
 
 #[test]
+fn a_controller_that_serves_no_fetch_does_not_end_the_broker() {
+    let controller = ScriptedKraftController {
+        heartbeat_errors: vec![ErrorCode::StaleBrokerEpoch; 3],
+        ..Default::default()
+    };
+    with_session(controller, None, async |status, _| {
+        let failed = status.wait_until(KraftBrokerStatus::fatal_error);
+        first_of(unfenced(status), failed).await;
+        assert_eq!(status.fatal_error(), None);
+    });
+}
+
+#[test]
 fn a_replaced_registration_ends_only_a_broker_in_kraft_mode() {
     let controller = || ScriptedKraftController {
         heartbeat_errors: vec![ErrorCode::StaleBrokerEpoch],
         ..Default::default()
     };
-    let error = fatal_error(controller());
-    assert!(error.contains("another process has registered"), "{error}");
+    let rejecting = ScriptedKraftController {
+        heartbeat_errors: vec![ErrorCode::StaleBrokerEpoch; 1000],
+        ..Default::default()
+    };
+    with_session(rejecting, None, async |status, _| {
+        // The observer's fetches are served at all times.
+        let later = Instant::now() + Duration::from_secs(3600);
+        (status.observer_statistics).update(|it| it.leader_responded_at = later);
+        let error = status.wait_until(KraftBrokerStatus::fatal_error).await;
+        assert!(error.contains("another process has registered"), "{error}");
+    });
     let migrated = with_session(controller(), Some(21), async |status, _| {
         unfenced(status).await
     });

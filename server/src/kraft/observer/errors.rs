@@ -32,6 +32,13 @@ pub enum KraftObserverError {
         source: KraftMetadataLogCopyError,
     },
     #[error(
+        "the metadata quorum was recovered without this controller, and does not continue its log. It must not run: \
+         with other former voters it could form a second quorum. To join the recovered one, move all files out of {}, \
+         start the node, and add it as a voter: see docs/quorum.md",
+        .0.display()
+    )]
+    Superseded(PathBuf),
+    #[error(
         "neither controller.quorum.voters nor controller.quorum.bootstrap.servers names a controller"
     )]
     NoController,

@@ -1,0 +1,73 @@
+//! The file `chiplog.voter` in the metadata log's directory: whether a controller's log has all that it has
+//! acknowledged. It holds its own birth time, which no copy of the file keeps. Kafka ignores it. Blocking.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use text::properties;
+
+use crate::directory::run_checkpoint::birth_time_ns;
+use crate::disk::atomic_file;
+
+/// What the file says about the log beside it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KraftVoterCheckpoint {
+    /// Nothing is known to be missing.
+    Complete,
+    /// The directory was empty at a start, and has not caught up with a leader since.
+    Empty,
+    /// The file is a copy, so the directory may be a backup.
+    Copied,
+    /// The quorum was recovered without this node, and does not continue its log.
+    Superseded,
+}
+
+impl KraftVoterCheckpoint {
+    const ALL: [Self; 4] = [Self::Complete, Self::Empty, Self::Copied, Self::Superseded];
+
+    /// The path of the file in the metadata log's `directory`.
+    pub fn path(directory: &Path) -> PathBuf {
+        directory.join("chiplog.voter")
+    }
+
+    /// Reads the file; `None` if it is missing, or a power loss has left it incomplete.
+    pub fn read(directory: &Path) -> io::Result<Option<Self>> {
+        let path = Self::path(directory);
+        let bytes = atomic_file::read_bytes(&path)?;
+        let Some(values) = bytes.and_then(|bytes| properties::parse(&bytes).ok()) else {
+            return Ok(None);
+        };
+        let value = |key| values.get(key).map(|it| it.trim());
+        let state = (Self::ALL.into_iter()).find(|it| value("state") == Some(it.name()));
+        let written = value("birth.time.ns").and_then(|it| it.parse::<i64>().ok());
+        let births = written.zip(birth_time_ns(&path)?);
+        Ok(match state {
+            Some(Self::Complete) if births.is_some_and(|(written, found)| written != found) => {
+                Some(Self::Copied)
+            }
+            state => state,
+        })
+    }
+
+    /// Replaces the file. That is durable unless the state is `Complete`, which is also assumed without a file.
+    pub fn write(self, directory: &Path) -> io::Result<()> {
+        let (path, name) = (Self::path(directory), self.name());
+        let text = format!("version=1\nstate={name}\n");
+        if self != Self::Complete {
+            return atomic_file::replace(&path, text.as_bytes());
+        }
+        atomic_file::replace_derived_with(&path, |new_file| {
+            let birth = birth_time_ns(new_file)?.map(|it| format!("birth.time.ns={it}\n"));
+            Ok(text + &birth.unwrap_or_default())
+        })
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Complete => "complete",
+            Self::Empty => "empty",
+            Self::Copied => "copied",
+            Self::Superseded => "superseded",
+        }
+    }
+}
