@@ -225,6 +225,8 @@ struct PartitionMutableState {
     write_failures: Option<LogWriteFailurePeriod>,
     /// As a follower the replica fetches nothing before this time.
     fetches_from: Option<Instant>,
+    /// See [`Partition::assume_all_committed`].
+    possibly_committed_below: Offset,
     disk_waits: InFlightLogWriteAndFlush,
     rejection: Option<LastAppendRejection>,
     conversion: DownConversionSettings,
@@ -274,6 +276,7 @@ impl Partition {
             live_brokers: Rc::default(),
             write_failures: None,
             fetches_from: None,
+            possibly_committed_below: Offset::ZERO,
             disk_waits: InFlightLogWriteAndFlush::default(),
             rejection: None,
             conversion: settings.conversion,

@@ -162,6 +162,11 @@ pub async fn stop_node(
     if let Some(member) = shard.node.zk_broker() {
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
         member.begin_leaving();
+        if shard.config.replication.controlled_shutdown_enable && member.controller().is_some() {
+            shard
+                .broadcast(|| PauseAppendsShardRequest::UntilElection)
+                .await;
+        }
         let handing_over = controlled_shutdown::hand_over(shard);
         if !zk::migration::leave_quorum(shard).await
             && let FirstFinishedFutureOutput::B(()) =

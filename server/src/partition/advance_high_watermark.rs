@@ -132,6 +132,13 @@ impl PartitionMutableState {
     /// Rejects all waiting requests that only a leader can complete.
     pub(super) fn reject_waiting(&mut self, completed: &mut CompletedDelayedOperations) {
         self.appends.reject_uncommitted(completed);
+        self.reject_deletions_and_fetches(completed);
+    }
+
+    pub(super) fn reject_deletions_and_fetches(
+        &mut self,
+        completed: &mut CompletedDelayedOperations,
+    ) {
         (self.deletions).fail(ErrorCode::NotLeaderOrFollower, |_| true, completed);
         self.fetches.wake_all();
     }

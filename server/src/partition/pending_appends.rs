@@ -1,9 +1,13 @@
 //! The appends of a partition that have no response yet: first they wait for their write, and with acks=all then
 //! for the high watermark. `LocalLeaderReplicaState::outcome` alone decides whether one with acks=all is acknowledged.
+//!
+//! A leader that is replaced rejects its uncommitted appends, although the new leader may have them. It does so only
+//! once that broker leads. Until then Kafka would reject a producer's first retry and find the next batch out of
+//! sequence, after which librdkafka sends the records in a new epoch, so that they are stored twice.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use engine::append::LogAppendInfo;
 use protocol::error::ErrorCode;
@@ -16,6 +20,9 @@ use super::{Acks, AppendOutcome, DelayedProduce};
 use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::metrics::topics::{ProducedRecordSetSize, TopicCounters};
 
+/// How long rejections wait for the new leader.
+const NEW_LEADER_WAIT_MAX: Duration = Duration::from_secs(1);
+
 pub(super) struct UnacknowledgedAppends {
     counters: Rc<TopicCounters>,
     next_token: u64,
@@ -23,6 +30,8 @@ pub(super) struct UnacknowledgedAppends {
     unwritten: VecDeque<(u64, DelayedProduce, Option<ProducedRecordSetSize>)>,
     /// In the order in which they were written.
     uncommitted: VecDeque<UncommittedAppend>,
+    /// `Some` while the appends are those of an ended leadership: when they are rejected at the latest.
+    rejected_by: Option<Instant>,
 }
 
 struct UncommittedAppend {
@@ -55,6 +64,7 @@ impl UnacknowledgedAppends {
             next_token: 0,
             unwritten: VecDeque::new(),
             uncommitted: VecDeque::new(),
+            rejected_by: None,
         }
     }
 
@@ -106,8 +116,8 @@ impl UnacknowledgedAppends {
         };
         match (wait.acks, leader) {
             (Acks::None | Acks::Leader, _) => completed.appends.push((wait, outcome)),
-            (Acks::All, None) => reject(wait, completed),
-            (Acks::All, Some(leader)) => {
+            (Acks::All, None) if self.rejected_by.is_none() => reject(wait, completed),
+            (Acks::All, leader) => {
                 let end = Offset(appended.last_offset.0 + 1);
                 let append = UncommittedAppend {
                     end,
@@ -116,7 +126,7 @@ impl UnacknowledgedAppends {
                     written_at: ring::timer::now(),
                     _delayed: ShardGaugeGuard::new(ShardGaugeKind::DelayedProduces),
                 };
-                match leader.outcome(end) {
+                match leader.and_then(|leader| leader.outcome(end)) {
                     // This write has just moved the high watermark, or it repeats a committed one.
                     Some(result) => append.complete(result, completed),
                     None => self.uncommitted.push_back(append),
@@ -139,6 +149,9 @@ impl UnacknowledgedAppends {
 
     /// Ends the waits for the high watermark whose deadline has passed.
     pub(super) fn expire(&mut self, now: Instant, completed: &mut CompletedDelayedOperations) {
+        if self.rejected_by.is_some_and(|deadline| deadline <= now) {
+            self.reject_uncommitted(completed);
+        }
         if self.uncommitted.iter().all(|it| it.wait.deadline > now) {
             return;
         }
@@ -150,8 +163,25 @@ impl UnacknowledgedAppends {
         }
     }
 
+    /// Another broker was elected. [`Self::end_wait_for_new_leader`] rejects the uncommitted appends.
+    pub(super) fn wait_for_new_leader(&mut self) {
+        let has_appends = !self.unwritten.is_empty() || !self.uncommitted.is_empty();
+        self.rejected_by = has_appends.then(|| ring::timer::now() + NEW_LEADER_WAIT_MAX);
+    }
+
+    pub(super) fn is_waiting_for_new_leader(&self) -> bool {
+        self.rejected_by.is_some()
+    }
+
+    pub(super) fn end_wait_for_new_leader(&mut self, completed: &mut CompletedDelayedOperations) {
+        if self.is_waiting_for_new_leader() {
+            self.reject_uncommitted(completed);
+        }
+    }
+
     /// This node does not lead any more.
     pub(super) fn reject_uncommitted(&mut self, completed: &mut CompletedDelayedOperations) {
+        self.rejected_by = None;
         for mut append in self.uncommitted.drain(..) {
             append.outcome = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
             append.complete(Err(ErrorCode::NotLeaderOrFollower), completed);

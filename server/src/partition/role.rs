@@ -166,6 +166,18 @@ impl Partition {
             .await;
     }
 
+    /// Whether producers get no response before the broker that has replaced this one leads.
+    pub fn is_waiting_for_new_leader(&self) -> bool {
+        self.state.borrow().appends.is_waiting_for_new_leader()
+    }
+
+    /// The broker that this one follows has accepted a fetch.
+    pub fn on_leader_responded(&self) {
+        if self.is_waiting_for_new_leader() {
+            self.update(|state, completed| state.appends.end_wait_for_new_leader(completed));
+        }
+    }
+
     /// Ends the leadership in its own epoch. Waiting requests are rejected.
     pub fn step_down(&self) {
         self.update(|state, completed| {
@@ -217,9 +229,12 @@ impl PartitionMutableState {
             .role
             .leader()
             .map_or(written, LocalLeaderReplicaState::log_end);
-        if self.role.leader().is_some() {
+        let has_led = self.role.leader().is_some();
+        if has_led {
             self.log.on_sent(written);
         }
+        // Their records may have been truncated, so a later leadership must not acknowledge them.
+        self.appends.end_wait_for_new_leader(completed);
         let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
         let mut next = role_of(me, metadata, high_watermark, log_end, min_insync);
         if let Some(leader) = next.leader_mut() {
@@ -229,6 +244,10 @@ impl PartitionMutableState {
         self.reassignment = PartitionReassignmentMetricState::of(metadata);
         self.advance(UNKNOWN_BYTES, completed, |role| role.become_next(next));
         match self.role.leader() {
+            None if has_led && metadata.leader.is_some() => {
+                self.appends.wait_for_new_leader();
+                self.reject_deletions_and_fetches(completed);
+            }
             None => self.reject_waiting(completed),
             // The waiting fetches are of the old epoch.
             Some(_) => self.fetches.wake_all(),

@@ -141,12 +141,15 @@ pub fn prepare(
     kraft.status.set_installed_offset(offset);
     config.report_ignored(&image);
     let log_copy = kraft.log_copy.clone();
-    if let Some(served) = thread.block_on(async move || log_copy.last_served_registration().await)
-        && let Err(error) = restored_directories::check(&opener, &image, &served, &copy_end)
-    {
-        abandon(&thread, &kraft, opener);
-        return Err(BrokerStartOrRunError::Kraft(error.to_string()));
-    }
+    let served = thread.block_on(async move || log_copy.last_served_registration().await);
+    let checked = served.map(|it| restored_directories::check(&opener, &image, &it, &copy_end));
+    let put_back = match checked.transpose() {
+        Ok(put_back) => put_back.unwrap_or_default(),
+        Err(error) => {
+            abandon(&thread, &kraft, opener);
+            return Err(BrokerStartOrRunError::Kraft(error.to_string()));
+        }
+    };
     copy_end.forget();
     restored_directories::begin_run(&opener, kraft.status.epoch(), offset);
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
@@ -166,7 +169,10 @@ pub fn prepare(
     let mode = MetadataMode::Kraft(kraft.status.clone());
     let node = SharedNodeState::new(config, mode, directories, &image);
     node.listener_security.set_all(security);
-    let logs = found.assign_replicas(&node, &image);
+    let mut logs = found.assign_replicas(&node, &image);
+    for assigned in logs.iter_mut().flatten() {
+        assigned.is_put_back = put_back.contains(&node.directories.id_of(&assigned.log));
+    }
     compare_replicas::note_log_ends(&node, &image, &logs, &without_power_loss);
     Ok(Some(BrokerStateBeforeShardsStart {
         listeners: bind_others(&node.config, listeners)?,

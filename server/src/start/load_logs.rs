@@ -30,6 +30,19 @@ pub struct ShardAssignedLog {
     pub log: Log,
     /// The copy in another directory, if the log is being moved, and the id of that directory.
     pub copy: Option<(Log, Uuid)>,
+    /// Whether the broker has served with another directory since it last used the one of this log.
+    pub is_put_back: bool,
+}
+
+impl ShardAssignedLog {
+    pub fn new(key: TopicIdAndPartitionIndex, log: Log, copy: Option<(Log, Uuid)>) -> Self {
+        Self {
+            key,
+            log,
+            copy,
+            is_put_back: false,
+        }
+    }
 }
 
 /// The logs in the directories.
@@ -105,7 +118,7 @@ impl LoadedLogs {
                     Ok(mut log) => {
                         directories.restore_topic_id(&mut log, topic.id);
                         let copy = self.copies.remove(&partition);
-                        logs.push(ShardAssignedLog { key, log, copy });
+                        logs.push(ShardAssignedLog::new(key, log, copy));
                     }
                     Err(error) => {
                         tracing::error!(
@@ -181,7 +194,7 @@ impl LoadedLogs {
                 let topic = image.topic(&partition.topic);
                 let state = topic.and_then(|topic| topic.partition(key.partition));
                 replicas.add(key, state.map_or(&[], |state| &state.replicas[..]));
-                logs.push(ShardAssignedLog { key, log, copy });
+                logs.push(ShardAssignedLog::new(key, log, copy));
             }
         }
         place_on_shards(node, replicas, logs)

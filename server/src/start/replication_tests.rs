@@ -117,11 +117,7 @@ impl TestNode {
             id: METADATA_SHARD,
             node: Arc::new(node),
             image: Arc::new(image.clone()),
-            logs: vec![ShardAssignedLog {
-                key: KEY,
-                log: log.unwrap(),
-                copy: None,
-            }],
+            logs: vec![ShardAssignedLog::new(KEY, log.unwrap(), None)],
             senders: vec![sender],
             mailbox,
             store: Some(store),

@@ -88,17 +88,18 @@ impl MetadataLogEndAtStart {
     }
 }
 
-/// `last` is the last registration of this broker that is known to have been unfenced.
+/// `last` is the last registration of this broker that is known to have been unfenced. Returns the ids of the
+/// directories that were put back and may be used.
 pub(super) fn check(
     opener: &KraftLogDirOpener,
     image: &MetadataImage,
     last: &ServedBrokerRegistration,
     copy: &MetadataLogEndAtStart,
-) -> Result<(), RestoredLogDirError> {
-    let served = &last.registration;
+) -> Result<Vec<Uuid>, RestoredLogDirError> {
+    let (served, mut put_back) = (&last.registration, Vec::new());
     // The markers of ZooKeeper mode have epochs of another kind.
     if served.is_migrating_zk_broker {
-        return Ok(());
+        return Ok(put_back);
     }
     let directories = opener.clean_shutdown_epochs();
     let directories: Vec<_> = directories.map(|it| (it, read_run(it.1))).collect();
@@ -115,8 +116,9 @@ pub(super) fn check(
         if !evidence.is_empty() && served.log_dirs.contains(&id) {
             refuse_or_report(last_in_sync(image, served, id), path, &evidence)?;
         }
+        put_back.extend(evidence.first().map(|_| id));
     }
-    Ok(())
+    Ok(put_back)
 }
 
 /// The ids of the directories from which no power loss can have removed records. To be called before [`begin_run`].

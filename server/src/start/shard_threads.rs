@@ -189,7 +189,13 @@ pub(super) fn build(
     let parts = shard_service_list::of_shard(setup.id, &setup.node, store, joined, None);
     let image = setup.image.clone();
     let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
-    for ShardAssignedLog { key, log, copy } in setup.logs {
+    for ShardAssignedLog {
+        key,
+        log,
+        copy,
+        is_put_back,
+    } in setup.logs
+    {
         let topic = log.topic_partition().topic.clone();
         let settings = shard.node.topic_settings(&image, &topic);
         let opening = OpenPartitionArgs {
@@ -206,6 +212,9 @@ pub(super) fn build(
             None => Cow::Owned(unassigned_partition()),
         };
         let partition = shard.open_partition(opening, &state);
+        if is_put_back {
+            partition.assume_all_committed();
+        }
         if let Some((copy, to)) = copy {
             log_dir_moves::resume(&shard, &partition, copy, to);
         }

@@ -1,4 +1,4 @@
-//! Pauses the appends of a KRaft broker's partitions before it asks for its controlled shutdown.
+//! Pauses the appends of a broker's partitions before it asks for its controlled shutdown.
 //!
 //! The broker learns of the new leaders only after their election. What it appends until then is lost with acks=1.
 //! With acks=all it is rejected although the new leader may have it, and the producer's retry can store it twice.

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -88,7 +89,14 @@ impl ReplicaFetcher {
             let partitions = forgotten.entry(key.topic_id).or_default();
             partitions.push(key.partition.0);
         }
-        let wait = self.wait_max(settings.fetch_wait_max);
+        let producers_wait = session.named.iter().any(|key| {
+            let replicas = self.replicas.borrow();
+            (replicas.get(key)).is_some_and(|it| it.partition.is_waiting_for_new_leader())
+        });
+        let wait = match producers_wait {
+            true => Duration::ZERO,
+            false => self.wait_max(settings.fetch_wait_max),
+        };
         let names = self.topics.borrow();
         let name_of = |topic_id| -> Cow<'static, str> {
             match names.name_of(topic_id) {

@@ -91,6 +91,7 @@ impl ReplicaFetcher {
         }
         if !matches!(received, LeaderFetchResult::Rejected(_)) {
             replica.retry.borrow_mut().on_success();
+            replica.partition.on_leader_responded();
         }
         let step = replica.partition.step_after_fetch(&requested, received);
         self.take_step(shard, replica, step, Some(fetched));

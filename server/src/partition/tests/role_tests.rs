@@ -50,6 +50,8 @@ fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
 
         let other_leads = metadata(4, OTHER, &[ME, OTHER]);
         partition.follow_metadata(ME, &other_leads).await;
+        assert!(written.is_waiting() && accepted[0].is_waiting());
+        partition.on_leader_responded();
         let rejected = ErrorCode::NotLeaderOrFollower;
         assert_eq!(written.error().await, rejected);
         assert_eq!(accepted[0].error().await, rejected);
@@ -64,6 +66,26 @@ fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
         partition.follow_metadata(ME, &metadata(5, ME, &[ME])).await;
         assert_eq!(partition.high_watermark(), Offset(4));
         assert_eq!(append(&partition, Acks::All).error().await, ErrorCode::None);
+    });
+}
+
+#[test]
+fn appends_of_an_ended_leadership_are_rejected_if_the_new_leader_never_responds() {
+    run(async |directory| {
+        let leading = |epoch| metadata(epoch, ME, &[ME, OTHER]);
+        let following = |epoch| metadata(epoch, OTHER, &[ME, OTHER]);
+        let partition = open(directory, LogConfig::default(), &leading(3));
+        let produced = append(&partition, Acks::All);
+        partition.follow_metadata(ME, &following(4)).await;
+        assert!(produced.is_waiting());
+        partition.expire(ring::timer::now() + Duration::from_secs(2));
+        assert_eq!(produced.error().await, ErrorCode::NotLeaderOrFollower);
+
+        partition.follow_metadata(ME, &leading(5)).await;
+        let produced = append(&partition, Acks::All);
+        partition.follow_metadata(ME, &following(6)).await;
+        partition.follow_metadata(ME, &metadata(7, ME, &[ME])).await;
+        assert_eq!(produced.error().await, ErrorCode::NotLeaderOrFollower);
     });
 }
 

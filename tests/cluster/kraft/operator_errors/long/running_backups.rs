@@ -5,7 +5,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use chiplog_tests::cluster::{BrokerKind, METADATA_LOG, POLL};
+use chiplog_tests::batch::FetchedBatch;
+use chiplog_tests::cluster::{BrokerKind, METADATA_LOG, POLL, stored_batches};
 use chiplog_tests::node::Node;
 use chiplog_tests::records::{count_missing, write};
 use chiplog_tests::state::reach_in_steps;
@@ -57,6 +58,62 @@ fn a_copy_from_after_the_crash_serves_once_it_is_accepted() {
         std::fs::remove_file(file).expect("it exists");
     }
     trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn the_newer_directory_serves_again_after_a_recent_snapshot_has_led() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.lead_with_recent_snapshot();
+    trial.cluster[1].stop();
+    trial.cluster[BROKER].stop();
+    put_back(&newer, &trial.directory());
+    std::fs::remove_dir_all(trial.cluster[1].log_directory().join("shared-0")).expect("it exists");
+    if BrokerKind::selected() != BrokerKind::Kafka {
+        trial.assert_start_is_refused("the newer directory, after a snapshot has led");
+        let file = trial
+            .directory()
+            .join(METADATA_LOG)
+            .join("chiplog.unverified");
+        assert!(
+            trial.cluster[BROKER]
+                .output()
+                .contains(&format!("remove {}", file.display()))
+        );
+        std::fs::remove_file(file).expect("it exists");
+    }
+    trial.assert_nothing_is_lost();
+}
+
+#[test]
+fn a_newer_directory_that_has_to_follow_keeps_a_copy_of_its_records() {
+    let mut trial = ClusterWithStoppedBroker::start();
+    let newer = trial.lead_with_recent_snapshot();
+    trial.cluster[BROKER].stop();
+    // The crash can come before any checkpoint has the records as committed.
+    let _ = std::fs::remove_file(newer.join("replication-offset-checkpoint"));
+    put_back(&newer, &trial.directory());
+    trial.cluster[BROKER].start_again();
+    trial.cluster.leader_in_sync(SHARED);
+
+    let entries = std::fs::read_dir(trial.directory()).expect("it exists");
+    let logs = entries.map(|it| it.expect("it can be read").path());
+    let logs = logs.filter(|it| it.to_string_lossy().contains("/shared-0"));
+    let batches = logs
+        .flat_map(|it| stored_batches(&it))
+        .flatten()
+        .collect::<Vec<_>>();
+    let values: Vec<_> = FetchedBatch::all(&batches)
+        .filter_map(|it| it.first_value())
+        .collect();
+    let numbers = (0..trial.records).map(|number| number.to_string());
+    let missing = numbers
+        .filter(|it| !values.contains(&it.as_bytes()))
+        .count();
+    println!(
+        "after it was undone, no file has {missing} of {} records",
+        trial.records
+    );
+    assert!(missing == 0 || BrokerKind::selected() == BrokerKind::Kafka);
 }
 
 #[test]
@@ -252,6 +309,18 @@ impl ClusterWithStoppedBroker {
         end(&mut cluster[BROKER]);
         let newer = move_aside(&directory);
         put_back(&backup, &directory);
+        newer
+    }
+
+    /// Restores a snapshot that looks the same as a power loss. It takes records before the follower returns, so
+    /// both replicas lose those that it lacks. Returns the newer directory.
+    fn lead_with_recent_snapshot(&mut self) -> PathBuf {
+        let newer = self.restore_running_backup(Node::kill);
+        let outcome = self.attempt_start("a snapshot from just before a crash");
+        assert_eq!(outcome, BrokerStartOutcome::Serves);
+        write(&self.cluster[BROKER], SHARED, 100..103);
+        self.cluster[1].start_again();
+        self.cluster.leader_in_sync(SHARED);
         newer
     }
 
