@@ -230,6 +230,23 @@ mod long {
     }
 
     #[test]
+    fn combined_nodes_are_started_and_killed() {
+        let (_, json) = ComparisonDirectory::new().succeed(
+            "run --scenario quorum --side chiplog --side kafka-4 --warmup 0 --led-partitions 1",
+        );
+        for side in ["chiplog", "kafka_4"] {
+            for metric in [
+                "start to the first acknowledged write, ms",
+                "largest node's resident memory when idle, MiB",
+                "1 partitions, leader: kill -9 to writes in all, ms",
+                "1 partitions, controller: kill -9 to an admin response, ms",
+            ] {
+                assert!(median(&json, "quorum", metric, side) > 0.0);
+            }
+        }
+    }
+
+    #[test]
     fn the_document_gets_three_tables_with_both_kafkas() {
         let dir = ComparisonDirectory::new();
         let markers =

@@ -47,9 +47,16 @@ pub enum BenchBrokerBinaryAndSettings {
 /// A broker's place in a cluster.
 pub struct BenchClusterMemberConfig {
     pub id: i32,
-    /// The address of ZooKeeper or of the KRaft controller.
-    pub metadata_server: SocketAddr,
-    pub has_kraft_controller: bool,
+    pub metadata: BenchMetadataAddress,
+}
+
+/// Where a broker finds the metadata of its cluster.
+#[derive(Clone, Copy)]
+pub enum BenchMetadataAddress {
+    ZooKeeper(SocketAddr),
+    KRaftController(SocketAddr),
+    /// The controller listeners of the brokers 1, 2 and 3.
+    Voters([SocketAddr; 3]),
 }
 
 /// What a broker has beyond a standalone one with a plain listener.
@@ -75,6 +82,30 @@ pub struct BenchBroker {
     dir: PathBuf,
 }
 
+/// A broker whose settings are written and whose directory is formatted.
+pub struct PreparedBenchBroker {
+    name: &'static str,
+    command: Command,
+    address: SocketAddr,
+    dir: PathBuf,
+}
+
+impl PreparedBenchBroker {
+    /// Starts the process, and does not wait for it.
+    pub fn spawn(mut self, placement: CpuAffinity) -> Result<BenchBroker> {
+        let output = self.dir.join(OUTPUT);
+        Ok(BenchBroker {
+            process: BenchChildProcess::start(self.name, &mut self.command, &output, placement)?,
+            name: self.name,
+            command: self.command,
+            placement,
+            address: self.address,
+            started_within: Nanos(0),
+            dir: self.dir,
+        })
+    }
+}
+
 impl BenchBroker {
     /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
     /// response.
@@ -93,26 +124,9 @@ impl BenchBroker {
         dir: &Path,
         placement: CpuAffinity,
     ) -> Result<Self> {
-        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
-        let address = free_address()?;
-        let mut command = match make {
-            BenchBrokerBinaryAndSettings::Chiplog { binary, settings } => {
-                chiplog(binary, settings, additions, dir, address)?
-            }
-            BenchBrokerBinaryAndSettings::Kafka { jars, settings } => {
-                kafka(jars, settings, additions, dir, address)?
-            }
-        };
-        let (name, begun) = (make.name(), Nanos::now());
-        let mut broker = Self {
-            process: BenchChildProcess::start(name, &mut command, &dir.join(OUTPUT), placement)?,
-            name,
-            command,
-            placement,
-            address,
-            started_within: Nanos(0),
-            dir: dir.to_owned(),
-        };
+        let prepared = make.prepare(additions, dir)?;
+        let begun = Nanos::now();
+        let mut broker = prepared.spawn(placement)?;
         broker.wait_for_response()?;
         broker.started_within = begun.elapsed();
         Ok(broker)
@@ -146,6 +160,14 @@ impl BenchBroker {
         self.process.pid()
     }
 
+    /// The leader of the metadata quorum that this voter has stored, if it knows one.
+    pub fn stored_quorum_leader(&self) -> Option<i32> {
+        let file = data_of(&self.dir).join("__cluster_metadata-0/quorum-state");
+        let state: serde_json::Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
+        let leader = i32::try_from(state["leaderId"].as_i64()?).ok()?;
+        (leader >= 0).then_some(leader)
+    }
+
     /// Waits until the files of a deleted topic are removed, because their removal would affect the
     /// next measurement.
     pub fn wait_for_removal(&self, topic: &str) -> Result<()> {
@@ -169,6 +191,28 @@ impl BenchBroker {
 }
 
 impl BenchBrokerBinaryAndSettings {
+    /// Prepares a broker with all data in `dir`, which must not exist.
+    pub fn prepare(
+        &self,
+        additions: &BenchBrokerExtraConfig,
+        dir: &Path,
+    ) -> Result<PreparedBenchBroker> {
+        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
+        let address = free_address()?;
+        let command = match self {
+            Self::Chiplog { binary, settings } => {
+                chiplog(binary, settings, additions, dir, address)?
+            }
+            Self::Kafka { jars, settings } => kafka(jars, settings, additions, dir, address)?,
+        };
+        Ok(PreparedBenchBroker {
+            name: self.name(),
+            command,
+            address,
+            dir: dir.to_owned(),
+        })
+    }
+
     /// The name in tables.
     pub fn name(&self) -> &'static str {
         match self {
@@ -222,14 +266,30 @@ fn listeners(address: SocketAddr, additions: &BenchBrokerExtraConfig) -> String 
     all.collect::<Vec<_>>().join(",")
 }
 
-/// The settings with which a broker joins its cluster.
-fn member_settings(member: &BenchClusterMemberConfig) -> String {
-    let (id, server) = (member.id, member.metadata_server);
-    if !member.has_kraft_controller {
-        return format!("broker.id={id}\nzookeeper.connect={server}\n");
+/// The settings with which a broker with these listeners for clients joins its cluster.
+fn member_settings(member: &BenchClusterMemberConfig, listeners: &str) -> String {
+    let id = member.id;
+    match member.metadata {
+        BenchMetadataAddress::ZooKeeper(server) => {
+            format!("broker.id={id}\nzookeeper.connect={server}\nlisteners={listeners}\n")
+        }
+        BenchMetadataAddress::KRaftController(server) => format!(
+            "process.roles=broker\nnode.id={id}\nlisteners={listeners}\n{}{KRAFT_LISTENERS}",
+            BenchKRaftController::quorum_settings(server)
+        ),
+        BenchMetadataAddress::Voters(all @ [first, second, third]) => format!(
+            "process.roles=broker,controller\n\
+             node.id={id}\n\
+             controller.quorum.voters=1@{first},2@{second},3@{third}\n\
+             controller.listener.names=CONTROLLER\n\
+             listeners={listeners},CONTROLLER://{}\n{KRAFT_LISTENERS}",
+            all[id as usize - 1]
+        ),
     }
-    let quorum = BenchKRaftController::quorum_settings(server);
-    format!("process.roles=broker\nnode.id={id}\n{quorum}{KRAFT_LISTENERS}")
+}
+
+fn is_in_kraft_mode(member: &BenchClusterMemberConfig) -> bool {
+    !matches!(member.metadata, BenchMetadataAddress::ZooKeeper(_))
 }
 
 fn chiplog(
@@ -240,14 +300,12 @@ fn chiplog(
     address: SocketAddr,
 ) -> Result<Command> {
     let listeners = listeners(address, additions);
-    let cluster = additions.cluster.as_ref().map(member_settings);
-    let own = format!("listeners={listeners}\n") + &cluster.unwrap_or_default();
+    let own = match &additions.cluster {
+        Some(member) => member_settings(member, &listeners),
+        None => format!("listeners={listeners}\n"),
+    };
     let config = write_settings(dir, common_settings(dir, &listeners, additions) + &own)?;
-    if additions
-        .cluster
-        .as_ref()
-        .is_some_and(|member| member.has_kraft_controller)
-    {
+    if additions.cluster.as_ref().is_some_and(is_in_kraft_mode) {
         format_storage_with(Command::new(binary).arg("storage"), &config)?;
     }
     let mut command = Command::new(binary);
@@ -267,7 +325,7 @@ fn kafka(
 ) -> Result<Command> {
     let listeners = listeners(address, additions);
     let settings = match &additions.cluster {
-        Some(member) => format!("{}listeners={listeners}\n", member_settings(member)),
+        Some(member) => member_settings(member, &listeners),
         None => {
             let controller = free_address()?;
             format!(
@@ -289,11 +347,7 @@ fn kafka(
     // The last value of a duplicate key is used.
     let settings = settings + &overrides.join("\n") + "\n";
     let config = write_settings(dir, common_settings(dir, &listeners, additions) + &settings)?;
-    if additions
-        .cluster
-        .as_ref()
-        .is_none_or(|member| member.has_kraft_controller)
-    {
+    if additions.cluster.as_ref().is_none_or(is_in_kraft_mode) {
         jars.format_storage(dir, &config)?;
     }
     jars.server(dir, &config)

@@ -1,4 +1,4 @@
-//! The servers of a cluster: three brokers of one kind, and ZooKeeper or a KRaft controller.
+//! The servers of a cluster: three brokers of one kind, and ZooKeeper or a KRaft controller unless they are the voters.
 
 use std::path::{Path, PathBuf};
 
@@ -9,6 +9,7 @@ use rustix::process::Signal;
 
 use crate::broker::{
     BenchBroker, BenchBrokerBinaryAndSettings, BenchBrokerExtraConfig, BenchClusterMemberConfig,
+    BenchMetadataAddress, free_address,
 };
 use crate::kafka_process::{BenchKRaftController, KafkaMajorVersion};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
@@ -19,6 +20,8 @@ pub const BROKERS: [i32; 3] = [1, 2, 3];
 /// The timeout for a state of the cluster.
 const REACHED_WITHIN: Nanos = Nanos(300_000_000_000);
 const POLL_INTERVAL: Nanos = Nanos(200_000_000);
+/// Shorter, since the time of a start includes this wait.
+const MEMBERSHIP_POLL_INTERVAL: Nanos = Nanos(10_000_000);
 
 /// Which broker leads the partitions of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +33,11 @@ pub enum BenchPartitionLeaderPlacement {
 /// The process that stores the metadata of a cluster.
 pub enum BenchClusterMetadataServer {
     ZooKeeper(BenchZooKeeper),
-    KRaft(BenchKRaftController),
+    KRaft {
+        _controller: BenchKRaftController,
+    },
+    /// The brokers are the controllers too.
+    Brokers,
 }
 
 /// A running cluster.
@@ -51,7 +58,7 @@ impl ThreeBrokerBenchCluster {
     ) -> Result<Self> {
         let dir = dir.join(format!("{}-cluster", side.name()));
         let make = options.make(side)?.expect("a side with brokers");
-        let metadata_server = match &make {
+        let (metadata, metadata_server) = match &make {
             BenchBrokerBinaryAndSettings::Kafka {
                 jars,
                 settings: overrides,
@@ -60,18 +67,31 @@ impl ThreeBrokerBenchCluster {
                 let settings = format!("{settings}{}\n", overrides.join("\n"));
                 let controller =
                     BenchKRaftController::start(jars, &dir.join("controller"), &settings)?;
-                BenchClusterMetadataServer::KRaft(controller)
+                let address = BenchMetadataAddress::KRaftController(controller.address);
+                (
+                    address,
+                    BenchClusterMetadataServer::KRaft {
+                        _controller: controller,
+                    },
+                )
             }
             _ if side.has_kraft_controller() => {
                 let jars = options.kafka_jars(KafkaMajorVersion::Three)?;
                 let controller =
                     BenchKRaftController::start(&jars, &dir.join("controller"), settings)?;
-                BenchClusterMetadataServer::KRaft(controller)
+                let address = BenchMetadataAddress::KRaftController(controller.address);
+                (
+                    address,
+                    BenchClusterMetadataServer::KRaft {
+                        _controller: controller,
+                    },
+                )
             }
             _ => {
                 let jars = options.kafka_jars(KafkaMajorVersion::Three)?;
                 let zookeeper = BenchZooKeeper::start(&jars, &dir.join("zookeeper"))?;
-                BenchClusterMetadataServer::ZooKeeper(zookeeper)
+                let address = BenchMetadataAddress::ZooKeeper(zookeeper.address);
+                (address, BenchClusterMetadataServer::ZooKeeper(zookeeper))
             }
         };
         let mut cluster = Self {
@@ -80,19 +100,7 @@ impl ThreeBrokerBenchCluster {
             dir,
         };
         for id in BROKERS {
-            let metadata_server = match &cluster.metadata_server {
-                BenchClusterMetadataServer::ZooKeeper(zookeeper) => zookeeper.address,
-                BenchClusterMetadataServer::KRaft(controller) => controller.address,
-            };
-            let additions = BenchBrokerExtraConfig {
-                cluster: Some(BenchClusterMemberConfig {
-                    id,
-                    metadata_server,
-                    has_kraft_controller: side.has_kraft_controller(),
-                }),
-                listeners: Vec::new(),
-                settings: settings.to_owned(),
-            };
+            let additions = member(id, metadata, settings);
             let dir = cluster.dir.join(id.to_string());
             let placement = options.server_placement();
             let broker = BenchBroker::start_with(&make, &additions, &dir, placement)?;
@@ -100,6 +108,41 @@ impl ThreeBrokerBenchCluster {
             cluster.controller()?;
         }
         Ok(cluster)
+    }
+
+    /// Like [`ThreeBrokerBenchCluster::start`], with brokers that are the voters of a static quorum. Also returns when
+    /// their processes were started.
+    pub fn start_combined(
+        side: BrokerComparisonBenchParticipant,
+        options: &BrokerComparisonBenchOptions,
+        dir: &Path,
+        settings: &str,
+    ) -> Result<(Self, Nanos)> {
+        let make = options.make(side)?.expect("a side with brokers");
+        let mut cluster = Self {
+            brokers: Vec::new(),
+            metadata_server: BenchClusterMetadataServer::Brokers,
+            dir: dir.join(format!("{}-quorum", side.name())),
+        };
+        let voters =
+            BenchMetadataAddress::Voters([free_address()?, free_address()?, free_address()?]);
+        let prepared = BROKERS.map(|id| {
+            make.prepare(
+                &member(id, voters, settings),
+                &cluster.dir.join(id.to_string()),
+            )
+        });
+        let begun = Nanos::now();
+        for broker in prepared {
+            cluster
+                .brokers
+                .push(broker?.spawn(options.server_placement())?);
+        }
+        for broker in &mut cluster.brokers {
+            broker.wait_for_response()?;
+        }
+        cluster.controller()?;
+        Ok((cluster, begun))
     }
 
     /// The process ids of the brokers.
@@ -118,7 +161,10 @@ impl ThreeBrokerBenchCluster {
 
     /// The id of the controller, once it knows all brokers. With KRaft it is the first broker, which forwards requests.
     pub fn controller(&self) -> Result<i32> {
-        let is_kraft = matches!(self.metadata_server, BenchClusterMetadataServer::KRaft(_));
+        let is_kraft = !matches!(
+            self.metadata_server,
+            BenchClusterMetadataServer::ZooKeeper(_)
+        );
         let controls = |id: i32, named: i32| id == if is_kraft { BROKERS[0] } else { named };
         let knows_all = |id: &i32| {
             let known = self.connect(*id).and_then(|mut it| it.membership());
@@ -126,9 +172,11 @@ impl ThreeBrokerBenchCluster {
                 controls(*id, it.controller) && it.brokers.len() == self.brokers.len()
             })
         };
-        reach("a controller knows all brokers", POLL_INTERVAL, || {
-            BROKERS.into_iter().take(self.brokers.len()).find(knows_all)
-        })
+        reach(
+            "a controller knows all brokers",
+            MEMBERSHIP_POLL_INTERVAL,
+            || BROKERS.into_iter().take(self.brokers.len()).find(knows_all),
+        )
     }
 
     /// Creates a topic with a replica on each broker, and waits until all know its leaders.
@@ -208,6 +256,14 @@ impl Drop for ThreeBrokerBenchCluster {
         for broker in &mut self.brokers {
             broker.process.signal(Signal::KILL);
         }
+    }
+}
+
+fn member(id: i32, metadata: BenchMetadataAddress, settings: &str) -> BenchBrokerExtraConfig {
+    BenchBrokerExtraConfig {
+        cluster: Some(BenchClusterMemberConfig { id, metadata }),
+        listeners: Vec::new(),
+        settings: settings.to_owned(),
     }
 }
 

@@ -123,7 +123,7 @@ pub fn start(
 }
 
 /// Creates topics until the cluster has `wanted` partitions.
-fn grow(
+pub fn grow(
     cluster: &ThreeBrokerBenchCluster,
     existing: u32,
     wanted: u32,
@@ -224,10 +224,10 @@ fn kill_controller(cluster: &mut ThreeBrokerBenchCluster) -> Result<NamedMetrics
 }
 
 /// Kills a broker and returns that time. With ZooKeeper it waits for the end of the session, and returns its time too.
-fn kill(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<(Nanos, Option<Nanos>)> {
+pub fn kill(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<(Nanos, Option<Nanos>)> {
     let watch = match &cluster.metadata_server {
         BenchClusterMetadataServer::ZooKeeper(zookeeper) => Some(zookeeper.watch(id)?),
-        BenchClusterMetadataServer::KRaft(_) => None,
+        BenchClusterMetadataServer::KRaft { .. } | BenchClusterMetadataServer::Brokers => None,
     };
     let (killed, process) = (Nanos::now(), &mut cluster.broker_mut(id).process);
     process.signal(Signal::KILL);
@@ -239,7 +239,7 @@ fn kill(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<(Nanos, Option
     Ok((killed, expired))
 }
 
-fn resident_mib_max(cluster: &ThreeBrokerBenchCluster) -> Result<f64> {
+pub fn resident_mib_max(cluster: &ThreeBrokerBenchCluster) -> Result<f64> {
     let mut kib_max = 0;
     for pid in cluster.pids() {
         let usage = ProcessResourceUsage::of(pid).context("reading a broker's cost")?;

@@ -27,6 +27,7 @@ mod markdown;
 mod memory_warm_up;
 mod options;
 mod plots;
+mod quorum_fail_over;
 mod replicated_workloads;
 mod scenario;
 mod scenario_runner;

@@ -85,13 +85,13 @@ pub struct BrokerComparisonBenchOptions {
     /// Number of partitions in many-partitions runs.
     #[arg(long, default_value_t = 5_000)]
     pub many_partitions: u32,
-    /// Numbers of partitions whose leader ends in fail-over runs.
+    /// Numbers of partitions whose leader ends in fail-over and quorum runs.
     #[arg(long, value_delimiter = ',', default_value = "1,100,1000", value_parser = value_parser!(u32).range(1..))]
     pub led_partitions: Vec<u32>,
     /// Number of partitions in large-cluster runs.
     #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
     pub cluster_partitions: u32,
-    /// Timeout of the brokers' sessions in fail-over and large-cluster runs.
+    /// Timeout of the brokers' sessions in fail-over, large-cluster and quorum runs.
     #[arg(long, default_value_t = 6_000, value_parser = value_parser!(u32).range(1_000..=60_000))]
     pub session_ms: u32,
     /// Milliseconds that an open-loop record may wait for its batch to fill.
@@ -217,7 +217,9 @@ impl BrokerComparisonBenchOptions {
             }
         }
         let needs_kafka_3 = self.broker_sides().any(|side| side != Kafka4);
-        if needs_kafka_3 && self.wants_any(BenchScenario::has_clusters) {
+        let has_metadata_server =
+            |it: BenchScenario| it.has_clusters() && it != BenchScenario::Quorum;
+        if needs_kafka_3 && self.wants_any(has_metadata_server) {
             self.kafka_jars(KafkaMajorVersion::Three)?;
         }
         if self.wants_java_client() {

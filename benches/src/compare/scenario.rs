@@ -37,6 +37,8 @@ pub enum BenchScenario {
     FailOver,
     /// A restart of such a cluster with very many partitions, and with ZooKeeper kill -9 of its controller; not run by default.
     LargeCluster,
+    /// Three combined KRaft nodes: their start, and kill -9 of a leader and of the active controller; not run by default.
+    Quorum,
     /// Like produce-max and consume, over TLS; needs openssl and is not run by default.
     Tls,
     /// Like small, without an authorizer and with 10,000 ACLs; not run by default.
@@ -70,7 +72,11 @@ impl BenchScenario {
 
     /// Whether it runs clusters of three brokers.
     pub fn has_clusters(self) -> bool {
-        self.is_replicated() || matches!(self, Self::Shards | Self::FailOver | Self::LargeCluster)
+        self.is_replicated()
+            || matches!(
+                self,
+                Self::Shards | Self::FailOver | Self::LargeCluster | Self::Quorum
+            )
     }
 
     /// Whether Java's client can send its load.
@@ -84,13 +90,16 @@ impl BenchScenario {
 
     /// Whether it measures times of brokers that start or end, and no client's load.
     pub fn has_no_load(self) -> bool {
-        matches!(self, Self::Startup | Self::FailOver | Self::LargeCluster)
+        matches!(
+            self,
+            Self::Startup | Self::FailOver | Self::LargeCluster | Self::Quorum
+        )
     }
 
     /// The scenario whose warm-up makes a JVM ready for this one; `None` if it measures JVMs that have just started.
     pub fn warmed_up_by(self) -> Option<Self> {
         match self {
-            Self::Startup | Self::LargeCluster => None,
+            Self::Startup | Self::LargeCluster | Self::Quorum => None,
             Self::Consume => Some(Self::ProduceMax),
             other => Some(other),
         }
@@ -115,6 +124,7 @@ impl BenchScenario {
             Self::Shards => "shards",
             Self::FailOver => "fail-over",
             Self::LargeCluster => "large-cluster",
+            Self::Quorum => "quorum",
             Self::Tls => "tls",
             Self::Acls => "acls",
             Self::Quota => "quota",

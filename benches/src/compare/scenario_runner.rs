@@ -33,7 +33,7 @@ use crate::workloads::{self, GroupCommitBenchWorkload, NamedMetrics};
 use crate::{binary_cache, child_process, cleaner_impact, memory_warm_up};
 
 /// The time between the start of a broker and the measurement of its idle memory.
-const IDLE: Nanos = Nanos(3_000_000_000);
+pub const IDLE: Nanos = Nanos(3_000_000_000);
 /// The maximum write rate of group-commit loads, to estimate their memory use.
 const FLUSH_LOAD_BYTES_PER_S: f64 = 1.5e9;
 
@@ -120,6 +120,7 @@ impl BenchScenarioRunner<'_> {
             self.shards()?;
         }
         self.fail_over()?;
+        self.quorum()?;
         self.security()?;
         self.monitoring()?;
         self.single_nodes()?;

@@ -9,9 +9,10 @@ use crate::compared_server::BenchServerUnderTest;
 use crate::load_client::ComparedLoadClient;
 use crate::options::BrokerComparisonBenchParticipant;
 use crate::scenario::BenchScenario::{
-    self, FailOver, LargeCluster, ManyPartitions, ReplicatedMax, ReplicatedPaced, SmallPaced,
+    self, FailOver, LargeCluster, ManyPartitions, Quorum, ReplicatedMax, ReplicatedPaced,
+    SmallPaced,
 };
-use crate::{fail_over, workloads};
+use crate::{fail_over, quorum_fail_over, workloads};
 
 impl BenchScenarioRunner<'_> {
     /// Compares clusters of three brokers.
@@ -91,6 +92,24 @@ impl BenchScenarioRunner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Compares clusters of three combined nodes.
+    pub(super) fn quorum(&mut self) -> Result<()> {
+        let (options, dir) = (self.options, self.dir.clone());
+        if !options.wants(Quorum) {
+            return Ok(());
+        }
+        for run in 0..options.runs {
+            for side in options.broker_sides() {
+                rustix::fs::sync();
+                let figures = quorum_fail_over::of_start(side, options, &dir)?;
+                self.keep(Quorum, side, run, figures);
+            }
+        }
+        quorum_fail_over::of_kills(options, &dir, |side, run, figures| {
+            self.keep(Quorum, side, run, figures);
+        })
     }
 
     /// Warms up the JVMs for `scenario` with the load of the scenario `kind`.

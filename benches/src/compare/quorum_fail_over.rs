@@ -1,0 +1,168 @@
+//! Measures a cluster of three combined nodes: its start, and the time without service after kill -9 of a leader of
+//! partitions or of the active controller.
+//!
+//! A timeout counts from the last contact, which the harness cannot see. The time beyond it is therefore counted from
+//! the earliest moment at which it can end. That is too long by up to one interval between contacts, on all sides.
+
+use std::path::Path;
+
+use benches::Result;
+use benches::clock::Nanos;
+use rustix::process::Signal;
+
+use crate::availability_probe::PartitionWriteAvailabilityProbe;
+use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster, reach};
+use crate::fail_over::{grow, kill, resident_mib_max};
+use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
+use crate::scenario_runner::IDLE;
+use crate::workloads::NamedMetrics;
+
+/// It leads all partitions, and is never the active controller when a node is killed.
+const LEADER: i32 = BROKERS[2];
+/// Short, so that a session ends at nearly the same time after each kill.
+const HEARTBEAT_INTERVAL_MS: u32 = 100;
+/// The default of `controller.quorum.fetch.timeout.ms`.
+const FETCH_TIMEOUT_MS: u32 = 2_000;
+/// The longest time for which an idle leader holds a voter's fetch.
+const FETCH_WAIT_MS: u32 = 500;
+const LOOK_AGAIN_AFTER: Nanos = Nanos(5_000_000);
+
+/// Starts a new cluster, writes a record, and lets the cluster idle. Formatting is not measured.
+pub fn of_start(
+    side: BrokerComparisonBenchParticipant,
+    options: &BrokerComparisonBenchOptions,
+    dir: &Path,
+) -> Result<NamedMetrics> {
+    let (cluster, begun) = start(side, options, dir)?;
+    cluster.create("first", 1, BenchPartitionLeaderPlacement::InTurn)?;
+    PartitionWriteAvailabilityProbe::start(&cluster, LEADER)?;
+    let written_ms = begun.elapsed().millis();
+    IDLE.pause();
+    let resident_mib = resident_mib_max(&cluster)?;
+    cluster.remove()?;
+    Ok(vec![
+        ("start to the first acknowledged write, ms", written_ms),
+        (
+            "largest node's resident memory when idle, MiB",
+            resident_mib,
+        ),
+    ])
+}
+
+/// Kills nodes of clusters with more and more partitions. Each side keeps its cluster for all runs.
+pub fn of_kills(
+    options: &BrokerComparisonBenchOptions,
+    dir: &Path,
+    mut keep: impl FnMut(BrokerComparisonBenchParticipant, usize, NamedMetrics),
+) -> Result<()> {
+    let mut clusters = Vec::new();
+    for side in options.broker_sides() {
+        clusters.push((side, start(side, options, dir)?.0));
+    }
+    let mut counts = options.led_partitions.clone();
+    counts.sort_unstable();
+    let mut existing = 0;
+    for count in counts {
+        for (side, cluster) in &mut clusters {
+            let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
+            grow(cluster, existing, count, leaders)?;
+            // The JVMs that remain load the classes of a fail-over during their first one.
+            if side.is_kafka() && existing == 0 && options.warmup > 0.0 {
+                kill_both_in_turn(cluster, options.session_ms)?;
+            }
+        }
+        existing = count;
+        for run in 0..options.runs {
+            for (side, cluster) in &mut clusters {
+                let times = kill_both_in_turn(cluster, options.session_ms)?.into_iter();
+                let name = |name| &*format!("{count} partitions, {name}, ms").leak();
+                keep(*side, run, times.map(|(it, ms)| (name(it), ms)).collect());
+            }
+        }
+    }
+    let mut clusters = clusters.into_iter();
+    clusters.try_for_each(|(_, cluster)| cluster.remove())
+}
+
+fn start(
+    side: BrokerComparisonBenchParticipant,
+    options: &BrokerComparisonBenchOptions,
+    dir: &Path,
+) -> Result<(ThreeBrokerBenchCluster, Nanos)> {
+    let settings = format!(
+        "broker.session.timeout.ms={}\n\
+         broker.heartbeat.interval.ms={HEARTBEAT_INTERVAL_MS}\n\
+         controller.quorum.fetch.timeout.ms={FETCH_TIMEOUT_MS}\n\
+         min.insync.replicas=2\n\
+         auto.leader.rebalance.enable=false\n",
+        options.session_ms
+    );
+    ThreeBrokerBenchCluster::start_combined(side, options, dir, &settings)
+}
+
+/// Kills the leader, and after its return the active controller. Returns times in milliseconds.
+fn kill_both_in_turn(
+    cluster: &mut ThreeBrokerBenchCluster,
+    session_ms: u32,
+) -> Result<NamedMetrics> {
+    let session_ms_min = f64::from(session_ms - HEARTBEAT_INTERVAL_MS);
+    let election_ms_min = f64::from(FETCH_TIMEOUT_MS - FETCH_WAIT_MS);
+
+    let controller = controller_beside_leader(cluster)?;
+    let mut probe = PartitionWriteAvailabilityProbe::start(cluster, controller)?;
+    let (killed, _) = kill(cluster, LEADER)?;
+    let moved_ms = probe.write_to_all()?.since(killed).millis();
+    start_again(cluster, LEADER)?;
+
+    let controller = controller_beside_leader(cluster)?;
+    let mut probe = PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
+    let (killed, _) = kill(cluster, controller)?;
+    // All preferred replicas lead, so this changes nothing. Only an active controller responds without an error.
+    reach("another controller is active", LOOK_AGAIN_AFTER, || {
+        cluster.connect(LEADER).ok()?.elect_preferred_leaders().ok()
+    })?;
+    let elected_ms = killed.elapsed().millis();
+    // The killed node is in all ISRs until its session ends, which begins again at the new controller.
+    let written_ms = probe.write_to_all()?.since(killed).millis();
+    start_again(cluster, controller)?;
+
+    let both_ms_min = election_ms_min + session_ms_min;
+    Ok(vec![
+        ("leader: kill -9 to writes in all", moved_ms),
+        ("leader: beyond the timeout", moved_ms - session_ms_min),
+        ("controller: kill -9 to an admin response", elected_ms),
+        (
+            "controller: beyond the timeout",
+            elected_ms - election_ms_min,
+        ),
+        ("controller: kill -9 to writes in all", written_ms),
+        ("controller: beyond both timeouts", written_ms - both_ms_min),
+    ])
+}
+
+/// The active controller. If that is the leader of the partitions, it is restarted first.
+fn controller_beside_leader(cluster: &mut ThreeBrokerBenchCluster) -> Result<i32> {
+    loop {
+        let active = reach("the voters agree on a leader", LOOK_AGAIN_AFTER, || {
+            let mut stored = cluster.brokers.iter().map(|it| it.stored_quorum_leader());
+            let first = stored.next()??;
+            stored.all(|it| it == Some(first)).then_some(first)
+        })?;
+        if active != LEADER {
+            return Ok(active);
+        }
+        let process = &mut cluster.broker_mut(LEADER).process;
+        process.signal(Signal::TERM);
+        reach("the node has ended", LOOK_AGAIN_AFTER, || {
+            process.has_ended().then_some(())
+        })?;
+        start_again(cluster, LEADER)?;
+    }
+}
+
+fn start_again(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<()> {
+    let node = cluster.broker_mut(id);
+    node.spawn_again()?;
+    node.wait_for_response()?;
+    cluster.restore_leaders()
+}
