@@ -4,6 +4,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 use crate::features::SUPPORTED;
 use crate::image::{AdvertisedEndpoint, MetadataImage};
+use crate::partition_rules::leader_election::{ElectionCandidates, ElectionStrategy, choose};
 use crate::record::{
     BrokerFeature, BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord,
     RegisterBrokerRecord,
@@ -88,7 +89,15 @@ pub fn elect(image: &MetadataImage, id: BrokerId) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in &topic.partitions {
-            if partition.leader.is_none() && partition.isr.contains(&id) {
+            let among = ElectionCandidates {
+                replicas: &partition.replicas,
+                removing: &partition.removing,
+                isr: &partition.isr,
+                online: &[id],
+                shutting_down: &[],
+            };
+            let election = ElectionStrategy::Offline { unclean: false };
+            if partition.leader.is_none() && choose(election, among).is_some() {
                 records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
                     partition_id: index.0,
                     topic_id: topic.id,
