@@ -73,7 +73,12 @@ pub fn alter_broker(
         changed_broker_value(rules, before, name, change)
     })?;
     (rules.check)(&after).map_err(|text| ApiError::new(ErrorCode::InvalidRequest, text))?;
-    Ok(records)
+    if image.is_of_zookeeper() {
+        return Ok(records);
+    }
+    // Unchanged keys get records too: a Kafka broker reloads a key store when its path is set again (KAFKA-14136).
+    let record = |key: &String| config_record(resource, key, after.get(key).map(String::as_str));
+    Ok(changes.iter().map(|(key, _)| record(key)).collect())
 }
 
 /// Validates the changes of one client metrics subscription (KIP-714).
@@ -247,7 +252,8 @@ mod tests {
             pairs,
             [("number", "7"), ("of.nobody", "x"), ("words", "a,b")]
         );
-        assert_eq!(alter(&image, "number", set("7")).unwrap(), []);
+        let unchanged = config_record((ConfigResourceType::Broker, "1"), "number", Some("7"));
+        assert_eq!(alter(&image, "number", set("7")).unwrap(), [unchanged]);
         let rejections = [
             (alter(&image, "number", set("0")), ErrorCode::InvalidRequest),
             (

@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -16,7 +17,7 @@ use std::time::Duration;
 use tempfile::NamedTempFile;
 
 use crate::jvm;
-use crate::paths::kafka_class_path;
+use crate::paths::{kafka_class_path, shell_class_path};
 use crate::state::reach;
 
 /// The timeout of a tool.
@@ -192,6 +193,26 @@ pub fn run_until(tool: Tool, arguments: &[&str], is_complete: impl Fn(&str) -> b
     let _ = child.kill();
     let _ = child.wait();
     complete
+}
+
+/// Runs one command of `kafka-metadata-shell` on a segment or a snapshot of a metadata log.
+pub fn run_metadata_shell(file: &Path, command: &str) -> ToolOutput {
+    let class_path = format!("{}:{}", kafka_class_path(), shell_class_path());
+    // The shell waits for ever for a file that it cannot load.
+    let ended = Command::new("timeout")
+        .args([&TIMEOUT.as_secs().to_string(), "java", "-Xmx256m"])
+        .args(jvm::options())
+        .args(["-cp", &class_path, "org.apache.kafka.shell.MetadataShell"])
+        .arg("--snapshot")
+        .arg(file)
+        .args(command.split_whitespace())
+        .output()
+        .expect("timeout is installed");
+    ToolOutput {
+        exit: ended.status.code().unwrap_or(-1),
+        output: String::from_utf8_lossy(&ended.stdout).into_owned(),
+        errors: String::from_utf8_lossy(&ended.stderr).into_owned(),
+    }
 }
 
 fn spawn_alone(tool: Tool, arguments: &[&str]) -> (Child, NamedTempFile) {

@@ -80,6 +80,11 @@ pub fn kafka_4_class_path() -> String {
     class_path("peers/kafka-4/libs", "cargo xtask peers kafka-4")
 }
 
+/// The class path of the jars that `kafka-metadata-shell` needs beside Kafka's.
+pub fn shell_class_path() -> String {
+    class_path("peers/shell/libs", "cargo xtask peers")
+}
+
 fn class_path(folder: &str, download: &str) -> String {
     let libs = target_directory().join(folder);
     assert!(libs.exists(), "{} is missing: {download}", libs.display());

@@ -3,9 +3,9 @@
 //!
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
 //! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
-//! their classes, with which the JVMs of tests start sooner. jmx_exporter has a pom and a folder of
-//! its own below both. So has Kafka 4, which only the benchmarks and long tests run:
-//! `cargo xtask peers kafka-4`.
+//! their classes, with which the JVMs of tests start sooner. jmx_exporter and the metadata shell
+//! each have a pom and a folder of their own below both. So has Kafka 4, which only the benchmarks
+//! and long tests run: `cargo xtask peers kafka-4`.
 
 use std::fs;
 use std::path::Path;
@@ -19,8 +19,9 @@ pub fn run() -> Result<(), XtaskError> {
     let peers = target_directory().join("peers");
     require_java()?;
     resolve_if_changed(&poms.join("pom.xml"), &peers)?;
-    let exporter = "jmx-exporter";
-    resolve_if_changed(&poms.join(exporter).join("pom.xml"), &peers.join(exporter))?;
+    for name in ["jmx-exporter", "shell"] {
+        resolve_if_changed(&poms.join(name).join("pom.xml"), &peers.join(name))?;
+    }
     archive_classes(&peers)
 }
 

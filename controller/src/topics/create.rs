@@ -119,11 +119,14 @@ fn check_total(defaults: &NewTopicDefaults<'_>, topics: &[NewTopic]) -> Result<(
     });
     match partitions.fold(0, usize::saturating_add) > RECORDS_PER_REQUEST_MAX {
         false => Ok(()),
-        true => Err(ApiError::new(
-            ErrorCode::PolicyViolation,
-            "Excessively large number of partitions per request.",
-        )),
+        true => Err(too_many_partitions()),
     }
+}
+
+/// The error of a request for more partitions than one batch of records can create.
+pub fn too_many_partitions() -> ApiError {
+    let text = "Excessively large number of partitions per request.";
+    ApiError::new(ErrorCode::PolicyViolation, text)
 }
 
 fn create_one(

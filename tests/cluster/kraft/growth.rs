@@ -1,10 +1,13 @@
 //! Shows: a standalone node with records and committed offsets grows to a cluster of three, which survives the loss
 //! of that node, and shrinks to one node again.
 
+mod long;
+mod numbered_load;
+
 use std::fs;
 
 use chiplog_tests::cluster::POLL;
-use chiplog_tests::node::{ClusterDescription, Node, Setup, Target};
+use chiplog_tests::node::{ClusterDescription, Node, PartitionDescription, Setup, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::end_offset;
 use chiplog_tests::records::{count_missing, write};
@@ -109,7 +112,8 @@ fn quorum_settings(own: u16, all: &[u16]) -> [(&'static str, String); 8] {
 /// Moves all partitions, also the internal ones, to these brokers, and waits until they are in sync.
 fn reassign_all(node: &Node, replicas: &[i32]) {
     let partitions = node.describe().expect("the node responds").partitions;
-    assert_eq!(partitions.len(), 3, "{partitions:?}");
+    let is_internal = |it: &PartitionDescription| it.topic == "__consumer_offsets";
+    assert!(partitions.iter().any(is_internal), "{partitions:?}");
     let entries = partitions.iter().map(
         |it| serde_json::json!({"topic": it.topic, "partition": it.number, "replicas": replicas}),
     );

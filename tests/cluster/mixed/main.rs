@@ -6,6 +6,7 @@
 //! `CHIPLOG_TEST_TARGET=kafka` the third broker is Kafka too. Each kind fails under a controller of the other
 //! kind, and as the controller.
 
+mod combined_rolling;
 mod faults;
 mod first_batches;
 mod frozen_disk;

@@ -40,7 +40,10 @@ pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             shard.send_request(METADATA_SHARD, change).await
         }
     };
-    let mut response = AlterPartitionReassignmentsResponse::default();
+    let mut response = AlterPartitionReassignmentsResponse {
+        error_message: None,
+        ..Default::default()
+    };
     match results {
         Err(rejection) => {
             response.error_code = rejection.code.code();
@@ -90,6 +93,7 @@ pub async fn list(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     });
     let response = ListPartitionReassignmentsResponse {
         error_code,
+        error_message: None,
         topics: topics.collect(),
         ..Default::default()
     };

@@ -27,7 +27,8 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     };
     let response = UnregisterBrokerResponse {
         error_code: code_of(&result),
-        error_message: message_of(result),
+        // Kafka's is empty, also without an error.
+        error_message: message_of(result).or(Some("".into())),
         ..Default::default()
     };
     request.respond(&response, UnregisterBrokerResponse::encode)

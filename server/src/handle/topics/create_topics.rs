@@ -6,7 +6,9 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use controller::config_source::ConfigEntry;
-use controller::topics::create::{CreateTopicsResults, CreatedTopic, NewTopic};
+use controller::topics::create::{
+    CreateTopicsResults, CreatedTopic, NewTopic, too_many_partitions,
+};
 use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
 use controller::{ApiError, topic_name};
 use protocol::error::ErrorCode;
@@ -105,7 +107,7 @@ async fn create_chunk<'a>(
     let busy = busy_topics(shard, chunk.iter().map(|topic| &*topic.name)).await;
     let mut rejected_names = HashSet::new();
     for topic in chunk {
-        match prohibited(&topic.name, times[&*topic.name]) {
+        match prohibited(shard, &topic.name, times[&*topic.name]) {
             Some(rejection) if rejected_names.insert(&topic.name) => {
                 topics.push(rejected(&topic.name, &rejection));
             }
@@ -115,9 +117,7 @@ async fn create_chunk<'a>(
                     ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
                 topics.push(rejected(&topic.name, &denial));
             }
-            None if too_large => {
-                topics.push(rejected(&topic.name, &controller::topics::too_large()))
-            }
+            None if too_large => topics.push(rejected(&topic.name, &too_many_partitions())),
             None if busy.deleted.contains(&*topic.name) => {
                 let text = format!("Topic '{}' is marked for deletion.", topic.name);
                 let rejection = ApiError::new(ErrorCode::TopicAlreadyExists, text);
@@ -169,11 +169,13 @@ async fn complete(
 
 /// Returns the error of a topic that occurs `times` times in the request, if its name is not
 /// allowed.
-fn prohibited(name: &str, times: usize) -> Option<ApiError> {
+fn prohibited(shard: &Shard, name: &str, times: usize) -> Option<ApiError> {
     let text = if name == topic_name::CLUSTER_METADATA {
         format!("Creation of internal topic {name} is prohibited.")
-    } else if times > 1 {
+    } else if times > 1 && shard.node.zk_broker().is_some() {
         "Found multiple entries for this topic.".to_owned()
+    } else if times > 1 {
+        "Duplicate topic name.".to_owned()
     } else {
         return None;
     };
@@ -210,6 +212,7 @@ fn rejected<'a>(name: &Cow<'a, str>, rejection: &ApiError) -> CreatableTopicResu
 fn described<'a>(name: String, created: CreatedTopic, version: i16) -> CreatableTopicResult<'a> {
     let mut result = CreatableTopicResult {
         name: Cow::Owned(name),
+        error_message: None,
         num_partitions: -1,
         replication_factor: -1,
         configs: Some(Vec::new()),

@@ -50,8 +50,10 @@ pub async fn handle(
         deadline: TopicAdminRequestDeadline::after(body.timeout_ms),
     };
     if request.version() >= BY_ID_SINCE {
+        // With KRaft only that topic is rejected.
+        let has_zookeeper = shard.node.zk_broker().is_some();
         for (n, topic) in body.topics.iter().enumerate() {
-            if topic.name.is_some() && !topic.topic_id.is_zero() {
+            if has_zookeeper && topic.name.is_some() && !topic.topic_id.is_zero() {
                 let reason = "Topic name and topic ID can not both be specified.";
                 return Err(ConnectionCloseReason(reason.to_owned()));
             }
