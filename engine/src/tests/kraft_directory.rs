@@ -1,6 +1,6 @@
-//! Scenarios of a KRaft broker's log directory: it is formatted, loses its metadata log, and restores a stray log.
+//! Scenarios of a KRaft broker's log directory: it is formatted, loses or copies its metadata log, and restores a stray log.
 //!
-//! These operations are not repeated after a failure, since a node does not start then.
+//! Only the copy is repeated after a failure, since a node does not start after the others.
 
 use super::world::{ID, Stop, World, partition};
 use super::*;
@@ -8,7 +8,7 @@ use crate::directory::LogDirectory;
 use crate::directory::format::FormattedLogDirectoryFiles;
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::directory::partition_name::PartitionDirectoryKind;
-use crate::metadata_log_files::damaged_files;
+use crate::metadata_log_files::{damaged_files, recovery_backup};
 use protocol::ids::{BrokerId, Offset};
 
 pub(super) fn format_and_remove_the_metadata_log(world: &mut World) -> Result<(), Stop> {
@@ -35,6 +35,21 @@ pub(super) fn format_and_remove_the_metadata_log(world: &mut World) -> Result<()
         return world.record_error(&error);
     }
     assert!(!path.join("__cluster_metadata-0").exists());
+    Ok(())
+}
+
+/// The first copy finds the remains of an interrupted one, and the second replaces the first.
+pub(super) fn copy_the_metadata_log_twice(world: &mut World) -> Result<(), Stop> {
+    let log = world.root.path().join("voter/__cluster_metadata-0");
+    let (copy, segment) = (recovery_backup::path(&log), "00000000000000000000.log");
+    std::fs::create_dir_all(copy.with_extension("part")).unwrap();
+    for content in ["first", "second"] {
+        std::fs::write(log.join(segment), content).unwrap();
+        world.step(|_| recovery_backup::write(&log))?;
+        let copied = std::fs::read_to_string(copy.join(segment));
+        assert_eq!(copied.unwrap(), content);
+        assert_eq!(std::fs::read_dir(&copy).unwrap().count(), 1);
+    }
     Ok(())
 }
 

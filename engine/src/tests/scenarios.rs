@@ -117,6 +117,11 @@ pub(super) const ALL: &[Scenario] = &[
         steps: super::kraft_directory::format_and_remove_the_metadata_log,
     },
     Scenario {
+        name: "copy before a recovery",
+        before: |_| Ok(()),
+        steps: super::kraft_directory::copy_the_metadata_log_twice,
+    },
+    Scenario {
         name: "restored stray",
         before: filled,
         steps: super::kraft_directory::restore_a_stray,
