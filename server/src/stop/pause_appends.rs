@@ -2,6 +2,7 @@
 //!
 //! The broker learns of the new leaders only after their election. What it appends until then is lost with acks=1.
 //! With acks=all it is rejected although the new leader may have it, and the producer's retry can store it twice.
+//! A retry after the restart can even end the producer, since a snapshot has only the last batch of each producer.
 //! So new appends wait, and the controller is asked once the earlier ones are committed. A partition rejects the
 //! waiting appends when it gets another leader; none of them is stored.
 //!
@@ -20,7 +21,7 @@ const COMMITTED_WITHIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Requests a shard to pause the partitions that another replica can lead. It responds when their appends are
+/// Requests a shard to pause the partitions whose leadership is about to end. It responds when their appends are
 /// committed, or after [`COMMITTED_WITHIN`].
 #[derive(Clone, Copy)]
 pub(super) enum PauseAppendsShardRequest {
@@ -33,7 +34,9 @@ impl ShardRequest for PauseAppendsShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
         let (shard, mut paused) = (shard.clone(), shard.partitions());
-        paused.retain(|it| it.leader().is_ok_and(|leader| leader.isr().len() > 1));
+        // A KRaft controller also ends the leadership of the last in-sync replica.
+        let ends_all = matches!(self, Self::UntilElection) && shard.node.kraft_broker().is_some();
+        paused.retain(|it| it.leader().is_ok_and(|it| ends_all || it.isr().len() > 1));
         paused.iter().for_each(|it| it.pause_appends());
         ring::spawn(async move {
             wait_until_committed(&paused).await;

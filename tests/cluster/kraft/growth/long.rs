@@ -74,9 +74,12 @@ fn an_older_directory_grows_and_shrinks_under_load() {
     }
     wait_for_voters(&second, &[&second]);
     load.wait_for_progress("on the last node");
-    second.stop();
-    second.start_again();
-    load.wait_for_progress("after its restart");
+    // A shutdown that rejects records which it has stored ends the producer, but only if it meets a write.
+    for _ in 0..10 {
+        second.stop();
+        second.start_again();
+        load.wait_for_progress("after its restart");
+    }
     transact(&bootstrap, "third");
 
     load.finish();

@@ -134,10 +134,14 @@ impl NumberReader {
     }
 }
 
+/// A librdkafka client that knows only the first node does not return to its bootstrap servers when that one is lost. So
+/// these clients learn of new nodes at once, not after five minutes.
 pub fn settings(bootstrap: &str) -> ClientConfig {
     let mut settings = ClientConfig::new();
     settings
         .set("bootstrap.servers", bootstrap)
+        .set("topic.metadata.refresh.interval.ms", "100")
+        .set("metadata.max.age.ms", "900000")
         .set("reconnect.backoff.max.ms", "500");
     settings
 }
