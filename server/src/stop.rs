@@ -161,21 +161,7 @@ pub async fn stop_node(
     }
     if let Some(member) = shard.node.zk_broker() {
         monitor.set_state(BrokerLifecycleState::PendingControlledShutdown);
-        member.begin_leaving();
-        if shard.config.replication.controlled_shutdown_enable && member.controller().is_some() {
-            shard
-                .broadcast(|| PauseAppendsShardRequest::UntilElection)
-                .await;
-        }
-        let handing_over = controlled_shutdown::hand_over(shard);
-        if !zk::migration::leave_quorum(shard).await
-            && let FirstFinishedFutureOutput::B(()) =
-                first_of(handing_over, zk::wrong_zookeeper(shard)).await
-        {
-            tracing::warn!(
-                "stopping without handing leaderships over, which needs the right ZooKeeper"
-            );
-        }
+        leave_zk_cluster(shard, member).await;
     }
     monitor.set_state(BrokerLifecycleState::ShuttingDown);
     shard.broadcast(|| DrainConnectionsShardRequest).await;
@@ -221,6 +207,33 @@ pub async fn stop_node(
         );
     }
     zk::leave(shard).await;
+}
+
+/// Hands the leaderships over, with the help of a broker or, during a migration, of a KRaft controller.
+async fn leave_zk_cluster(shard: &Rc<Shard>, member: &ZkBrokerStatus) {
+    member.begin_leaving();
+    let has_controller = member.controller().is_some() || member.kraft_control().is_some();
+    let pauses = shard.config.replication.controlled_shutdown_enable && has_controller;
+    if pauses {
+        shard
+            .broadcast(|| PauseAppendsShardRequest::UntilElection)
+            .await;
+    }
+    let handing_over = controlled_shutdown::hand_over(shard);
+    if !zk::migration::leave_quorum(shard).await
+        && let FirstFinishedFutureOutput::B(()) =
+            first_of(handing_over, zk::wrong_zookeeper(shard)).await
+    {
+        tracing::warn!(
+            "stopping without handing leaderships over, which needs the right ZooKeeper"
+        );
+    }
+    if pauses {
+        // The controller responds before its requests have reached this broker, and they may never do.
+        shard
+            .broadcast(|| PauseAppendsShardRequest::ThenStepDown)
+            .await;
+    }
 }
 
 /// Hands the leaderships over, and ends the session with the controller.

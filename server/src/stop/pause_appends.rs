@@ -35,7 +35,7 @@ impl ShardRequest for PauseAppendsShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
         let (shard, mut paused) = (shard.clone(), shard.partitions());
         // A KRaft controller also ends the leadership of the last in-sync replica.
-        let ends_all = matches!(self, Self::UntilElection) && shard.node.kraft_broker().is_some();
+        let ends_all = matches!(self, Self::UntilElection) && shard.node.kraft_control().is_some();
         paused.retain(|it| it.leader().is_ok_and(|it| ends_all || it.isr().len() > 1));
         paused.iter().for_each(|it| it.pause_appends());
         ring::spawn(async move {
