@@ -2,6 +2,10 @@
 
 use protocol::api::ApiKey;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
+use protocol::messages::alter_client_quotas::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, OpData, RequestEntityData,
+    RequestEntryData,
+};
 use protocol::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
@@ -97,6 +101,31 @@ impl BenchAdminClient {
         let frame = self.send(api, |out| request.encode(out, api.version))?;
         let response = frame.decode(ElectLeadersResponse::decode)?;
         BenchError::rejected(|| "electing leaders".to_owned(), response.error_code)
+    }
+
+    /// Has the controller commit a record that affects no client: a quota for an unused client id. `value` must be
+    /// positive, and differ from the last one.
+    pub fn commit_metadata_record(&mut self, value: u32) -> Result<()> {
+        let entry = RequestEntryData {
+            entity: vec![RequestEntityData {
+                entity_type: "client-id".into(),
+                entity_name: Some("unused".into()),
+            }],
+            ops: vec![OpData {
+                key: "producer_byte_rate".into(),
+                value: value.into(),
+                remove: false,
+            }],
+        };
+        let request = AlterClientQuotasRequest {
+            entries: vec![entry],
+            validate_only: false,
+        };
+        let api = self.negotiate(ApiKey::AlterClientQuotas, 0..=1)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(AlterClientQuotasResponse::decode)?;
+        let mut errors = response.entries.iter().map(|it| it.error_code);
+        errors.try_for_each(|it| BenchError::rejected(|| "setting a quota".to_owned(), it))
     }
 
     /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the

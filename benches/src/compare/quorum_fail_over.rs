@@ -1,8 +1,9 @@
 //! Measures a cluster of three combined nodes: its start, and the time without service after kill -9 of a leader of
 //! partitions or of the active controller.
 //!
-//! A timeout counts from the last contact, which the harness cannot see. The time beyond it is therefore counted from
-//! the earliest moment at which it can end. That is too long by up to one interval between contacts, on all sides.
+//! A timeout counts from the last contact, which the harness cannot see. So heartbeats are frequent, and the voters
+//! get a record just before the controller is killed. The time beyond a timeout is counted from the earliest moment at
+//! which it can end.
 
 use std::path::Path;
 
@@ -23,17 +24,16 @@ const LEADER: i32 = BROKERS[2];
 const HEARTBEAT_INTERVAL_MS: u32 = 100;
 /// The default of `controller.quorum.fetch.timeout.ms`.
 const FETCH_TIMEOUT_MS: u32 = 2_000;
-/// The longest time for which an idle leader holds a voter's fetch.
-const FETCH_WAIT_MS: u32 = 500;
 const LOOK_AGAIN_AFTER: Nanos = Nanos(5_000_000);
+const SETTINGS: &str = "min.insync.replicas=2\nauto.leader.rebalance.enable=false\n";
 
-/// Starts a new cluster, writes a record, and lets the cluster idle. Formatting is not measured.
+/// Starts a new cluster with the default timeouts, writes a record, and lets the cluster idle. Formatting is not measured.
 pub fn of_start(
     side: BrokerComparisonBenchParticipant,
     options: &BrokerComparisonBenchOptions,
     dir: &Path,
 ) -> Result<NamedMetrics> {
-    let (cluster, begun) = start(side, options, dir)?;
+    let (cluster, begun) = ThreeBrokerBenchCluster::start_combined(side, options, dir, SETTINGS)?;
     cluster.create("first", 1, BenchPartitionLeaderPlacement::InTurn)?;
     PartitionWriteAvailabilityProbe::start(&cluster, LEADER)?;
     let written_ms = begun.elapsed().millis();
@@ -49,64 +49,48 @@ pub fn of_start(
     ])
 }
 
-/// Kills nodes of clusters with more and more partitions. Each side keeps its cluster for all runs.
+/// Kills nodes of clusters with more and more partitions. Each side keeps its cluster for all runs. A large cluster is
+/// busy even without clients, so only one runs at a time.
 pub fn of_kills(
     options: &BrokerComparisonBenchOptions,
     dir: &Path,
     mut keep: impl FnMut(BrokerComparisonBenchParticipant, usize, NamedMetrics),
 ) -> Result<()> {
-    let mut clusters = Vec::new();
-    for side in options.broker_sides() {
-        clusters.push((side, start(side, options, dir)?.0));
-    }
-    let mut counts = options.led_partitions.clone();
-    counts.sort_unstable();
-    let mut existing = 0;
-    for count in counts {
-        for (side, cluster) in &mut clusters {
-            let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
-            grow(cluster, existing, count, leaders)?;
-            // The JVMs that remain load the classes of a fail-over during their first one.
-            if side.is_kafka() && existing == 0 && options.warmup > 0.0 {
-                kill_both_in_turn(cluster, options.session_ms)?;
-            }
-        }
-        existing = count;
-        for run in 0..options.runs {
-            for (side, cluster) in &mut clusters {
-                let times = kill_both_in_turn(cluster, options.session_ms)?.into_iter();
-                let name = |name| &*format!("{count} partitions, {name}, ms").leak();
-                keep(*side, run, times.map(|(it, ms)| (name(it), ms)).collect());
-            }
-        }
-    }
-    let mut clusters = clusters.into_iter();
-    clusters.try_for_each(|(_, cluster)| cluster.remove())
-}
-
-fn start(
-    side: BrokerComparisonBenchParticipant,
-    options: &BrokerComparisonBenchOptions,
-    dir: &Path,
-) -> Result<(ThreeBrokerBenchCluster, Nanos)> {
     let settings = format!(
-        "broker.session.timeout.ms={}\n\
+        "{SETTINGS}broker.session.timeout.ms={}\n\
          broker.heartbeat.interval.ms={HEARTBEAT_INTERVAL_MS}\n\
-         controller.quorum.fetch.timeout.ms={FETCH_TIMEOUT_MS}\n\
-         min.insync.replicas=2\n\
-         auto.leader.rebalance.enable=false\n",
+         controller.quorum.fetch.timeout.ms={FETCH_TIMEOUT_MS}\n",
         options.session_ms
     );
-    ThreeBrokerBenchCluster::start_combined(side, options, dir, &settings)
+    let mut counts = options.led_partitions.clone();
+    counts.sort_unstable();
+    for side in options.broker_sides() {
+        let (mut cluster, _) =
+            ThreeBrokerBenchCluster::start_combined(side, options, dir, &settings)?;
+        let (mut existing, mut round) = (0, 0);
+        for &count in &counts {
+            let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
+            grow(&cluster, existing, count, leaders)?;
+            existing = count;
+            for run in 0..options.runs {
+                round += 1;
+                let times = kill_both_in_turn(&mut cluster, options.session_ms, round)?.into_iter();
+                let name = |name| &*format!("{count} partitions, {name}, ms").leak();
+                keep(side, run, times.map(|(it, ms)| (name(it), ms)).collect());
+            }
+        }
+        cluster.remove()?;
+    }
+    Ok(())
 }
 
 /// Kills the leader, and after its return the active controller. Returns times in milliseconds.
 fn kill_both_in_turn(
     cluster: &mut ThreeBrokerBenchCluster,
     session_ms: u32,
+    round: u32,
 ) -> Result<NamedMetrics> {
     let session_ms_min = f64::from(session_ms - HEARTBEAT_INTERVAL_MS);
-    let election_ms_min = f64::from(FETCH_TIMEOUT_MS - FETCH_WAIT_MS);
 
     let controller = controller_beside_leader(cluster)?;
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, controller)?;
@@ -116,7 +100,13 @@ fn kill_both_in_turn(
 
     let controller = controller_beside_leader(cluster)?;
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
+    let mut admin = cluster.connect(LEADER)?;
+    // The first change also opens the connection on which the node forwards requests.
+    admin.commit_metadata_record(2 * round)?;
+    let before_last_fetch = Nanos::now();
+    admin.commit_metadata_record(2 * round + 1)?;
     let (killed, _) = kill(cluster, controller)?;
+    let election_ms_min = f64::from(FETCH_TIMEOUT_MS) - killed.since(before_last_fetch).millis();
     // All preferred replicas lead, so this changes nothing. Only an active controller responds without an error.
     reach("another controller is active", LOOK_AGAIN_AFTER, || {
         cluster.connect(LEADER).ok()?.elect_preferred_leaders().ok()
