@@ -104,9 +104,7 @@ fn partition(cuts: &[NetworkCut], cluster: &Cluster, progress: &LoadProgress) {
         .namespaces()
         .with_cuts(cuts, || match (cuts[0].from, cuts[0].to) {
             (Host::Broker(id), Host::MetadataService)
-            | (Host::MetadataService, Host::Broker(id))
-                if !is_combined(cluster) =>
-            {
+            | (Host::MetadataService, Host::Broker(id)) => {
                 wait_for_fail_over(id, cluster, progress);
             }
             // No progress is required: a leader that cannot reach the controller cannot remove a follower.
@@ -121,7 +119,7 @@ fn wait_for_fail_over(id: i32, cluster: &Cluster, progress: &LoadProgress) {
 }
 
 /// Whether the brokers are the controllers, so that nothing runs on the host of the metadata service.
-fn is_combined(cluster: &Cluster) -> bool {
+pub fn is_combined(cluster: &Cluster) -> bool {
     cluster
         .quorum
         .as_ref()

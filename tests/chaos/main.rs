@@ -74,7 +74,8 @@ fn faults_cause_no_anomaly() {
 
 fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
     let begin = Instant::now();
-    let faults = Schedule::new(options.seed, &options.faults, options.outage);
+    let is_combined = faults::is_combined(cluster);
+    let faults = Schedule::new(options.seed, &options.faults, options.outage, is_combined);
     for (round, fault) in (1..).zip(faults) {
         if options.ends_before(round, begin.elapsed()) {
             break;

@@ -59,17 +59,19 @@ pub const KINDS: [(&str, Draw); 9] = [
 pub struct Schedule {
     rng: Rng,
     outage: Duration,
+    is_combined: bool,
     selected: Vec<Draw>,
     remaining: Vec<Draw>,
 }
 
 impl Schedule {
-    /// The sequence of a seed with these kinds of faults.
-    pub fn new(seed: u64, names: &[&str], outage: Duration) -> Schedule {
+    /// The sequence of a seed with these kinds of faults. Combined nodes have no metadata service to be cut off from.
+    pub fn new(seed: u64, names: &[&str], outage: Duration, is_combined: bool) -> Schedule {
         let selected = KINDS.into_iter().filter(|(name, _)| names.contains(name));
         Schedule {
             rng: Rng::new(seed),
             outage,
+            is_combined,
             selected: selected.map(|(_, draw)| draw).collect(),
             remaining: Vec::new(),
         }
@@ -85,7 +87,9 @@ impl Schedule {
 
     fn cut(&mut self) -> NetworkCut {
         let broker = Host::Broker(self.broker());
-        let other = self.one_of(&other_hosts(broker));
+        let mut others = other_hosts(broker);
+        others.retain(|it| !self.is_combined || *it != Host::MetadataService);
+        let other = self.one_of(&others);
         let (from, to, dropped) = self.one_of(&[
             (broker, other, DroppedPackets::Requests),
             (broker, other, DroppedPackets::Everything),
@@ -130,7 +134,7 @@ mod tests {
 
     fn faults(seed: u64) -> Vec<Fault> {
         let names = KINDS.map(|(name, _)| name);
-        Schedule::new(seed, &names, Duration::ZERO)
+        Schedule::new(seed, &names, Duration::ZERO, false)
             .take(3 * names.len())
             .collect()
     }

@@ -17,8 +17,8 @@ usage: cargo xtask chaos [options]
   --interval SECONDS   from one fault to the next, if the cluster has recovered by then; 15 by default
   --outage SECONDS     how long ZooKeeper or all KRaft controllers are down; 60 by default
   --kafka N            N of the three brokers are Kafka
-  --kraft QUORUM       Kafka's KRaft controllers instead of ZooKeeper: 3.9 or 4.3, then optionally
-                       ,dynamic and ,three
+  --kraft QUORUM       KRaft controllers instead of ZooKeeper: 3.9, 4.3 or chiplog, then optionally
+                       ,dynamic and ,three or ,combined
   --acks 1             producers do not wait for followers: the checker should find lost records";
 
 const NUMBERS: [&str; 7] = [

@@ -34,7 +34,7 @@ usage: cargo xtask <chore>
                  run clients of other languages, Kafka Streams and Kafka Connect against a node
                  (needs Java, Maven, Python, pip, Node and Go); --long for five minutes of a group
                  whose members come and go; --cluster against three brokers with three replicas,
-                 with --kraft under Kafka's controllers, such as 3.9 or 4.3,dynamic,three
+                 with --kraft under KRaft controllers, such as 4.3,dynamic,three or chiplog,combined
   cluster up [--brokers 3] [--zookeeper | --kraft] [--kafka 0] | status | kill N | stop N | start N | pause N | resume N | down
                  brokers on this machine, from localhost:9092 on, which are their own controllers; or
                  with ZooKeeper or one of Kafka's controllers (these need Java and Maven)

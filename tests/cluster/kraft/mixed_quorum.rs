@@ -1,16 +1,19 @@
 //! Shows: Kafka's controllers and chiplog's form one quorum. The lead moves between both kinds while topics are
 //! created and brokers of both kinds serve clients, and Kafka reports no fault. Kafka's controller also starts on a
-//! log that only chiplog has written.
+//! log or a snapshot that only chiplog has written, and follows its changes of the voters.
 
 mod long {
     use chiplog_tests::cluster::BrokerKind::{Chiplog, Kafka};
-    use chiplog_tests::cluster::KraftQuorumOptions;
     use chiplog_tests::cluster::KraftVoterSource::{self, Dynamic, Static};
+    use chiplog_tests::cluster::{Cluster, KraftQuorumOptions, POLL};
     use chiplog_tests::load::{Acks, Load, LoadOptions, LoadPace};
     use chiplog_tests::node::KafkaRelease::{self, V3_9, V4_3};
     use chiplog_tests::node::Node;
     use chiplog_tests::records::{count_missing, write};
+    use chiplog_tests::state::{SOON, reach_in_steps};
 
+    use crate::kraft::own_quorum::assert_first_voter_catches_up;
+    use crate::kraft::voter_commands::{self, identity};
     use crate::kraft::{move_lead_to, start_replicated};
 
     const CLIENTS: LoadOptions = LoadOptions {
@@ -51,16 +54,33 @@ mod long {
         assert_log_is_continued(V4_3, Dynamic);
     }
 
-    /// Controller 101 is Kafka. Each kind is elected with the vote of the other, and commits with its fetches.
-    fn assert_lead_moves(release: KafkaRelease, voters: KraftVoterSource) {
-        let quorum = KraftQuorumOptions {
+    #[test]
+    fn kafka_3_fetches_a_snapshot_of_chiplog() {
+        let mut cluster = assert_first_voter_catches_up(one_of_kafka(V3_9, Dynamic));
+        assert_no_fault(&mut cluster.quorum_mut()[101]);
+    }
+
+    #[test]
+    fn kafka_4_fetches_a_snapshot_of_chiplog() {
+        let mut cluster = assert_first_voter_catches_up(one_of_kafka(V4_3, Static));
+        assert_no_fault(&mut cluster.quorum_mut()[101]);
+    }
+
+    /// Controller 101 is Kafka.
+    fn one_of_kafka(release: KafkaRelease, voters: KraftVoterSource) -> KraftQuorumOptions {
+        KraftQuorumOptions {
             kinds: vec![Kafka, Chiplog, Chiplog],
             release,
             voters,
             controllers: 3,
             properties: "broker.session.timeout.ms=12000\n".into(),
             ..KraftQuorumOptions::default()
-        };
+        }
+    }
+
+    /// Each kind is elected with the vote of the other, and commits with its fetches.
+    fn assert_lead_moves(release: KafkaRelease, voters: KraftVoterSource) {
+        let quorum = one_of_kafka(release, voters);
         let mut cluster = start_replicated(quorum, [Kafka, Chiplog, Chiplog]);
         let mut load = Load::start_with(&cluster, CLIENTS, LoadPace::Reduced, &[]);
         for (round, leader) in [102, 101, 103].into_iter().enumerate() {
@@ -73,6 +93,11 @@ mod long {
                 cluster[3].stop();
                 cluster[3].start_again();
                 cluster.wait_until_settled();
+                if voters == Dynamic {
+                    remove_and_add_voter(&cluster, [101, 103, 102][round]);
+                }
+                // The next move would start it again.
+                assert_no_fault(&mut cluster.quorum_mut()[101]);
             });
         }
         load.finish(&cluster);
@@ -80,6 +105,20 @@ mod long {
         cluster.assert_metadata_logs_are_equal();
         assert_no_fault(&mut cluster.quorum_mut()[101]);
         assert_no_fault(&mut cluster[1]);
+    }
+
+    fn remove_and_add_voter(cluster: &Cluster, id: i32) {
+        let (broker, quorum) = (&cluster[2], cluster.quorum());
+        let directory = identity(&quorum[id], "directory.id");
+        voter_commands::remove(broker, id, &directory).succeeded();
+        // Kafka's leader adds only a node that has fetched as an observer.
+        reach_in_steps(POLL, "the removed voter observes", SOON, || {
+            let table = voter_commands::run(broker, "metadata-quorum describe --replication");
+            let mut rows = table.output.lines().filter(|it| it.contains(&directory));
+            rows.any(|it| it.contains("Observer")).then_some(())
+        });
+        voter_commands::add(broker, &quorum[id]);
+        voter_commands::wait_for_voters(broker, &[101, 102, 103].map(|id| &quorum[id]));
     }
 
     fn assert_log_is_continued(release: KafkaRelease, voters: KraftVoterSource) {

@@ -47,17 +47,23 @@ fn combined_nodes_survive_kills_of_the_leader_and_of_all() {
 
 #[test]
 fn a_voter_catches_up_from_a_snapshot() {
+    let quorum =
+        KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static);
+    assert_first_voter_catches_up(quorum);
+}
+
+/// Controller 101 is down until the others have deleted the records that it needs, and then becomes the leader.
+pub fn assert_first_voter_catches_up(quorum: KraftQuorumOptions) -> Cluster {
     let quorum = KraftQuorumOptions {
         properties: "metadata.log.max.record.bytes.between.snapshots=2048\n\
                      metadata.log.segment.ms=100\n\
                      metadata.max.retention.bytes=1\n"
             .into(),
-        ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
+        ..quorum
     };
     let mut cluster = Cluster::start(super::under(quorum, BrokerKind::Chiplog.with_ids([1])));
-    let active = cluster.active_controller();
-    let ids = cluster.quorum().ids();
-    let late = *ids.iter().find(|id| **id != active).unwrap();
+    let late = 101;
+    super::move_lead_to(&mut cluster, 102);
     cluster.quorum_mut()[late].kill();
     let end = base_offsets(&cluster.quorum().metadata_log(late))
         .pop()
@@ -84,6 +90,7 @@ fn a_voter_catches_up_from_a_snapshot() {
     super::move_lead_to(&mut cluster, late);
     let refused = cluster.run(1, "topics --create --topic t-1");
     assert!(refused.output.contains("already exists"), "{refused:?}");
+    cluster
 }
 
 #[test]

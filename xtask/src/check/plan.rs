@@ -10,6 +10,7 @@ use crate::step::{XtaskError, workspace_root};
 /// It reads the source tree, in which tests of `ring` create and delete files.
 const TIDY: &str = "tests:tidy";
 const END_TO_END: &str = "tests:end_to_end";
+const CLUSTER: &str = "tests/cluster:cluster";
 const MIXED: &str = "tests/cluster:mixed";
 const CHAOS: &str = "tests/chaos:chaos";
 const CLIENTS: &str = "tests/clients:clients";
@@ -21,7 +22,7 @@ const WITH_CLEANER: &[(&str, &str)] = &[(MIXED, "stale_logs::"), (END_TO_END, "c
 const LONGEST_FIRST: &[&str] = &[
     MIXED,
     END_TO_END,
-    "tests/cluster:cluster",
+    CLUSTER,
     CLIENTS,
     "tests/operations:operations",
     "tests:security",
@@ -71,12 +72,27 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
     ("raft:quorum_simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
     ("raft:simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
     ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
-    (CHAOS, "CHIPLOG_CHAOS_FAULTS", "all"),
+    (CHAOS, ALL_FAULTS.0, ALL_FAULTS.1),
 ];
 
-const CHAOS_ON_COMBINED_NODES: &[EnvVariable] = &[
-    ("CHIPLOG_TEST_KRAFT", "chiplog,combined,dynamic"),
-    ("CHIPLOG_CHAOS_FAULTS", "all"),
+/// The secured tests have a standalone node.
+const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::"];
+const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
+const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
+
+/// The runs that a full check repeats under other KRaft controllers: the program, the value of `CHIPLOG_TEST_KRAFT`,
+/// arguments and more variables.
+const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
+    (CHAOS, "3.9,three", &[], &[ALL_FAULTS]),
+    (CHAOS, "chiplog,combined,dynamic", &[], &[ALL_FAULTS]),
+    (CLIENTS, "4.3,dynamic", CLIENTS_IN_CLUSTER, &[WITH_CLUSTER]),
+    (
+        CLIENTS,
+        "chiplog,combined,dynamic",
+        CLIENTS_IN_CLUSTER,
+        &[WITH_CLUSTER],
+    ),
+    (CLUSTER, "chiplog", &["kraft::operator_errors::"], &[]),
 ];
 
 /// The long simulations of replication, also that of a KRaft cluster, with only the simulated crates optimised.
@@ -102,7 +118,7 @@ pub fn schedule(
     coverage: StandardOrFullTestSuite,
 ) -> Result<XtaskCheckJobSchedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
-    for name in named.chain([TIDY, END_TO_END, MIXED, "ring"]) {
+    for name in named.chain([TIDY, END_TO_END, CLUSTER, MIXED, "ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
             return Err(XtaskError::new(format!("no test program is named {name}")));
         }
@@ -129,10 +145,8 @@ pub fn schedule(
         };
         jobs.push(run);
         jobs.extend(epoll_run(program, coverage));
-        jobs.extend(kraft_run(program, coverage));
-        if (program.name().as_str(), coverage) == (CHAOS, StandardOrFullTestSuite::Full) {
-            let name = format!("{CHAOS} with combined nodes");
-            jobs.push(test_job(name, program, &[], CHAOS_ON_COMBINED_NODES));
+        if coverage == StandardOrFullTestSuite::Full {
+            jobs.extend(kraft_runs(program));
         }
     }
     let (mut exclusive, mut queued): (_, Vec<_>) =
@@ -198,36 +212,17 @@ fn epoll_run(
     Some(test_job(name, program, &arguments, &variables))
 }
 
-/// The run of a full check in which a program has a cluster under Kafka's KRaft controllers.
-fn kraft_run(
-    program: &CargoTestExecutable,
-    coverage: StandardOrFullTestSuite,
-) -> Option<XtaskCheckJob> {
-    let name = program.name();
-    let (arguments, variables): (&[&str], _) = match (name.as_str(), coverage) {
-        (CHAOS, StandardOrFullTestSuite::Full) => (
-            &[],
-            [
-                ("CHIPLOG_TEST_KRAFT", "3.9,three"),
-                ("CHIPLOG_CHAOS_FAULTS", "all"),
-            ],
-        ),
-        // The secured tests have a standalone node.
-        (CLIENTS, StandardOrFullTestSuite::Full) => (
-            &["--test-threads=1", "--skip=secured::"],
-            [
-                ("CHIPLOG_TEST_KRAFT", "4.3,dynamic"),
-                ("CHIPLOG_TEST_CLUSTER", "1"),
-            ],
-        ),
-        _ => return None,
-    };
-    Some(test_job(
-        format!("{name} with KRaft"),
-        program,
-        arguments,
-        &variables,
-    ))
+fn kraft_runs(program: &CargoTestExecutable) -> impl Iterator<Item = XtaskCheckJob> {
+    let runs = KRAFT_RUNS.iter().filter(|(of, ..)| *of == program.name());
+    runs.map(|(name, quorum, arguments, more)| {
+        let variables = [&[("CHIPLOG_TEST_KRAFT", *quorum)], *more].concat();
+        test_job(
+            format!("{name} with KRaft {quorum}"),
+            program,
+            arguments,
+            &variables,
+        )
+    })
 }
 
 /// Runs `program` in the directory of its package, as `cargo test` does.

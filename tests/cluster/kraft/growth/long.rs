@@ -96,6 +96,7 @@ fn an_older_directory_grows_and_shrinks_under_load() {
 /// Starts a standalone node from the link `binary`, and gives it topics, records and a group's offset.
 fn start_older(binary: &Path, port: u16) -> Node {
     let older = std::env::var_os("CHIPLOG_OLDER_COMMAND").map_or_else(chiplog_command, Into::into);
+    println!("the standalone node is {}", older.display());
     symlink(fs::canonicalize(older).expect("the binary exists"), binary).unwrap();
     let link = binary.display().to_string();
     let node = Node::start_with(
