@@ -127,6 +127,21 @@ pub enum RaftReplicaReport {
          __cluster_metadata-0/chiplog.voter"
     )]
     Abstaining(RaftLogDoubt, Vec<i32>),
+    /// A node that doubts its log has refused a candidate, which may be itself, because another voter has more.
+    #[error(
+        "not voting for a log that ends at {candidate}: this controller's metadata log {cause}, and that of the voter \
+         {voter} ends at {longest}. If no leader is elected, check that this voter runs and reaches the others"
+    )]
+    AwaitingLongerLog {
+        /// Why the node doubts its log.
+        cause: RaftLogDoubt,
+        /// The end of the candidate's log.
+        candidate: RaftOffsetAndEpoch,
+        /// The voter with the most complete log.
+        voter: BrokerId,
+        /// The end of that log.
+        longest: RaftOffsetAndEpoch,
+    },
     /// A voter's fetch offset has gone back.
     #[error(
         "the voter {voter} has lost metadata records: it had acknowledged those below offset {acknowledged}, and now \
@@ -192,6 +207,7 @@ impl RaftReplicaReport {
             | Self::RefusedByVoter(..)
             | Self::Superseded(..)
             | Self::Abstaining(..)
+            | Self::AwaitingLongerLog { .. }
             | Self::VoterLostRecords { .. }
             | Self::OtherPort { .. }
             | Self::OtherStaticVoters { .. }

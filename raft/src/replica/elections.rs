@@ -417,6 +417,10 @@ impl RaftReplica {
     }
 
     fn on_vote(&mut self, voter: BrokerId, is_granted: bool) {
+        if is_granted {
+            // Its log is not ahead of this one. A new voter that lacks the record of its addition sends no requests.
+            self.note_log_end(voter, self.log_end());
+        }
         match &mut self.role {
             RaftRole::Prospective(ballot) | RaftRole::Candidate(ballot) if is_granted => {
                 ballot.granted.insert(voter);

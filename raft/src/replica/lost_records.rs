@@ -3,7 +3,8 @@
 //! Example: A leads, and commits a record with B while C is behind. A stops, and B returns from a backup. By the rules
 //! of Raft B would elect C, and the record would be lost. So a node that doubts its log takes part in an election only
 //! when it knows the log's end of every other voter, and only for a candidate that reaches all of them. It learns these
-//! from their requests for votes. A node that doubts still asks for pre-votes, so that others learn its own end.
+//! from their requests for votes, and a granted pre-vote shows that an end is not beyond its own. A node that doubts
+//! still asks for pre-votes, so that others learn its own end.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ pub enum RaftLogDoubt {
 #[derive(Debug)]
 pub(super) struct RaftDoubtedLog {
     cause: RaftLogDoubt,
-    /// The log's end in the last request for a vote of each other voter.
+    /// The log's end in the last request for a vote of each other voter, or the own one if it has granted a vote since.
     ends: BTreeMap<BrokerId, RaftOffsetAndEpoch>,
 }
 
@@ -74,7 +75,14 @@ impl RaftReplica {
         let unheard = ids.filter(|id| *id != self.key().id && !doubt.ends.contains_key(id));
         let unheard: Vec<_> = unheard.map(|id| id.0).collect();
         let rank = |end: &RaftOffsetAndEpoch| (end.epoch, end.offset);
-        if doubt.ends.values().any(|end| rank(end) > rank(&candidate)) {
+        let longest = doubt.ends.iter().max_by_key(|(_, end)| rank(end));
+        if let Some((&voter, &longest)) = longest.filter(|(_, end)| rank(end) > rank(&candidate)) {
+            self.report(RaftReplicaReport::AwaitingLongerLog {
+                cause: doubt.cause,
+                candidate,
+                voter,
+                longest,
+            });
             return false;
         }
         if is_new_quorum || unheard.is_empty() {

@@ -9,8 +9,10 @@ use protocol::ids::{BrokerId, Offset, TimestampMs};
 use raft::{RaftOffsetAndEpoch, RaftReplica, RaftReplicaAction, RaftVoterChange};
 use test_rng::Rng;
 
+use super::coverage::RaftQuorumCoverage;
 use super::disk::{SimulatedLogImage, build_batch};
-use super::invariants::{RaftQuorumCoverage, RaftQuorumHistory};
+use super::invariants::RaftQuorumHistory;
+use super::lost_records::SimulatedVoterFile;
 use super::network::{SimulatedRaftEvent, SimulatedRaftNetwork};
 use super::node::{SimulatedRaftNode, SimulatedRaftProcess};
 
@@ -123,7 +125,7 @@ impl SimulatedRaftCluster {
     }
 
     pub fn start(&mut self, node: usize) {
-        if self.nodes[node].process.is_none() {
+        if self.nodes[node].process.is_none() && self.now_ms >= self.nodes[node].absent_until_ms {
             self.trace(node, format_args!("starts"));
             let is_static = self.kind == SimulatedQuorumKind::Static;
             let static_voters = if is_static { self.first_voters } else { 0 };
@@ -141,6 +143,10 @@ impl SimulatedRaftCluster {
         let lost = self.rng.below(2 * disk.unsynced + 1).min(disk.unsynced);
         disk.log.truncate(disk.log.len() - lost);
         disk.unsynced -= lost;
+        if let Some(replaced) = disk.replaced_voter_file.take() {
+            let outcomes = [disk.voter_file, replaced, SimulatedVoterFile::Missing];
+            disk.voter_file = self.rng.one_of(&outcomes);
+        }
         if lost > 0 && node < self.broker() {
             self.seen.insert(RaftQuorumCoverage::UnsyncedRecordsLost);
         }
@@ -225,6 +231,10 @@ impl SimulatedRaftCluster {
             self.network.fault_percent,
             self.power_loss,
         ) = (None, 0, None);
+        let returns_ms = self.nodes.iter().map(|it| it.absent_until_ms).max();
+        if let Some(returns_ms) = returns_ms.filter(|it| *it > self.now_ms) {
+            self.run_for(returns_ms - self.now_ms);
+        }
         (0..self.nodes.len()).for_each(|node| self.start(node));
         let end_ms = self.now_ms + PROGRESS_MS_MAX;
         while self.now_ms < end_ms {
@@ -281,7 +291,10 @@ impl SimulatedRaftCluster {
             self.check_action(node, &action);
             let disk = &mut self.nodes[node].disk;
             match action {
-                RaftReplicaAction::StoreQuorumState(state) => disk.state = state,
+                RaftReplicaAction::StoreQuorumState(state) => {
+                    // That write syncs the directory.
+                    (disk.state, disk.replaced_voter_file) = (state, None)
+                }
                 RaftReplicaAction::Truncate(end) => disk.truncate(end),
                 RaftReplicaAction::Append(batches) => {
                     for batch in BatchIter::new(&batches) {
@@ -314,6 +327,11 @@ impl SimulatedRaftCluster {
                 }
                 RaftReplicaAction::CompleteVoterChange { .. } | RaftReplicaAction::Report(_) => {}
             }
+        }
+        if self.nodes[node].has_doubt_ended() {
+            self.pass_crash_point(node, 1)?;
+            self.trace(node, format_args!("no longer doubts its log"));
+            self.nodes[node].store_end_of_doubt();
         }
         ControlFlow::Continue(())
     }

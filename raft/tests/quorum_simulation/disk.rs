@@ -14,6 +14,8 @@ use raft::{
     RaftResponseSource, RaftVoterEntry,
 };
 
+use super::lost_records::SimulatedVoterFile;
+
 /// The result of applying a log up to `end`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SimulatedLogImage {
@@ -139,6 +141,9 @@ pub struct SimulatedQuorumDisk {
     pub download: Vec<u8>,
     /// An offset that the node knew to be committed, and up to which its log is synced.
     pub checkpoint: Offset,
+    pub voter_file: SimulatedVoterFile,
+    /// What a loss of power may bring back in place of `voter_file`, until the directory is synced.
+    pub replaced_voter_file: Option<SimulatedVoterFile>,
 }
 
 impl SimulatedQuorumDisk {

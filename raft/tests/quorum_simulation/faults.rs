@@ -5,7 +5,8 @@ use raft::{RaftReplica, RaftVoterChange};
 use test_rng::Rng;
 
 use super::cluster::{SimulatedPowerLoss, SimulatedQuorumKind, SimulatedRaftCluster};
-use super::invariants::RaftQuorumCoverage;
+use super::coverage::RaftQuorumCoverage;
+use super::disk::SimulatedQuorumDisk;
 use super::network::SimulatedRaftEvent;
 use super::node::SimulatedRelease;
 
@@ -18,10 +19,19 @@ pub fn play(seed: u64) -> SimulatedRaftCluster {
     let may_lose_disk = cluster.kind == SimulatedQuorumKind::Dynamic
         && cluster.first_voters >= 3
         && cluster.rng.one_in(3);
-    let disk_loss = may_lose_disk.then(|| cluster.rng.below(ROUNDS));
+    let mut disk_loss = may_lose_disk.then(|| cluster.rng.below(ROUNDS));
+    let may_lose_records = !may_lose_disk && cluster.rng.one_in(2);
+    let mut backups = Vec::new();
     for round in 0..ROUNDS {
-        if disk_loss == Some(round) {
-            let node = cluster.rng.below(cluster.first_voters);
+        if may_lose_records && cluster.rng.one_in(5) {
+            cluster.back_up_or_lose_records(&mut backups);
+        }
+        // A voter in doubt would wait for the former disk until an operator accepts its log.
+        if disk_loss.is_some_and(|it| it <= round)
+            && let node = cluster.rng.below(cluster.first_voters)
+            && !cluster.may_another_doubt(node)
+        {
+            disk_loss = None;
             cluster.trace(node, format_args!("gets a new disk"));
             cluster.nodes[node].replace_disk();
             cluster.schedule(100, SimulatedRaftEvent::Start(node));
@@ -120,6 +130,23 @@ impl SimulatedRaftCluster {
         }
     }
 
+    /// Takes a backup of a controller, or lets it return with any of its backups or with an empty disk.
+    fn back_up_or_lose_records(&mut self, backups: &mut Vec<(usize, SimulatedQuorumDisk)>) {
+        let any = self.rng.below(self.controllers);
+        let node = self.leader().filter(|_| self.rng.one_in(3)).unwrap_or(any);
+        if self.rng.one_in(2) {
+            return backups.push((node, self.nodes[node].disk.backup()));
+        }
+        let own: Vec<_> = backups.iter().filter(|it| it.0 == node).collect();
+        let disk = match own.get(self.rng.below(own.len() + 1)) {
+            Some((_, backup)) => backup.clone(),
+            None => self.formatted_disk(node),
+        };
+        if self.may_return_with(node, &disk) {
+            self.return_with(node, disk);
+        }
+    }
+
     fn restart(&mut self, node: usize) {
         self.crash(node);
         let longest_ms = self.rng.one_of(&[10, 500, 4000_u64]);
@@ -128,6 +155,12 @@ impl SimulatedRaftCluster {
     }
 
     pub fn change_any_voter(&mut self, leader: usize) {
+        // A voter in doubt waits for all voters of its own log. One that was removed never asks for votes, and the
+        // quorum may stop for good. So no doubt returns after a change, and none from a lost disk lasts into one.
+        if self.nodes.iter().any(|it| it.lost_disk.is_some()) {
+            return;
+        }
+        self.write_back_voter_files();
         let entry = self.nodes[self.rng.below(self.controllers)].entry();
         match self
             .replica(leader)

@@ -16,26 +16,16 @@ use raft::{
 };
 
 use super::cluster::{SimulatedQuorumKind, SimulatedRaftCluster};
+use super::coverage::RaftQuorumCoverage;
 use super::disk::SimulatedLogImage;
 use super::network::SimulatedRaftCall;
-
-/// What the random schedules must reach.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RaftQuorumCoverage {
-    Truncation,
-    UnsyncedRecordsLost,
-    SnapshotInstalled,
-    SnapshotDiscarded,
-    VotersChanged,
-    VotersTruncated,
-    LeaderRemoved,
-    DiskReplaced,
-}
 
 /// What any node has ever done.
 #[derive(Default)]
 pub struct RaftQuorumHistory {
     pub leaders: BTreeMap<LeaderEpoch, BrokerId>,
+    /// The end of the latest batch in which a leader has changed the voters.
+    pub last_voter_change: Option<(LeaderEpoch, Offset)>,
     /// The hash of the log at the end of each batch.
     written: BTreeMap<(Offset, LeaderEpoch), u64>,
     committed: BTreeMap<Offset, u64>,
@@ -126,6 +116,9 @@ impl SimulatedRaftCluster {
             {
                 self.seen.insert(RaftQuorumCoverage::LeaderRemoved);
             }
+            RaftReplicaAction::Report(RaftReplicaReport::AwaitingLongerLog { .. }) => {
+                self.seen.insert(RaftQuorumCoverage::ShorterLogRefused);
+            }
             RaftReplicaAction::Report(
                 report @ (RaftReplicaReport::RefusedLeader(..)
                 | RaftReplicaReport::Fetch(
@@ -160,6 +153,8 @@ impl SimulatedRaftCluster {
             && let Some((old, new)) = before.voter_keys().zip(image.voter_keys())
             && old != new
         {
+            let end = Some((image.end.epoch, image.end.offset));
+            self.history.last_voter_change = self.history.last_voter_change.max(end);
             let shared = old.iter().filter(|it| new.contains(it)).count();
             assert_eq!(
                 old.len() + new.len() - 2 * shared,
@@ -353,7 +348,7 @@ impl SimulatedRaftCluster {
             .insert(image.end.epoch, (image.clone(), voters));
     }
 
-    /// A disk that was replaced counts if it held the records.
+    /// A disk that was replaced counts if it held the records, and so does a lost one while its voter is in doubt.
     fn check_majority(&self, image: &SimulatedLogImage, voters: &[RaftReplicaKey]) {
         let holds = |voter: &&RaftReplicaKey| {
             let node = &self.nodes[voter.id.0 as usize];
@@ -362,7 +357,7 @@ impl SimulatedRaftCluster {
             } else {
                 node.former_disk.as_ref()
             };
-            disk.is_some_and(|it| it.holds(image))
+            (disk.into_iter().chain(&node.lost_disk)).any(|it| it.holds(image))
         };
         let copies = voters.iter().filter(holds).count();
         assert!(

@@ -1,7 +1,7 @@
 //! Tests quorums of real `RaftReplica`s, with one broker, in simulated time: 1 to 5 voters, static and dynamic, some
 //! with the versions of older Kafka releases. Leaders append and change the voters, and nodes replace their logs by
 //! snapshots. Messages are lost, late and doubled, links fail in one direction, and the power fails between any two
-//! actions.
+//! actions. Voters doubt their logs as in the server, and return with an empty disk or from a backup (`lost_records`).
 //!
 //! `invariants` is checked at each step; without further faults, all nodes must reach the log of one lasting leader.
 //! `faults` has the random schedules, and `schedules` has single cases by name. The simulation of `replication` includes
@@ -12,9 +12,12 @@
 
 mod broker;
 mod cluster;
+mod coverage;
 mod disk;
 mod faults;
 mod invariants;
+mod lost_record_schedules;
+mod lost_records;
 mod network;
 mod node;
 mod schedules;
@@ -22,7 +25,7 @@ mod schedules;
 use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 
-use invariants::RaftQuorumCoverage;
+use coverage::RaftQuorumCoverage;
 
 const SEEDS: u64 = 120;
 
@@ -57,6 +60,9 @@ fn random_schedules_keep_the_invariants() {
         RaftQuorumCoverage::VotersTruncated,
         RaftQuorumCoverage::LeaderRemoved,
         RaftQuorumCoverage::DiskReplaced,
+        RaftQuorumCoverage::DiskEmptied,
+        RaftQuorumCoverage::BackupRestored,
+        RaftQuorumCoverage::ShorterLogRefused,
     ];
     if seeds.end - seeds.start >= SEEDS {
         for event in expected {

@@ -63,6 +63,10 @@ pub struct SimulatedRaftNode {
     pub disk: SimulatedQuorumDisk,
     /// The disk that `disk` has replaced.
     pub former_disk: Option<SimulatedQuorumDisk>,
+    /// The disk that it had under the same identity, until it no longer doubts `disk`.
+    pub lost_disk: Option<SimulatedQuorumDisk>,
+    /// It does not start before this time.
+    pub absent_until_ms: u64,
     pub process: Option<SimulatedRaftProcess>,
 }
 
@@ -77,6 +81,8 @@ impl SimulatedRaftNode {
             host: "first",
             disk: SimulatedQuorumDisk::default(),
             former_disk: None,
+            lost_disk: None,
+            absent_until_ms: 0,
             process: None,
         }
     }
@@ -140,6 +146,11 @@ impl SimulatedRaftNode {
                 seed,
             };
             process.replica = RaftReplica::new(settings, state, log, now);
+            if self.release == SimulatedRelease::Chiplog
+                && let Some(cause) = self.disk.doubt_at_start()
+            {
+                process.replica.as_mut().unwrap().doubt_log(cause);
+            }
         } else {
             process.observer = RaftObserver::new(node, state, log);
         }

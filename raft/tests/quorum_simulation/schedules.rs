@@ -6,17 +6,18 @@ use raft::{RaftReplica, RaftVoterChange};
 
 use crate::cluster::SimulatedQuorumKind::{Dynamic, Grown, Static};
 use crate::cluster::{SimulatedPowerLoss, SimulatedQuorumKind, SimulatedRaftCluster};
-use crate::invariants::RaftQuorumCoverage;
+use crate::coverage::RaftQuorumCoverage;
 use crate::node::SimulatedRelease;
 
 /// A quorum that has converged, its leader, and its other controllers.
-fn quorum(
+pub fn quorum(
     kind: SimulatedQuorumKind,
     voters: usize,
     controllers: usize,
 ) -> (SimulatedRaftCluster, usize, Vec<usize>) {
     let mut cluster = SimulatedRaftCluster::new(1, kind, voters, controllers);
     let leader = cluster.converge();
+    cluster.write_back_voter_files();
     (
         cluster,
         leader,

@@ -9,7 +9,7 @@ use super::cluster::{
 };
 use super::lifecycle::directory_of;
 use super::quorum::cluster::SimulatedQuorumKind;
-use super::quorum::invariants::RaftQuorumCoverage;
+use super::quorum::coverage::RaftQuorumCoverage;
 use crate::cluster::StepPrinting;
 
 const ROUNDS: usize = 60;
