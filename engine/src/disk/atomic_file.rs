@@ -14,8 +14,16 @@ pub(crate) const BESIDE: &str = ".tmp";
 
 /// Replaces the file at `path` so that after a crash it has either the old or the new content.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    beside(path, |file, _| {
-        disk::write_at(file, content, 0)?;
+    replace_with(path, |_| Ok(content))
+}
+
+/// Like [`replace`], for a content that depends on the new file. `content` gets its temporary path.
+pub(crate) fn replace_with<T: AsRef<[u8]>>(
+    path: &Path,
+    content: impl FnOnce(&Path) -> io::Result<T>,
+) -> io::Result<()> {
+    beside(path, |file, temporary| {
+        disk::write_at(file, content(temporary)?.as_ref(), 0)?;
         disk::sync_all(file)
     })?;
     sync_directory(path.parent().expect("a file has a directory"))

@@ -30,7 +30,7 @@ impl KraftVoterCheckpoint {
         directory.join("chiplog.voter")
     }
 
-    /// Reads the file; `None` if it is missing, or a power loss has left it incomplete.
+    /// Reads the file; `None` if it is missing or incomplete.
     pub fn read(directory: &Path) -> io::Result<Option<Self>> {
         let path = Self::path(directory);
         let bytes = atomic_file::read_bytes(&path)?;
@@ -49,14 +49,14 @@ impl KraftVoterCheckpoint {
         })
     }
 
-    /// Replaces the file. That is durable unless the state is `Complete`, which is also assumed without a file.
+    /// Replaces the file durably. A doubt that returned after a power loss could wait for voters that are gone.
     pub fn write(self, directory: &Path) -> io::Result<()> {
         let (path, name) = (Self::path(directory), self.name());
         let text = format!("version=1\nstate={name}\n");
         if self != Self::Complete {
             return atomic_file::replace(&path, text.as_bytes());
         }
-        atomic_file::replace_derived_with(&path, |new_file| {
+        atomic_file::replace_with(&path, |new_file| {
             let birth = birth_time_ns(new_file)?.map(|it| format!("birth.time.ns={it}\n"));
             Ok(text + &birth.unwrap_or_default())
         })

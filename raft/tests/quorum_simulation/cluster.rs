@@ -12,7 +12,6 @@ use test_rng::Rng;
 use super::coverage::RaftQuorumCoverage;
 use super::disk::{SimulatedLogImage, build_batch};
 use super::invariants::RaftQuorumHistory;
-use super::lost_records::SimulatedVoterFile;
 use super::network::{SimulatedRaftEvent, SimulatedRaftNetwork};
 use super::node::{SimulatedRaftNode, SimulatedRaftProcess};
 
@@ -143,10 +142,6 @@ impl SimulatedRaftCluster {
         let lost = self.rng.below(2 * disk.unsynced + 1).min(disk.unsynced);
         disk.log.truncate(disk.log.len() - lost);
         disk.unsynced -= lost;
-        if let Some(replaced) = disk.replaced_voter_file.take() {
-            let outcomes = [disk.voter_file, replaced, SimulatedVoterFile::Missing];
-            disk.voter_file = self.rng.one_of(&outcomes);
-        }
         if lost > 0 && node < self.broker() {
             self.seen.insert(RaftQuorumCoverage::UnsyncedRecordsLost);
         }
@@ -291,10 +286,7 @@ impl SimulatedRaftCluster {
             self.check_action(node, &action);
             let disk = &mut self.nodes[node].disk;
             match action {
-                RaftReplicaAction::StoreQuorumState(state) => {
-                    // That write syncs the directory.
-                    (disk.state, disk.replaced_voter_file) = (state, None)
-                }
+                RaftReplicaAction::StoreQuorumState(state) => disk.state = state,
                 RaftReplicaAction::Truncate(end) => disk.truncate(end),
                 RaftReplicaAction::Append(batches) => {
                     for batch in BatchIter::new(&batches) {

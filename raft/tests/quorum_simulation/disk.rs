@@ -142,8 +142,6 @@ pub struct SimulatedQuorumDisk {
     /// An offset that the node knew to be committed, and up to which its log is synced.
     pub checkpoint: Offset,
     pub voter_file: SimulatedVoterFile,
-    /// What a loss of power may bring back in place of `voter_file`, until the directory is synced.
-    pub replaced_voter_file: Option<SimulatedVoterFile>,
 }
 
 impl SimulatedQuorumDisk {

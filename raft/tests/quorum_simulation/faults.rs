@@ -29,7 +29,7 @@ pub fn play(seed: u64) -> SimulatedRaftCluster {
         // A voter in doubt would wait for the former disk until an operator accepts its log.
         if disk_loss.is_some_and(|it| it <= round)
             && let node = cluster.rng.below(cluster.first_voters)
-            && !cluster.may_another_doubt(node)
+            && !cluster.is_another_in_doubt(node)
         {
             disk_loss = None;
             cluster.trace(node, format_args!("gets a new disk"));
@@ -156,11 +156,10 @@ impl SimulatedRaftCluster {
 
     pub fn change_any_voter(&mut self, leader: usize) {
         // A voter in doubt waits for all voters of its own log. One that was removed never asks for votes, and the
-        // quorum may stop for good. So no doubt returns after a change, and none from a lost disk lasts into one.
+        // quorum may stop for good. So no doubt from a lost disk lasts into a change.
         if self.nodes.iter().any(|it| it.lost_disk.is_some()) {
             return;
         }
-        self.write_back_voter_files();
         let entry = self.nodes[self.rng.below(self.controllers)].entry();
         match self
             .replica(leader)

@@ -43,7 +43,6 @@ impl SimulatedQuorumDisk {
     /// A copy of the files, in which `chiplog.voter` has another birth time.
     pub fn backup(&self) -> Self {
         let mut copy = self.clone();
-        copy.replaced_voter_file = None;
         if copy.voter_file == SimulatedVoterFile::Complete {
             copy.voter_file = SimulatedVoterFile::Doubted(RaftLogDoubt::Copied);
         }
@@ -58,9 +57,7 @@ impl SimulatedRaftNode {
             && self.replica().is_some_and(|it| !it.doubts_log())
     }
 
-    /// The server does not sync this write.
     pub fn store_end_of_doubt(&mut self) {
-        self.disk.replaced_voter_file = Some(self.disk.voter_file);
         self.disk.voter_file = SimulatedVoterFile::Complete;
         self.lost_disk = None;
     }
@@ -83,19 +80,12 @@ impl SimulatedRaftCluster {
         disk
     }
 
-    /// Lets the kernel write each `chiplog.voter` back, so that no loss of power renews a doubt that has ended.
-    pub fn write_back_voter_files(&mut self) {
-        for node in &mut self.nodes {
-            node.disk.replaced_voter_file = None;
-        }
-    }
-
-    /// Whether another controller doubts its log, or would after a loss of power.
-    pub fn may_another_doubt(&self, node: usize) -> bool {
+    /// Whether another controller doubts its log.
+    pub fn is_another_in_doubt(&self, node: usize) -> bool {
         let mut others = (0..self.controllers)
             .filter(|it| *it != node)
             .map(|it| &self.nodes[it]);
-        others.any(|it| it.is_in_doubt() || it.disk.replaced_voter_file.is_some())
+        others.any(SimulatedRaftNode::is_in_doubt)
     }
 
     /// Whether the rule for a doubted log covers the return of a controller with this disk.

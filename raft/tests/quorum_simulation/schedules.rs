@@ -17,7 +17,6 @@ pub fn quorum(
 ) -> (SimulatedRaftCluster, usize, Vec<usize>) {
     let mut cluster = SimulatedRaftCluster::new(1, kind, voters, controllers);
     let leader = cluster.converge();
-    cluster.write_back_voter_files();
     (
         cluster,
         leader,

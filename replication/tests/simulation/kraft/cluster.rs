@@ -147,7 +147,6 @@ impl KraftCluster {
     /// Ends a process. What it has written stays, unless `lose_unflushed` follows.
     pub fn kill(&mut self, node: usize) {
         self.quorum.nodes[node].disk.unsynced = 0;
-        self.quorum.nodes[node].disk.replaced_voter_file = None;
         self.quorum.crash(node);
         self.end_process(node);
     }
