@@ -220,6 +220,7 @@ fn slow_uploads_fit_into_a_small_container() -> io::Result<()> {
     assert!(Command::new("mount").args(mount).status()?.success());
     let node = Node::start();
     node.create_topic("slow", 1);
+    let program_bytes = node.resident_file_bytes();
     let records = batch(&[&vec![b'x'; 1_000_000]]);
     let request = header(PRODUCE, 7, 1).raw(&produce("slow", -1, &records).0);
     let frame = Body::new().bytes(&request.0).0;
@@ -236,7 +237,9 @@ fn slow_uploads_fit_into_a_small_container() -> io::Result<()> {
     for client in &mut clients {
         client.receive_response(1)?;
     }
-    assert!(node.peak_bytes() < LIMIT, "{} bytes", node.peak_bytes());
+    // The code of a debug build takes 40 MiB, and that of a release less than this.
+    let peak = node.peak_bytes() - program_bytes + (16 << 20);
+    assert!(peak < LIMIT, "{peak} bytes");
     Ok(())
 }
 

@@ -307,6 +307,11 @@ impl Node {
         self.status_bytes("VmHWM:")
     }
 
+    /// The resident pages of files, mostly of the program. The kernel drops them when memory is short.
+    pub fn resident_file_bytes(&self) -> u64 {
+        self.status_bytes("RssFile:")
+    }
+
     /// Resets the maximum of resident memory, and returns the current value.
     pub fn reset_peak_bytes(&self) -> u64 {
         const PEAK_RESIDENT: &str = "5";
