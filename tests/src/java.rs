@@ -195,24 +195,43 @@ pub fn run_until(tool: Tool, arguments: &[&str], is_complete: impl Fn(&str) -> b
     complete
 }
 
-/// Runs one command of `kafka-metadata-shell` on a segment or a snapshot of a metadata log.
-pub fn run_metadata_shell(file: &Path, command: &str) -> ToolOutput {
+/// Runs commands in `kafka-metadata-shell` on a segment or a snapshot of a metadata log that has a broker. Returns
+/// the output of each.
+pub fn run_metadata_shell(file: &Path, commands: &[&str]) -> Vec<String> {
+    const PROMPT: &str = ">> ";
     let class_path = format!("{}:{}", kafka_class_path(), shell_class_path());
+    let output = NamedTempFile::new().expect("a temporary file can be created");
     // The shell waits for ever for a file that it cannot load.
-    let ended = Command::new("timeout")
+    let mut shell = Command::new("timeout")
         .args([&TIMEOUT.as_secs().to_string(), "java", "-Xmx256m"])
         .args(jvm::options())
         .args(["-cp", &class_path, "org.apache.kafka.shell.MetadataShell"])
         .arg("--snapshot")
         .arg(file)
-        .args(command.split_whitespace())
-        .output()
+        .stdin(Stdio::piped())
+        .stdout(output.reopen().expect("the file exists"))
+        .spawn()
         .expect("timeout is installed");
-    ToolOutput {
-        exit: ended.status.code().unwrap_or(-1),
-        output: String::from_utf8_lossy(&ended.stdout).into_owned(),
-        errors: String::from_utf8_lossy(&ended.stderr).into_owned(),
-    }
+    let mut input = shell.stdin.take().expect("it is piped");
+    let mut sent = 0;
+    let mut ask = |command: &str| {
+        writeln!(input, "{command}").expect("the shell runs");
+        sent += 1;
+        reach("the shell has run the command", TIMEOUT, || {
+            let printed = fs::read_to_string(output.path()).ok()?;
+            let parts = Vec::from_iter(printed.split(PROMPT));
+            parts.get(sent + 1).map(|_| parts[sent].to_owned())
+        })
+    };
+    // The shell runs commands before it has the image, also with Kafka's own files.
+    reach("the shell has loaded the file", TIMEOUT, || {
+        let brokers = ask("ls /image/cluster/brokers");
+        brokers.starts_with(char::is_numeric).then_some(())
+    });
+    let outputs = commands.iter().map(|it| ask(it)).collect();
+    writeln!(input, "exit").expect("the shell runs");
+    assert!(shell.wait().expect("it was started").success());
+    outputs
 }
 
 fn spawn_alone(tool: Tool, arguments: &[&str]) -> (Child, NamedTempFile) {

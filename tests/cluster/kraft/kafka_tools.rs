@@ -51,14 +51,15 @@ mod long {
         cluster.stop_all_by(Signal::KILL);
         for file in [log.join("00000000000000000000.log"), snapshot] {
             assert_is_dumped(&file, voters);
-            for (command, expected) in [
+            let table = [
                 ("ls /image/topics/byName", "large\norders\n"),
                 ("ls /image/cluster/brokers", "1\n2\n3\n"),
                 ("cat /image/topics/byName/orders/0", "replicas=[3, 1, 2]"),
                 ("cat /image/configs/TOPIC:orders/retention.ms", "777000"),
                 ("cat /image/features/metadataVersion", "3.9-IV0"),
-            ] {
-                let printed = java::run_metadata_shell(&file, command).succeeded();
+            ];
+            let outputs = java::run_metadata_shell(&file, &table.map(|it| it.0));
+            for ((command, expected), printed) in table.into_iter().zip(outputs) {
                 assert!(printed.contains(expected), "{file:?} {command}: {printed}");
             }
         }
