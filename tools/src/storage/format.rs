@@ -140,7 +140,14 @@ impl StorageFormatCommandOptions {
         let names = settings.controller_listener_names();
         let names = names.map_err(ToolError::message_of)?;
         let initial_voters = match &self.initial_controllers {
-            Some(list) => Some(initial_controllers::parse(list, &names[0])?),
+            Some(list) => {
+                let voters = initial_controllers::parse(list, &names[0])?;
+                // A node that is only a broker has none.
+                if let Some(own) = settings.controller_listeners().iter().flatten().next() {
+                    initial_controllers::check_own_id(&voters, plan.node, own)?;
+                }
+                Some(voters)
+            }
             None if self.standalone => {
                 Some(initial_controllers::this_node_alone(settings, plan.node)?)
             }

@@ -31,6 +31,26 @@ pub fn parse(list: &str, listener_name: &str) -> ToolResult<VotersRecord<'static
     }
 }
 
+/// Refuses a file that was copied from another node with its `node.id`: two nodes would then count as one voter.
+pub fn check_own_id(
+    record: &VotersRecord<'_>,
+    node: BrokerId,
+    own: &KraftControllerAdvertisedListener,
+) -> ToolResult<()> {
+    let is_here = |it: &Endpoint<'_>| it.host == own.host && it.port == own.port;
+    let voters = record.voters.iter();
+    let here = voters.filter(|voter| voter.endpoints.iter().any(is_here));
+    let ids = Vec::from_iter(here.map(|voter| voter.voter_id));
+    match ids.first() {
+        Some(listed) if !ids.contains(&node.0) => Err(ToolError::usage(format!(
+            "node.id is {node}, but --initial-controllers has this node's address {}:{} under the id {listed}. \
+             Correct node.id, the controller listener or the list.",
+            own.host, own.port
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// This node as the only voter, with a new directory id.
 pub fn this_node_alone(
     settings: &NodeStorageSettings,
@@ -118,6 +138,23 @@ mod tests {
         let voters = record.voters.iter();
         let found = voters.map(|it| (it.voter_id, &*it.endpoints[0].host, it.endpoints[0].port));
         assert_eq!(Vec::from_iter(found), [(2, "b", 1), (7, "::1", 9093)]);
+    }
+
+    #[test]
+    fn the_own_address_must_not_be_that_of_another_id() {
+        let record = parse(&format!("1@a:9093:{ID},2@b:9093:{ID}"), "C").unwrap();
+        let check = |node, host: &str| {
+            let (name, host) = ("C".to_owned(), host.to_owned());
+            let own = KraftControllerAdvertisedListener {
+                name,
+                host,
+                port: 9093,
+            };
+            check_own_id(&record, BrokerId(node), &own).map_err(|it| it.to_string())
+        };
+        assert!(check(1, "b").unwrap_err().contains("under the id 2"));
+        // The list may name this node differently from its listener.
+        assert_eq!([check(2, "b"), check(1, "localhost")], [Ok(()), Ok(())]);
     }
 
     #[test]
