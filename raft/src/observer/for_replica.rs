@@ -20,6 +20,8 @@ impl RaftObserver {
     pub(crate) fn follow(&mut self, leader: &RaftLeader) {
         if self.epoch != leader.epoch {
             self.step = RaftReplicationStep::CompareLastBatch;
+            // A new leader commits nothing without fetches, so failures at the former one must not delay them.
+            (self.failures, self.delay) = (0, Duration::ZERO);
         }
         self.epoch = leader.epoch;
         (self.stored.epoch, self.stored.leader) = (leader.epoch, Some(leader.id));

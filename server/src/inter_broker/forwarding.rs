@@ -165,7 +165,6 @@ impl KraftRequestForwarder {
     ) -> Result<R::Response, ForwardingError> {
         let mut backoff = RetryBackoff::default();
         while !shard.is_stopping() {
-            let asked = status.active_controller();
             let cause = match self.attempt(shard, status, request).await {
                 Ok(response) => return Ok(response),
                 Err(error) => match ForwardingError::of_attempt(error) {
@@ -180,8 +179,8 @@ impl KraftRequestForwarder {
                     "a client's request waits for the active controller{more}"
                 );
             }
-            let replaced = status.wait_until(|it| (it.active_controller() != asked).then_some(()));
-            let _ = timeout(backoff.on_failure(RETRY_PAUSE_MAX), replaced).await;
+            let pause = backoff.on_failure(RETRY_PAUSE_MAX);
+            backoff.pause_for_controller(Some(status), pause).await;
         }
         Err(ForwardingError::ShuttingDown)
     }

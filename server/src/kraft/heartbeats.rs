@@ -100,13 +100,13 @@ pub(super) async fn send_until_shutdown(
                     "a controller does not know this broker's registration, and may be of another cluster; retrying \
                      until it also serves this cluster's metadata log"
                 );
-                connection.pause(backoff.on_failure(PAUSE_MAX)).await;
+                connection.pause(&mut backoff, PAUSE_MAX).await;
                 continue;
             }
             Err(error) => {
                 first_rejection = None;
                 tracing::warn!(%error, "could not send a heartbeat to the controller; retrying");
-                connection.pause(backoff.on_failure(PAUSE_MAX)).await;
+                connection.pause(&mut backoff, PAUSE_MAX).await;
                 continue;
             }
         };

@@ -6,6 +6,7 @@ use protocol::api::ApiKey;
 use protocol::wire::{EncodeError, WireEncoder};
 
 use crate::config::KraftBrokerSettings;
+use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::UndecodedInterBrokerResponse;
 use crate::inter_broker::controller_client::ControllerRequestError;
 use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
@@ -63,13 +64,9 @@ impl<'a> KraftLifecycleConnection<'a> {
             .collect()
     }
 
-    /// Waits after a failure. The pause ends early when another controller becomes active.
-    pub async fn pause(&self, duration: Duration) {
-        let before = self.status.active_controller();
-        let replaced = self.status.wait_until(|status| {
-            let active = status.active_controller();
-            (active.is_some() && active != before).then_some(())
-        });
-        let _ = ring::timer::timeout(duration, replaced).await;
+    /// Waits after a failure, for at most `pause_max`.
+    pub async fn pause(&self, backoff: &mut RetryBackoff, pause_max: Duration) {
+        let pause = backoff.on_failure(pause_max);
+        backoff.pause_for_controller(Some(self.status), pause).await;
     }
 }

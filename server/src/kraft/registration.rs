@@ -149,7 +149,7 @@ impl KraftBrokerRegistration {
                 }
                 _ => tracing::warn!(%error, "could not register with the controller; retrying"),
             }
-            connection.pause(backoff.on_failure(pause_max)).await;
+            connection.pause(&mut backoff, pause_max).await;
         }
         Ok(())
     }

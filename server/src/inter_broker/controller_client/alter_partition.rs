@@ -107,7 +107,8 @@ pub async fn send_forever(shard: Rc<Shard>) {
                     );
                 }
                 controller = None;
-                ring::timer::sleep(pause).await;
+                let status = shard.node.kraft_control().map(|it| &**it);
+                retry.pause_for_controller(status, pause).await;
             }
         }
     }

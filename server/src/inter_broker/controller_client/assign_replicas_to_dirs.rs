@@ -46,7 +46,8 @@ pub async fn send_forever(shard: Rc<Shard>) {
         }
         unsent.put_back(&assigned);
         controller = None;
-        ring::timer::sleep(pause).await;
+        let status = shard.node.kraft_control().map(|it| &**it);
+        retry.pause_for_controller(status, pause).await;
     }
 }
 
