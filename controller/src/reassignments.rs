@@ -87,7 +87,8 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
     }
 }
 
-/// The state before the reassignment. If none of its replicas is in sync, that needs an unclean election.
+/// The way back to the replicas before the reassignment. If none of them is in sync, that needs an unclean election.
+/// Otherwise the added replicas that have all committed records stay until enough others have them.
 fn reverted(
     image: &MetadataImage,
     now: &PartitionImage,
@@ -100,8 +101,19 @@ fn reverted(
     let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
     target.replicas.retain(|id| !now.adding.contains(id));
     target.isr.retain(|id| !now.adding.contains(id));
+    let mut kept = Vec::new();
     if target.isr.is_empty() {
         target.elect_as_configured(image, now, name, false);
+    } else {
+        let is_candidate =
+            |id: &BrokerId| now.isr.contains(id) || now.eligible_leaders.contains(id);
+        kept.clone_from(&now.adding);
+        kept.retain(|id| now.replicas.contains(id) && is_candidate(id));
+        target.replicas.extend(&kept);
+        target.isr.clone_from(&now.isr);
+        target
+            .isr
+            .retain(|id| !now.adding.contains(id) || kept.contains(id));
     }
     if target.isr.is_empty() {
         let text = format!(
@@ -110,8 +122,8 @@ fn reverted(
         );
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
     }
-    target.removing.clear();
-    target.adding.clear();
+    // They stay added, so that a repeated cancellation has the same result.
+    (target.removing, target.adding) = (kept.clone(), kept);
     Ok(target)
 }
 

@@ -33,8 +33,8 @@ pub fn is_complete(target: &[BrokerId], isr: &[BrokerId], awaited: AwaitedReplic
             let removes_candidate = removing
                 .iter()
                 .any(|id| isr.contains(id) || eligible.contains(id));
-            adding
-                .iter()
+            // After a cancellation the added replicas are the ones to remove.
+            (adding.iter().filter(|id| !removing.contains(id)))
                 .all(|id| target.contains(id) && isr.contains(id))
                 && (!removes_candidate || in_sync >= min_insync(min_insync_replicas, target))
         }

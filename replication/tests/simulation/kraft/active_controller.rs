@@ -24,7 +24,7 @@ use controller::{
     record_codec,
 };
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use protocol::messages::broker_registration::BrokerRegistrationRequest;
 use raft::RaftOffsetAndEpoch;
@@ -342,11 +342,6 @@ impl KraftCluster {
                 };
                 done(delete(image, &[topic]).records)
             }
-            KraftRequest::Reassign(index, None)
-                if leaves_too_few(image, *index, self.options.min_insync_replicas) =>
-            {
-                done(Vec::new())
-            }
             KraftRequest::Reassign(index, replicas) => {
                 let topics = [(TOPIC.to_owned(), vec![(*index, replicas.clone())])];
                 done(reassignments::reassign(image, &topics)?.records)
@@ -380,18 +375,6 @@ impl KraftCluster {
         let draw = &mut || self.quorum.rng.bits();
         Ok(create(image, &defaults, &[topic], CommitOrValidate::Commit, draw)?.records)
     }
-}
-
-/// Whether cancelling a reassignment leaves fewer than `min.insync.replicas` replicas with all committed records. The
-/// guarantee does not cover that, so the simulated operator does not do it.
-fn leaves_too_few(image: &MetadataImage, index: i32, min_insync_replicas: usize) -> bool {
-    let partition = image
-        .topic(TOPIC)
-        .and_then(|it| it.partition(PartitionIndex(index)));
-    partition.is_some_and(|it| {
-        let candidates = it.isr.iter().chain(&it.eligible_leaders);
-        candidates.filter(|id| !it.adding.contains(id)).count() < min_insync_replicas
-    })
 }
 
 fn with_response<T>(

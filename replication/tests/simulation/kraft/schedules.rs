@@ -374,16 +374,29 @@ fn a_topic_is_replaced_within_one_snapshot() {
 fn a_replica_is_moved_away_and_back_within_one_difference() {
     let mut cluster = running_cluster();
     cluster.stop_installing(THIRD);
+    move_third_away_and_back(&mut cluster);
+    cluster.converge();
+    assert!(!cluster.state().assigned.contains(&BrokerId(6)));
+}
+
+#[test]
+fn a_replica_is_moved_away_and_back_within_one_snapshot() {
+    let mut cluster = running_cluster();
+    cluster.quorum.isolate(&[THIRD]);
+    move_third_away_and_back(&mut cluster);
+    (0..3).for_each(|node| cluster.write_snapshot(node, 0));
+    cluster.converge();
+    assert!(cluster.seen.contains(&KraftCoverage::SnapshotLoaded));
+    assert!(!cluster.state().assigned.contains(&BrokerId(6)));
+}
+
+fn move_third_away_and_back(cluster: &mut KraftCluster) {
     cluster.reassign([LEADER, SECOND, 6]);
     cluster.run_until(|it| !it.state().assigned.contains(&id_of(THIRD)));
     cluster.reassign([LEADER, SECOND, THIRD]);
+    cluster.run_until(|it| it.state().assigned.contains(&id_of(THIRD)));
     cluster.await_acknowledgements();
-    assert!(
-        cluster.state().assigned.contains(&id_of(THIRD))
-            && !cluster.state().isr.contains(&id_of(THIRD))
-    );
-    cluster.converge();
-    assert!(!cluster.state().assigned.contains(&BrokerId(6)));
+    assert!(!cluster.state().isr.contains(&id_of(THIRD)));
 }
 
 /// The ISR shrinks to the leader, which then loses its log and is the first to return.
@@ -456,4 +469,17 @@ fn a_second_reassignment_keeps_an_added_replica_that_is_eligible() {
     cluster.run_until(|it| it.state().assigned[0] == id_of(LEADER));
     assert_eq!(cluster.state().complete, [BrokerId(6)]);
     cluster.converge();
+}
+
+#[test]
+fn a_cancelled_reassignment_keeps_an_added_replica_until_others_are_in_sync() {
+    let mut cluster = cluster_in_a_reassignment();
+    for _ in 0..2 {
+        cluster.operate(KraftRequest::Reassign(0, None));
+        cluster.await_acknowledgements();
+    }
+    cluster.kill(LEADER);
+    cluster.lose_unflushed(LEADER, i64::MAX);
+    cluster.converge();
+    assert_eq!(cluster.state().assigned, [SECOND, THIRD, LEADER].map(id_of));
 }
