@@ -216,7 +216,9 @@ impl RaftReplica {
         if vote.is_pre_vote {
             let has_leader = match &self.role {
                 RaftRole::Leader(_) => true,
-                RaftRole::Follower(follower) => follower.has_fetched,
+                RaftRole::Follower(follower) => {
+                    follower.has_fetched && !self.is_fetch_timer_ending()
+                }
                 _ => false,
             };
             return Ok(RaftResponseBody::Vote(is_up_to_date && !has_leader));

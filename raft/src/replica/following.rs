@@ -83,6 +83,12 @@ impl RaftReplica {
         self.deadline = self.now + timeout + self.random_below(timeout / FETCH_TIMER_JITTER_SHARE);
     }
 
+    /// Whether the fetch timers of other followers may have expired, and the own one is about to. This node then
+    /// grants pre-votes, so that the first timer begins the election and not the last.
+    pub(super) fn is_fetch_timer_ending(&self) -> bool {
+        self.now + 2 * self.settings.fetch_timeout / FETCH_TIMER_JITTER_SHARE >= self.deadline
+    }
+
     pub(super) fn on_fetch_response(
         &mut self,
         api: ApiKey,

@@ -154,6 +154,20 @@ fn a_leader_that_receives_nothing_resigns() {
 }
 
 #[test]
+fn the_first_fetch_timer_begins_the_election() {
+    let (mut cluster, leader, others) = quorum(Static, 3, 3);
+    cluster.append(leader);
+    cluster.run_for(100);
+    cluster.crash(leader);
+    let is_in =
+        |it: &SimulatedRaftCluster, node: usize, state| it.replica(node).state_name() == state;
+    cluster.run_until(|it| others.iter().any(|node| !is_in(it, *node, "follower")));
+    let first = others.iter().find(|it| !is_in(&cluster, **it, "follower"));
+    let first = *first.unwrap();
+    assert_eq!(cluster.await_leader_among(&others), first);
+}
+
+#[test]
 fn a_voter_that_returns_causes_no_election() {
     let (mut cluster, leader, others) = quorum(Static, 3, 3);
     let epoch = cluster.replica(leader).epoch();

@@ -19,6 +19,14 @@ pub struct RetryBackoff {
 }
 
 impl RetryBackoff {
+    /// For attempts that begin at the present KRaft controller. If it is replaced during the first, no pause follows.
+    pub fn at_active_controller(status: &KraftBrokerStatus) -> Self {
+        Self {
+            controller: status.active_controller(),
+            ..Self::default()
+        }
+    }
+
     /// The broker responded. Returns whether the attempt before had failed.
     pub fn on_success(&mut self) -> bool {
         std::mem::take(self).failures > 0
@@ -46,7 +54,7 @@ impl RetryBackoff {
         let Some(status) = status else {
             return ring::timer::sleep(pause).await;
         };
-        if self.is_first_failure() {
+        if self.is_first_failure() && self.controller.is_none() {
             self.controller = status.active_controller();
         }
         let changed = status

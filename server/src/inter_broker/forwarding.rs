@@ -163,7 +163,7 @@ impl KraftRequestForwarder {
         status: &KraftBrokerStatus,
         request: &R,
     ) -> Result<R::Response, ForwardingError> {
-        let mut backoff = RetryBackoff::default();
+        let mut backoff = RetryBackoff::at_active_controller(status);
         while !shard.is_stopping() {
             let cause = match self.attempt(shard, status, request).await {
                 Ok(response) => return Ok(response),

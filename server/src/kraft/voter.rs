@@ -333,7 +333,9 @@ impl KraftVoterTask {
                 id,
                 destination,
                 request,
-            } => self.connections.send(id, destination, request),
+            } => self
+                .connections
+                .send(id, self.raft.epoch(), destination, request),
             RaftReplicaAction::Respond { token, response } => {
                 let content = match response.source() {
                     Some(source) => copy.with_copy(DISK_CALL, move |it| it.read(source)).await?,

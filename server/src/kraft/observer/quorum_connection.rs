@@ -64,6 +64,11 @@ impl KraftQuorumConnection {
         Ok(response)
     }
 
+    /// Whether the other side has closed it since the last request.
+    pub fn has_ended(&self) -> bool {
+        (self.open.as_ref()).is_some_and(|(_, peer)| peer.connection.is_closed())
+    }
+
     pub fn close(&mut self) {
         self.open = None;
     }

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use protocol::api::ApiKey;
+use protocol::ids::LeaderEpoch;
 use raft::{RaftEndpoint, RaftRequest, RaftRequestFailure};
 
 use super::handle::{KraftVoterEvent, KraftVoterHandle};
@@ -19,8 +20,8 @@ const IDLE_CONNECTIONS_MAX: usize = 64;
 pub(super) struct KraftVoterConnections {
     handle: Rc<KraftVoterHandle>,
     timeout: Duration,
-    /// By their address, and by whether they are for fetches.
-    idle: RefCell<HashMap<(RaftEndpoint, bool), KraftQuorumConnection>>,
+    /// By their address, and by whether they are for fetches; with the epoch of their last request.
+    idle: RefCell<HashMap<(RaftEndpoint, bool), (LeaderEpoch, KraftQuorumConnection)>>,
 }
 
 impl KraftVoterConnections {
@@ -32,8 +33,14 @@ impl KraftVoterConnections {
         }
     }
 
-    /// The result becomes an event with this id.
-    pub fn send(self: &Rc<Self>, id: u64, destination: RaftEndpoint, request: RaftRequest) {
+    /// The result becomes an event with this id. `epoch` is the voter's.
+    pub fn send(
+        self: &Rc<Self>,
+        id: u64,
+        epoch: LeaderEpoch,
+        destination: RaftEndpoint,
+        request: RaftRequest,
+    ) {
         let this = self.clone();
         ring::spawn(async move {
             let (api, node) = (request.api(), &this.handle.status.node);
@@ -41,7 +48,10 @@ impl KraftVoterConnections {
                 destination,
                 matches!(api, ApiKey::Fetch | ApiKey::FetchSnapshot),
             );
-            let mut connection = this.idle.borrow_mut().remove(&key).unwrap_or_default();
+            // A failure would delay an election. Only a fetch in the same epoch needs it, so that logs are compared.
+            let kept = this.idle.borrow_mut().remove(&key);
+            let kept = kept.filter(|(last, it)| !it.has_ended() || (key.1 && *last == epoch));
+            let mut connection = kept.map(|it| it.1).unwrap_or_default();
             let encode = |out: &mut _, version| request.encode(out, version);
             let sent = connection.send(
                 node,
@@ -59,7 +69,7 @@ impl KraftVoterConnections {
             if idle.len() >= IDLE_CONNECTIONS_MAX {
                 idle.clear();
             }
-            idle.insert(key, connection);
+            idle.insert(key, (epoch, connection));
             this.handle.push(KraftVoterEvent::Response(id, result));
         });
     }
