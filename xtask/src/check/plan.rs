@@ -92,6 +92,12 @@ const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
         CLIENTS_IN_CLUSTER,
         &[WITH_CLUSTER],
     ),
+    (
+        END_TO_END,
+        "chiplog,combined,dynamic",
+        &["java_clients::"],
+        &[WITH_CLUSTER],
+    ),
     (CLUSTER, "chiplog", &["kraft::operator_errors::"], &[]),
 ];
 
