@@ -5,9 +5,10 @@
 use std::process::Command;
 
 use chiplog_tests::node::{Node, Setup};
-use chiplog_tests::state::SOON;
+use chiplog_tests::state::{SOON, reach_sparingly};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::program::Program;
@@ -80,9 +81,14 @@ fn committed_at_ends(node: &Node, group: &str, topic: &str) -> i64 {
         .enumerate()
     {
         let partition = i32::try_from(partition).expect("few partitions");
-        let (_, end) = reader
-            .fetch_watermarks(topic, partition, SOON)
-            .expect("the node is available");
+        // A new leader refuses this until its followers have fetched, as in Kafka.
+        let (_, end) =
+            reach_sparingly("the leader knows its high watermark", SOON, || match reader
+                .fetch_watermarks(topic, partition, SOON)
+            {
+                Err(KafkaError::MetadataFetch(RDKafkaErrorCode::OffsetNotAvailable)) => None,
+                other => Some(other.expect("the node is available")),
+            });
         assert_eq!(offset, Some(end), "{group} at {topic}-{partition}");
         sum += end;
     }

@@ -146,6 +146,8 @@ mod long {
             ] {
                 let command = command.replace('#', &round.to_string());
                 cluster.run(1, &command).succeeded();
+                // The tool may have sent it to another broker, and the next one asks broker 1.
+                cluster.wait_until_settled();
             }
             cluster[2].stop();
             cluster[2].start_again();

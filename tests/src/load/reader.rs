@@ -1,6 +1,7 @@
 //! A `read_committed` consumer of all partitions.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::Message;
@@ -9,6 +10,7 @@ use rdkafka::{Offset, TopicPartitionList};
 use super::history::ConsumedRecord;
 use super::progress::ClientActivity;
 use super::{CALL_TIMEOUT, LAST_WRITER, LoadContext, TOPICS, all_partitions, decode, partitions};
+use crate::state::SOON;
 
 /// A consumer of all partitions of these topics, from offset 0. It reports their ends as errors if `reports_ends`.
 pub fn consumer(
@@ -40,10 +42,16 @@ pub fn consumer(
 pub fn run(context: &LoadContext, observe: impl Fn(ConsumedRecord)) {
     let consumer = consumer(context, &TOPICS, false);
     let mut unfinished: BTreeSet<_> = all_partitions().collect();
+    let (mut last_read, mut last_error) = (Some(Instant::now()), None);
     while !unfinished.is_empty() {
+        if last_read.take_if(|it| it.elapsed() > SOON).is_some() {
+            let position = consumer.position();
+            println!("a consumer waits for {unfinished:?} at {position:?}, after {last_error:?}");
+        }
         match consumer.poll(CALL_TIMEOUT) {
             Some(Ok(message)) => {
                 let (record, offset) = (decode(&message), message.offset());
+                last_read = Some(Instant::now());
                 observe(ConsumedRecord { record, offset });
                 context
                     .progress
@@ -52,7 +60,10 @@ pub fn run(context: &LoadContext, observe: impl Fn(ConsumedRecord)) {
                     unfinished.remove(&record.partition);
                 }
             }
-            Some(Err(error)) => context.count_error("consume", &error),
+            Some(Err(error)) => {
+                context.count_error("consume", &error);
+                last_error = Some(error);
+            }
             None => {}
         }
     }
