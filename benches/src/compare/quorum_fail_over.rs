@@ -49,62 +49,60 @@ pub fn of_start(
     ])
 }
 
-/// Kills nodes of clusters with more and more partitions. Each side keeps its cluster for all runs. A large cluster is
-/// busy even without clients, so only one runs at a time.
+/// Kills the leader of this number of partitions, and the active controller. Each kill has a new cluster, so that no
+/// figure includes the recovery from another.
 pub fn of_kills(
+    side: BrokerComparisonBenchParticipant,
     options: &BrokerComparisonBenchOptions,
     dir: &Path,
-    mut keep: impl FnMut(BrokerComparisonBenchParticipant, usize, NamedMetrics),
-) -> Result<()> {
+    partitions: u32,
+) -> Result<NamedMetrics> {
     let settings = format!(
         "{SETTINGS}broker.session.timeout.ms={}\n\
          broker.heartbeat.interval.ms={HEARTBEAT_INTERVAL_MS}\n\
          controller.quorum.fetch.timeout.ms={FETCH_TIMEOUT_MS}\n",
         options.session_ms
     );
-    let mut counts = options.led_partitions.clone();
-    counts.sort_unstable();
-    for side in options.broker_sides() {
+    let session_ms_min = f64::from(options.session_ms - HEARTBEAT_INTERVAL_MS);
+    let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
+    let mut times = NamedMetrics::new();
+    for measure in [kill_leader, kill_controller] {
         let (mut cluster, _) =
             ThreeBrokerBenchCluster::start_combined(side, options, dir, &settings)?;
-        let (mut existing, mut round) = (0, 0);
-        for &count in &counts {
-            let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
-            grow(&cluster, existing, count, leaders)?;
-            existing = count;
-            for run in 0..options.runs {
-                round += 1;
-                let times = kill_both_in_turn(&mut cluster, options.session_ms, round)?.into_iter();
-                let name = |name| &*format!("{count} partitions, {name}, ms").leak();
-                keep(side, run, times.map(|(it, ms)| (name(it), ms)).collect());
-            }
-        }
+        // This may restart a node, which takes less time with one partition.
+        grow(&cluster, 0, 1, leaders)?;
+        controller_beside_leader(&mut cluster)?;
+        grow(&cluster, 1, partitions, leaders)?;
+        settle(&cluster)?;
+        times.extend(measure(&mut cluster, session_ms_min)?);
         cluster.remove()?;
     }
-    Ok(())
+    let name = |name| &*format!("{partitions} partitions, {name}, ms").leak();
+    Ok(times.into_iter().map(|(it, ms)| (name(it), ms)).collect())
 }
 
-/// Kills the leader, and after its return the active controller. Returns times in milliseconds.
-fn kill_both_in_turn(
-    cluster: &mut ThreeBrokerBenchCluster,
-    session_ms: u32,
-    round: u32,
-) -> Result<NamedMetrics> {
-    let session_ms_min = f64::from(session_ms - HEARTBEAT_INTERVAL_MS);
-
+fn kill_leader(cluster: &mut ThreeBrokerBenchCluster, session_ms_min: f64) -> Result<NamedMetrics> {
     let controller = controller_beside_leader(cluster)?;
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, controller)?;
     let (killed, _) = kill(cluster, LEADER)?;
     let moved_ms = probe.write_to_all()?.since(killed).millis();
-    start_again(cluster, LEADER)?;
+    Ok(vec![
+        ("leader: kill -9 to writes in all", moved_ms),
+        ("leader: beyond the timeout", moved_ms - session_ms_min),
+    ])
+}
 
+fn kill_controller(
+    cluster: &mut ThreeBrokerBenchCluster,
+    session_ms_min: f64,
+) -> Result<NamedMetrics> {
     let controller = controller_beside_leader(cluster)?;
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
     let mut admin = cluster.connect(LEADER)?;
     // The first change also opens the connection on which the node forwards requests.
-    admin.commit_metadata_record(2 * round)?;
+    admin.commit_metadata_record(1)?;
     let before_last_fetch = Nanos::now();
-    admin.commit_metadata_record(2 * round + 1)?;
+    admin.commit_metadata_record(2)?;
     let (killed, _) = kill(cluster, controller)?;
     let election_ms_min = f64::from(FETCH_TIMEOUT_MS) - killed.since(before_last_fetch).millis();
     // All preferred replicas lead, so this changes nothing. Only an active controller responds without an error.
@@ -114,12 +112,9 @@ fn kill_both_in_turn(
     let elected_ms = killed.elapsed().millis();
     // The killed node is in all ISRs until its session ends, which begins again at the new controller.
     let written_ms = probe.write_to_all()?.since(killed).millis();
-    start_again(cluster, controller)?;
 
     let both_ms_min = election_ms_min + session_ms_min;
     Ok(vec![
-        ("leader: kill -9 to writes in all", moved_ms),
-        ("leader: beyond the timeout", moved_ms - session_ms_min),
         ("controller: kill -9 to an admin response", elected_ms),
         (
             "controller: beyond the timeout",
@@ -128,6 +123,13 @@ fn kill_both_in_turn(
         ("controller: kill -9 to writes in all", written_ms),
         ("controller: beyond both timeouts", written_ms - both_ms_min),
     ])
+}
+
+/// Waits until all replicas are in sync and the preferred ones lead, and writes back what the creation left in memory.
+fn settle(cluster: &ThreeBrokerBenchCluster) -> Result<()> {
+    PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
+    rustix::fs::sync();
+    cluster.restore_leaders()
 }
 
 /// The active controller. If that is the leader of the partitions, it is restarted first.
@@ -141,18 +143,13 @@ fn controller_beside_leader(cluster: &mut ThreeBrokerBenchCluster) -> Result<i32
         if active != LEADER {
             return Ok(active);
         }
-        let process = &mut cluster.broker_mut(LEADER).process;
-        process.signal(Signal::TERM);
+        let node = cluster.broker_mut(LEADER);
+        node.process.signal(Signal::TERM);
         reach("the node has ended", LOOK_AGAIN_AFTER, || {
-            process.has_ended().then_some(())
+            node.process.has_ended().then_some(())
         })?;
-        start_again(cluster, LEADER)?;
+        node.spawn_again()?;
+        node.wait_for_response()?;
+        cluster.restore_leaders()?;
     }
-}
-
-fn start_again(cluster: &mut ThreeBrokerBenchCluster, id: i32) -> Result<()> {
-    let node = cluster.broker_mut(id);
-    node.spawn_again()?;
-    node.wait_for_response()?;
-    cluster.restore_leaders()
 }

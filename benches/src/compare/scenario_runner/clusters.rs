@@ -107,9 +107,16 @@ impl BenchScenarioRunner<'_> {
                 self.keep(Quorum, side, run, figures);
             }
         }
-        quorum_fail_over::of_kills(options, &dir, |side, run, figures| {
-            self.keep(Quorum, side, run, figures);
-        })
+        for &partitions in &options.led_partitions {
+            for run in 0..options.runs {
+                for side in options.broker_sides() {
+                    rustix::fs::sync();
+                    let figures = quorum_fail_over::of_kills(side, options, &dir, partitions)?;
+                    self.keep(Quorum, side, run, figures);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Warms up the JVMs for `scenario` with the load of the scenario `kind`.
