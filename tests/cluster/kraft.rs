@@ -1,6 +1,7 @@
 //! chiplog in KRaft mode: as a broker under Kafka's controllers, and as a controller. Replacements of brokers under
 //! load, and the comparison of tools, are in the program `mixed`.
 
+mod cancelled_reassignments;
 mod controller_failover;
 mod controller_listener;
 mod credentials;

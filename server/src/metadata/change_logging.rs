@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use controller::acls::{AclIndex, WILDCARD};
-use controller::image::{ConfigOverrides, ConfigResourceType, MetadataDelta, MetadataImage};
+use controller::image::{
+    ConfigOverrides, ConfigResourceType, MetadataDelta, MetadataImage, PartitionImage,
+};
 use controller::topic_config::topic_key;
 
 use crate::config::dynamic;
@@ -26,6 +28,31 @@ pub fn log_topics(differences: &MetadataDelta<'_>) {
         };
         if let Some(more) = LINES.due(topic.key) {
             tracing::info!(topic = %topic.key, partitions, "{what} a topic{more}");
+        }
+    }
+}
+
+/// Logs the cancelled reassignments that go on, since the request succeeds and the replicas stay.
+pub fn log_delayed_cancellations(differences: &MetadataDelta<'_>) {
+    static CANCELLATIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+    let is_cancelled = |it: &PartitionImage| !it.adding.is_empty() && it.adding == it.removing;
+    for topic in &differences.topics {
+        let (Some(before), Some(after)) = (topic.before, topic.after) else {
+            continue;
+        };
+        for changed in after.partitions.differences(&before.partitions) {
+            if let Some(partition) = changed.after.filter(|it| is_cancelled(it))
+                && !changed.before.is_some_and(is_cancelled)
+                && let Some(more) = CANCELLATIONS.due((topic.key, changed.key))
+            {
+                let replicas: Vec<_> = partition.adding.iter().map(|id| id.0).collect();
+                tracing::warn!(
+                    topic = %topic.key,
+                    partition = changed.key.0,
+                    ?replicas,
+                    "a cancelled reassignment keeps added replicas until min.insync.replicas others are in sync{more}"
+                );
+            }
         }
     }
 }

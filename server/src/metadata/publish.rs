@@ -55,6 +55,7 @@ pub async fn publish_image(shard: &Rc<Shard>, image: Arc<MetadataImage>, offset:
         change_logging::log_topics(&differences);
         shard.node.events.count_standalone_elections(&differences);
     }
+    change_logging::log_delayed_cancellations(&differences);
     change_logging::log_settings(&differences, &image);
     change_logging::log_acls(before.acls(), image.acls());
     let live = match differences.broker_configs_changed() {
