@@ -26,7 +26,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use controller::image::{MetadataImage, PartitionImage};
+use controller::image::{MetadataImage, PartitionImage, RegisteredBroker};
 use controller::topics::create::NewTopicDefaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::throttle::ReplicationThrottle;
@@ -178,14 +178,22 @@ impl SharedNodeState {
         self.placement.lock().expect("lock poisoned").owners()
     }
 
-    /// Returns the brokers that have an endpoint for the listener with this number.
+    /// Returns the unfenced brokers that have an endpoint for the listener with this number.
     pub fn brokers_for(
         &self,
         image: &MetadataImage,
         listener: usize,
     ) -> Vec<AdvertisedBrokerAddress> {
+        self.addresses_of(image.brokers().filter(|broker| !broker.fenced), listener)
+    }
+
+    /// Returns the addresses of those brokers that have an endpoint for the listener with this number.
+    pub fn addresses_of<'a>(
+        &self,
+        brokers: impl Iterator<Item = &'a Arc<RegisteredBroker>>,
+        listener: usize,
+    ) -> Vec<AdvertisedBrokerAddress> {
         let name = self.listener_names.name(listener);
-        let brokers = image.brokers().filter(|broker| !broker.fenced);
         brokers
             .filter_map(|broker| {
                 let endpoint = broker.endpoint(&name)?;

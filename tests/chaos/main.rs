@@ -46,6 +46,7 @@ fn faults_cause_no_anomaly() {
         LoadOptions {
             acks: options.acks,
             short_timeouts: true,
+            frequent_metadata: false,
             consumer_group: false,
             copiers: false,
             streams: false,

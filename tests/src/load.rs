@@ -70,6 +70,9 @@ pub struct LoadOptions {
     /// Whether clients leave a broker that does not respond after three seconds instead of ten. With Kafka among
     /// the brokers, records that librdkafka has sent in two epochs are then printed and no failure.
     pub short_timeouts: bool,
+    /// Whether librdkafka refreshes its metadata each second, and so forgets a broker while it restarts. In ZooKeeper
+    /// mode Kafka's names no broker at first, after which librdkafka may never connect again (its issue 5301).
+    pub frequent_metadata: bool,
     /// Whether a group of two members reads and commits the records of [`PLAIN`].
     pub consumer_group: bool,
     /// Whether Java clients copy these records in transactions.
@@ -333,6 +336,11 @@ impl LoadContext {
                 .set("socket.timeout.ms", "3000")
                 .set("socket.connection.setup.timeout.ms", "3000")
                 .set("topic.metadata.refresh.interval.ms", "2000")
+                .set("metadata.max.age.ms", "900000");
+        }
+        if self.options.frequent_metadata {
+            settings
+                .set("topic.metadata.refresh.interval.ms", "1000")
                 .set("metadata.max.age.ms", "900000");
         }
         settings

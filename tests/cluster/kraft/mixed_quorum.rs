@@ -19,6 +19,7 @@ mod long {
     const CLIENTS: LoadOptions = LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
+        frequent_metadata: false,
         consumer_group: false,
         copiers: false,
         streams: false,

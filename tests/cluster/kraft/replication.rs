@@ -12,6 +12,7 @@ fn stops_and_kills_lose_no_record() {
     let options = LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
+        frequent_metadata: false,
         consumer_group: false,
         copiers: false,
         streams: false,

@@ -1,7 +1,9 @@
 //! Shows: one broker under one controller creates topics, serves records and groups, and has all of them again after
 //! a stop and after a kill. It serves while the controller is down.
 
-use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions};
+use chiplog_tests::cluster::{
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, KraftVoterSource,
+};
 use chiplog_tests::records::{count_missing, write};
 
 const BROKER: i32 = 1;
@@ -10,6 +12,23 @@ const BROKER: i32 = 1;
 fn a_broker_creates_serves_and_keeps_records() {
     let mut cluster = start(KraftQuorumOptions::default());
     assert_records_outlast_restarts(&mut cluster);
+}
+
+/// The broker is fenced between its heartbeats. Kafka's names no broker then.
+#[test]
+fn a_fenced_broker_names_itself_in_metadata_if_there_is_no_other() {
+    let quorum = KraftQuorumOptions {
+        properties: "broker.session.timeout.ms=3000\n".into(),
+        ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
+    };
+    let cluster = Cluster::start(ClusterOptions {
+        adapt: &|_, setup| setup.set("broker.heartbeat.interval.ms", "6000"),
+        ..super::under(quorum, BrokerKind::Chiplog.with_ids([BROKER]))
+    });
+    cluster.wait_until_says(BROKER, "the broker is fenced", |it| {
+        assert_eq!(it.brokers, [BROKER]);
+        it.controller == -1
+    });
 }
 
 fn start(quorum: KraftQuorumOptions) -> Cluster {
@@ -53,7 +72,6 @@ fn assert_records_outlast_restarts(cluster: &mut Cluster) {
 }
 
 mod long {
-    use chiplog_tests::cluster::KraftVoterSource;
     use chiplog_tests::node::KafkaRelease;
 
     use super::*;

@@ -51,14 +51,18 @@ fn start_load(cluster: &Cluster) -> Load {
 }
 
 fn start_load_at(cluster: &Cluster, pace: LoadPace) -> Load {
-    let options = LoadOptions {
+    Load::start_with(cluster, all_clients(), pace, &[])
+}
+
+fn all_clients() -> LoadOptions {
+    LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
+        frequent_metadata: false,
         consumer_group: true,
         copiers: true,
         streams: std::env::var_os("CHIPLOG_STREAMS").is_some(),
-    };
-    Load::start_with(cluster, options, pace, &[])
+    }
 }
 
 /// Applies each fault to a broker under a controller. Brokers 1 and 2 are Kafka.

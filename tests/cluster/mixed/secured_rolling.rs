@@ -287,6 +287,7 @@ fn start_load(secured: &SecuredCluster) -> Load {
     let options = LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
+        frequent_metadata: false,
         consumer_group: true,
         copiers: true,
         streams: false,

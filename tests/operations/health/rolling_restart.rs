@@ -31,6 +31,7 @@ fn a_rolling_restart_by_the_probes_gives_producers_no_error() {
     let options = LoadOptions {
         acks: Acks::All,
         short_timeouts: false,
+        frequent_metadata: false,
         consumer_group: false,
         copiers: false,
         streams: false,

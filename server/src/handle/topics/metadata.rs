@@ -83,7 +83,11 @@ pub async fn handle(
         request.wait_for_room(&shard, response_bytes(&image)).await;
     }
     let brokers = shard.node.brokers_for(&image, request.listener);
-    let described = brokers.iter().map(|broker| MetadataResponseBroker {
+    // After a response without brokers, librdkafka 2.10 and later may never connect again.
+    let itself = image.brokers().filter(|it| it.id == shard.node.broker_id);
+    let itself = (brokers.is_empty()).then(|| shard.node.addresses_of(itself, request.listener));
+    let listed = itself.as_ref().unwrap_or(&brokers);
+    let described = listed.iter().map(|broker| MetadataResponseBroker {
         node_id: broker.id.0,
         host: Cow::Borrowed(&broker.host),
         port: i32::from(broker.port),
