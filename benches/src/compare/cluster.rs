@@ -110,13 +110,13 @@ impl ThreeBrokerBenchCluster {
         Ok(cluster)
     }
 
-    /// Like [`ThreeBrokerBenchCluster::start`], with brokers that are the voters of a static quorum. Also returns when
-    /// their processes were started.
+    /// Like [`ThreeBrokerBenchCluster::start`], with brokers that are the voters of a static quorum, and with
+    /// `settings` by node id. Also returns when their processes were started.
     pub fn start_combined(
         side: BrokerComparisonBenchParticipant,
         options: &BrokerComparisonBenchOptions,
         dir: &Path,
-        settings: &str,
+        settings: impl Fn(i32) -> String,
     ) -> Result<(Self, Nanos)> {
         let make = options.make(side)?.expect("a side with brokers");
         let mut cluster = Self {
@@ -128,7 +128,7 @@ impl ThreeBrokerBenchCluster {
             BenchMetadataAddress::Voters([free_address()?, free_address()?, free_address()?]);
         let prepared = BROKERS.map(|id| {
             make.prepare(
-                &member(id, voters, settings),
+                &member(id, voters, &settings(id)),
                 &cluster.dir.join(id.to_string()),
             )
         });

@@ -1,9 +1,9 @@
 //! Measures a cluster of three combined nodes: its start, and the time without service after kill -9 of a leader of
 //! partitions or of the active controller.
 //!
-//! A timeout counts from the last contact, which the harness cannot see. So heartbeats are frequent, and the voters
-//! get a record just before the controller is killed. The time beyond a timeout is counted from the earliest moment at
-//! which it can end.
+//! A timeout counts from the last contact, which the harness cannot see. So the leader that is killed sends frequent
+//! heartbeats, and the voters get a record just before the controller is killed. The time beyond a timeout is counted
+//! from the earliest moment at which it can end.
 
 use std::path::Path;
 
@@ -20,7 +20,8 @@ use crate::workloads::NamedMetrics;
 
 /// It leads all partitions, and is never the active controller when a node is killed.
 const LEADER: i32 = BROKERS[2];
-/// Short, so that a session ends at nearly the same time after each kill.
+/// Short, so that a session ends at nearly the same time after each kill. Nodes that survive keep the default, since in
+/// Kafka 4 this is also the timeout of a heartbeat.
 const HEARTBEAT_INTERVAL_MS: u32 = 100;
 /// The default of `controller.quorum.fetch.timeout.ms`.
 const FETCH_TIMEOUT_MS: u32 = 2_000;
@@ -33,7 +34,8 @@ pub fn of_start(
     options: &BrokerComparisonBenchOptions,
     dir: &Path,
 ) -> Result<NamedMetrics> {
-    let (cluster, begun) = ThreeBrokerBenchCluster::start_combined(side, options, dir, SETTINGS)?;
+    let (cluster, begun) =
+        ThreeBrokerBenchCluster::start_combined(side, options, dir, |_| SETTINGS.into())?;
     cluster.create("first", 1, BenchPartitionLeaderPlacement::InTurn)?;
     PartitionWriteAvailabilityProbe::start(&cluster, LEADER)?;
     let written_ms = begun.elapsed().millis();
@@ -59,30 +61,39 @@ pub fn of_kills(
 ) -> Result<NamedMetrics> {
     let settings = format!(
         "{SETTINGS}broker.session.timeout.ms={}\n\
-         broker.heartbeat.interval.ms={HEARTBEAT_INTERVAL_MS}\n\
          controller.quorum.fetch.timeout.ms={FETCH_TIMEOUT_MS}\n",
         options.session_ms
     );
-    let session_ms_min = f64::from(options.session_ms - HEARTBEAT_INTERVAL_MS);
     let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
     let mut times = NamedMetrics::new();
-    for measure in [kill_leader, kill_controller] {
+    for kills_leader in [true, false] {
+        let settings = |id| match kills_leader && id == LEADER {
+            true => format!("{settings}broker.heartbeat.interval.ms={HEARTBEAT_INTERVAL_MS}\n"),
+            false => settings.clone(),
+        };
         let (mut cluster, _) =
-            ThreeBrokerBenchCluster::start_combined(side, options, dir, &settings)?;
-        // This may restart a node, which takes less time with one partition.
+            ThreeBrokerBenchCluster::start_combined(side, options, dir, settings)?;
+        // A restart of the leader takes less time with one partition.
         grow(&cluster, 0, 1, leaders)?;
-        controller_beside_leader(&mut cluster)?;
+        settle(&mut cluster)?;
         grow(&cluster, 1, partitions, leaders)?;
-        settle(&cluster)?;
-        times.extend(measure(&mut cluster, session_ms_min)?);
+        let controller = settle(&mut cluster)?;
+        times.extend(match kills_leader {
+            true => kill_leader(&mut cluster, controller, options.session_ms)?,
+            false => kill_controller(&mut cluster, controller, options.session_ms)?,
+        });
         cluster.remove()?;
     }
     let name = |name| &*format!("{partitions} partitions, {name}, ms").leak();
     Ok(times.into_iter().map(|(it, ms)| (name(it), ms)).collect())
 }
 
-fn kill_leader(cluster: &mut ThreeBrokerBenchCluster, session_ms_min: f64) -> Result<NamedMetrics> {
-    let controller = controller_beside_leader(cluster)?;
+fn kill_leader(
+    cluster: &mut ThreeBrokerBenchCluster,
+    controller: i32,
+    session_ms: u32,
+) -> Result<NamedMetrics> {
+    let session_ms_min = f64::from(session_ms - HEARTBEAT_INTERVAL_MS);
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, controller)?;
     let (killed, _) = kill(cluster, LEADER)?;
     let moved_ms = probe.write_to_all()?.since(killed).millis();
@@ -94,9 +105,9 @@ fn kill_leader(cluster: &mut ThreeBrokerBenchCluster, session_ms_min: f64) -> Re
 
 fn kill_controller(
     cluster: &mut ThreeBrokerBenchCluster,
-    session_ms_min: f64,
+    controller: i32,
+    session_ms: u32,
 ) -> Result<NamedMetrics> {
-    let controller = controller_beside_leader(cluster)?;
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
     let mut admin = cluster.connect(LEADER)?;
     // The first change also opens the connection on which the node forwards requests.
@@ -113,7 +124,7 @@ fn kill_controller(
     // The killed node is in all ISRs until its session ends, which begins again at the new controller.
     let written_ms = probe.write_to_all()?.since(killed).millis();
 
-    let both_ms_min = election_ms_min + session_ms_min;
+    let both_ms_min = election_ms_min + f64::from(session_ms);
     Ok(vec![
         ("controller: kill -9 to an admin response", elected_ms),
         (
@@ -125,16 +136,13 @@ fn kill_controller(
     ])
 }
 
-/// Waits until all replicas are in sync and the preferred ones lead, and writes back what the creation left in memory.
-fn settle(cluster: &ThreeBrokerBenchCluster) -> Result<()> {
-    PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
-    rustix::fs::sync();
-    cluster.restore_leaders()
-}
-
-/// The active controller. If that is the leader of the partitions, it is restarted first.
-fn controller_beside_leader(cluster: &mut ThreeBrokerBenchCluster) -> Result<i32> {
+/// Waits until all partitions have a record on disk, all replicas are in sync, and the preferred ones lead. Returns the
+/// active controller. While that is the leader of the partitions, it is restarted.
+fn settle(cluster: &mut ThreeBrokerBenchCluster) -> Result<i32> {
     loop {
+        PartitionWriteAvailabilityProbe::start(cluster, LEADER)?;
+        rustix::fs::sync();
+        cluster.restore_leaders()?;
         let active = reach("the voters agree on a leader", LOOK_AGAIN_AFTER, || {
             let mut stored = cluster.brokers.iter().map(|it| it.stored_quorum_leader());
             let first = stored.next()??;
