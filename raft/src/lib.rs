@@ -30,3 +30,6 @@ pub use replica::{
     RaftVoterChangeError,
 };
 pub use voter_set::{RaftEndpoint, RaftListener, RaftReplicaKey, RaftVoter, RaftVoterEntry};
+
+/// Whether one of the `bug-` features is enabled. They exist to test the tests.
+pub const IS_DEFECTIVE: bool = cfg!(feature = "defective");

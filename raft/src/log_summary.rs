@@ -172,7 +172,9 @@ impl RaftLogSummary {
             .uncommitted
             .partition_point(|it| it.end.offset <= offset);
         self.uncommitted.truncate(count);
-        self.voters.truncate_to(self.end().offset);
+        if !cfg!(feature = "bug-voters-survive-truncation") {
+            self.voters.truncate_to(self.end().offset);
+        }
         self.end_epoch_at(self.end());
     }
 

@@ -392,7 +392,9 @@ impl RaftReplica {
     }
 
     fn act(&mut self, action: RaftReplicaAction) {
-        self.store_state();
+        if !cfg!(feature = "bug-respond-before-store") {
+            self.store_state();
+        }
         self.actions.push(action);
     }
 

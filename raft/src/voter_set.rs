@@ -63,7 +63,8 @@ impl RaftReplicaKey {
 
     /// Whether `replica` is the node that this key names. Without a directory it names any of the id.
     pub(crate) fn matches(self, replica: RaftReplicaKey) -> bool {
-        self.id == replica.id && (self.directory.is_zero() || self.directory == replica.directory)
+        let is_any = self.directory.is_zero() || cfg!(feature = "bug-any-directory");
+        self.id == replica.id && (is_any || self.directory == replica.directory)
     }
 }
 

@@ -56,3 +56,7 @@ const _: () = assert!(
     !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),
     "the features of chiplog-replication lose records"
 );
+const _: () = assert!(
+    !raft::IS_DEFECTIVE,
+    "the features of chiplog-raft lose records"
+);

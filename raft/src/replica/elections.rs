@@ -211,8 +211,11 @@ impl RaftReplica {
         self.learn(epoch, None, None);
         self.check_addressee(vote.voter)?;
         let own = self.log_end();
-        let is_up_to_date =
-            (end.epoch, end.offset) >= (own.epoch, own.offset) && self.may_support(end);
+        let has_own_records = match cfg!(feature = "bug-vote-ignores-epoch") {
+            true => end.offset >= own.offset,
+            false => (end.epoch, end.offset) >= (own.epoch, own.offset),
+        };
+        let is_up_to_date = has_own_records && self.may_support(end);
         if vote.is_pre_vote {
             let has_leader = match &self.role {
                 RaftRole::Leader(_) => true,
@@ -226,6 +229,7 @@ impl RaftReplica {
         let may_vote = matches!(self.role, RaftRole::Unattached | RaftRole::Prospective(_));
         let is_granted = may_vote
             && match self.state.voted {
+                Some(_) if cfg!(feature = "bug-second-vote") => is_up_to_date,
                 Some(voted) => voted.matches(request.sender),
                 None => self.state.leader.is_none() && is_up_to_date,
             };

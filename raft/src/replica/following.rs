@@ -170,6 +170,9 @@ impl RaftReplica {
                 RaftObserverAction::Append(batches) => {
                     self.check_voters_of_leader(batches);
                     self.act(RaftReplicaAction::Append(batches.to_vec()));
+                    if cfg!(feature = "bug-follower-without-sync") {
+                        continue;
+                    }
                     RaftReplicaAction::Sync
                 }
                 RaftObserverAction::Commit(end) => RaftReplicaAction::Commit(end),

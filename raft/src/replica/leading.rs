@@ -313,8 +313,10 @@ impl RaftReplica {
             return;
         };
         // A majority of copies does not commit the records of earlier epochs: a later leader could still replace them.
+        let is_of_this_epoch =
+            |end| end > leader.epoch_start || cfg!(feature = "bug-commit-earlier-epochs");
         let Some(end) =
-            reached.filter(|it| *it > leader.epoch_start && Some(*it) > leader.high_watermark)
+            reached.filter(|it| is_of_this_epoch(*it) && Some(*it) > leader.high_watermark)
         else {
             return;
         };

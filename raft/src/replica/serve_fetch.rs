@@ -134,7 +134,10 @@ impl RaftReplica {
         match self.log().end_of_epoch(from.epoch) {
             None => snapshot,
             // Before the snapshot: Kafka ends if it gets one of an earlier epoch than its log's.
-            Some(end) if end.epoch != from.epoch || end.offset < from.offset => {
+            Some(end)
+                if (end.epoch != from.epoch && !cfg!(feature = "bug-no-divergence"))
+                    || end.offset < from.offset =>
+            {
                 Some(RaftResponseBody::Diverging(end))
             }
             Some(_) if from.offset < self.log().start().offset => snapshot,

@@ -157,7 +157,10 @@ impl RaftReplica {
                 "This node does not lead the quorum",
             );
         };
-        if leader.high_watermark.is_none() || self.log().has_uncommitted_voters() {
+        let is_early = leader.high_watermark.is_none() && !cfg!(feature = "bug-early-voter-change");
+        let overlaps =
+            self.log().has_uncommitted_voters() && !cfg!(feature = "bug-overlapping-voter-changes");
+        if is_early || overlaps {
             let message =
                 "Request timed out waiting for leader to handle previous voter change request";
             return reject(ErrorCode::RequestTimedOut, message);
