@@ -17,22 +17,22 @@ const ALLOWED_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
 #[test]
 fn librdkafka_is_accepted_or_gets_the_cause() {
-    assert_librdkafka_outcomes(&SecuredNode::start(Setup::new()));
+    assert_librdkafka_outcomes(&SecuredNode::start_alone_or_in_cluster());
 }
 
 #[test]
 fn kafka_python_is_accepted_or_gets_the_cause() {
-    assert_kafka_python_outcomes(&SecuredNode::start(Setup::new()));
+    assert_kafka_python_outcomes(&SecuredNode::start_alone_or_in_cluster());
 }
 
 #[test]
 fn franz_go_is_accepted_or_gets_the_cause() {
-    assert_franz_go_outcomes(&SecuredNode::start(Setup::new()));
+    assert_franz_go_outcomes(&SecuredNode::start_alone_or_in_cluster());
 }
 
 #[test]
 fn java_4_3_is_accepted_or_gets_the_cause() {
-    assert_java_4_3_outcomes(&SecuredNode::start(Setup::new()));
+    assert_java_4_3_outcomes(&SecuredNode::start_alone_or_in_cluster());
 }
 
 /// With the Java client 3.9.1 too, which tests/security runs against chiplog.

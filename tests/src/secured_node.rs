@@ -54,9 +54,22 @@ impl SecuredNode {
 
     /// Like [`SecuredNode::start`], with this broker instead of the one selected for the whole test run.
     pub fn start_as(target: Target, setup: Setup) -> SecuredNode {
-        let mut ports = BTreeMap::from(LISTENERS.map(|(name, _)| (name, free_port())));
-        let setup = with_listeners(setup, target, &ports).of(target);
-        let node = Node::start_with(with_key_set(with_security(setup)));
+        let ports = free_ports();
+        let node = Node::start_with(secured(setup, target, &ports));
+        SecuredNode::prepare(node, ports)
+    }
+
+    /// Like [`Node::start_alone_or_in_cluster`]. All brokers have the same listeners.
+    pub fn start_alone_or_in_cluster() -> SecuredNode {
+        let ports = free_ports();
+        let node = Node::start_with_setups(|id| {
+            let ports = if id == 1 { &ports } else { &free_ports() };
+            secured(Setup::new(), Target::selected(), ports)
+        });
+        SecuredNode::prepare(node, ports)
+    }
+
+    fn prepare(node: Node, mut ports: BTreeMap<&'static str, u16>) -> SecuredNode {
         ports.insert("PLAINTEXT", node.port());
         node.create_topic(TOPIC, 1);
         let bootstrap = node.bootstrap();
@@ -118,6 +131,16 @@ pub fn login_module(mechanism: &str) -> &'static str {
         "OAUTHBEARER" => "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
         _ => "org.apache.kafka.common.security.scram.ScramLoginModule",
     }
+}
+
+fn free_ports() -> BTreeMap<&'static str, u16> {
+    BTreeMap::from(LISTENERS.map(|(name, _)| (name, free_port())))
+}
+
+fn secured(setup: Setup, target: Target, ports: &BTreeMap<&str, u16>) -> Setup {
+    with_key_set(with_security(
+        with_listeners(setup, target, ports).of(target),
+    ))
 }
 
 fn with_listeners(mut setup: Setup, target: Target, ports: &BTreeMap<&str, u16>) -> Setup {
@@ -188,7 +211,7 @@ fn with_key_set(setup: Setup) -> Setup {
         .set(&key("oauthbearer.expected.audience"), "kafka")
 }
 
-/// Returns when the broker applies the ACLs, and so has the users and the token too, which were created before.
+/// Returns when all brokers apply the ACLs, and so have the users and the token too, which were created before.
 fn reserve_topic_for_alice(node: &Node) {
     const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
     let (topic, literal, all, allow) = (2, 3, 2, 3);
@@ -204,7 +227,9 @@ fn reserve_topic_for_alice(node: &Node) {
         let (error, message) = (response.i16(), response.string());
         assert_eq!(error, 0, "{message:?}");
     }
-    reach("the ACLs apply", SOON, || {
-        (try_end_offset(&mut client, TOPIC, 0) == Err(TOPIC_AUTHORIZATION_FAILED)).then_some(())
-    });
+    for mut client in node.brokers().map(Node::connect) {
+        reach("the ACLs apply", SOON, || {
+            (try_end_offset(&mut client, TOPIC, 0) == Err(TOPIC_AUTHORIZATION_FAILED)).then_some(())
+        });
+    }
 }

@@ -24,17 +24,25 @@ const SETTINGS: &[(&str, &str)] = &[
 impl Node {
     /// Like [`Node::start_with`]; if `CHIPLOG_TEST_CLUSTER` is set, with two more brokers and their metadata service.
     pub fn start_alone_or_in_cluster(setup: Setup) -> Node {
+        Node::start_with_setups(|_| setup.clone())
+    }
+
+    /// Like [`Node::start_alone_or_in_cluster`], with a setup for each broker id.
+    pub(crate) fn start_with_setups(setup_of: impl Fn(i32) -> Setup) -> Node {
         if std::env::var_os("CHIPLOG_TEST_CLUSTER").is_none() {
-            return Node::start_with(setup);
+            return Node::start_with(setup_of(1));
         }
         let mut cluster = Cluster::start(ClusterOptions {
             brokers: BrokerKind::selected().with_ids(1..=3),
             settings: SETTINGS,
-            adapt: &|_, member| Setup {
-                settings: [setup.settings.clone(), member.settings].concat(),
-                target: member.target,
-                format_arguments: member.format_arguments,
-                ..setup.clone()
+            adapt: &|id, member| {
+                let setup = setup_of(id);
+                Setup {
+                    settings: [setup.settings.clone(), member.settings].concat(),
+                    target: member.target,
+                    format_arguments: member.format_arguments,
+                    ..setup
+                }
             },
             ..ClusterOptions::default()
         });
@@ -59,7 +67,7 @@ impl Node {
     }
 
     /// The node and its peers in the order of their ids.
-    pub(super) fn brokers(&self) -> impl Iterator<Item = &Node> {
+    pub(crate) fn brokers(&self) -> impl Iterator<Item = &Node> {
         let peers = self.peers.iter().flat_map(|peers| peers.brokers());
         std::iter::once(self).chain(peers)
     }

@@ -75,7 +75,7 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
     (CHAOS, ALL_FAULTS.0, ALL_FAULTS.1),
 ];
 
-/// The secured tests have a standalone node.
+/// The secured tests need the controllers to have the brokers' authorizer and token key, as only combined nodes do.
 const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::"];
 const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
 const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
@@ -89,7 +89,7 @@ const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
     (
         CLIENTS,
         "chiplog,combined,dynamic",
-        CLIENTS_IN_CLUSTER,
+        &["--test-threads=1", "--skip=at_kafka"],
         &[WITH_CLUSTER],
     ),
     (
