@@ -326,7 +326,7 @@ mod long {
         fn run_under_wrong_quorum(mut self, mistake: &str, right: &Path) {
             let known_bytes = self.cluster[1].output().len();
             self.cluster.quorum_mut().start_again();
-            self.attempt_start(mistake);
+            let started = self.attempt_start(mistake);
             let outcome = match self.cluster[1].is_running() {
                 true => BrokerStartOutcome::Serves,
                 false => BrokerStartOutcome::Exits,
@@ -337,6 +337,10 @@ mod long {
                 outcome,
                 &output[known_bytes..],
             );
+            if BrokerKind::selected() == BrokerKind::Chiplog {
+                assert_ne!(started, BrokerStartOutcome::Serves);
+                assert_eq!(outcome, BrokerStartOutcome::Serves);
+            }
             self.cluster.stop_all_by(Signal::KILL);
             self.cluster.quorum_mut().kill();
             put_back(right, &self.controller_directory());
