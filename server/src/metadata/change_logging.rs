@@ -50,7 +50,8 @@ pub fn log_delayed_cancellations(differences: &MetadataDelta<'_>) {
                     topic = %topic.key,
                     partition = changed.key.0,
                     ?replicas,
-                    "a cancelled reassignment keeps added replicas until min.insync.replicas others are in sync{more}"
+                    "a cancelled reassignment keeps added replicas until min.insync.replicas others are in sync; \
+                     under a controller of Kafka 4, cancel it again then{more}"
                 );
             }
         }
