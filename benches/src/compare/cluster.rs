@@ -1,5 +1,6 @@
 //! The servers of a cluster: three brokers of one kind, and ZooKeeper or a KRaft controller unless they are the voters.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use benches::admin_client::{BenchAdminClient, BenchTopicSpec, PartitionLeaderStatus};
@@ -110,13 +111,14 @@ impl ThreeBrokerBenchCluster {
         Ok(cluster)
     }
 
-    /// Like [`ThreeBrokerBenchCluster::start`], with brokers that are the voters of a static quorum, and with
-    /// `settings` by node id. Also returns when their processes were started.
+    /// Like [`ThreeBrokerBenchCluster::start`], with brokers that are the voters of a static quorum. Also returns when
+    /// their processes were started. `route` gives the address at which the node with an id reaches another voter.
     pub fn start_combined(
         side: BrokerComparisonBenchParticipant,
         options: &BrokerComparisonBenchOptions,
         dir: &Path,
-        settings: impl Fn(i32) -> String,
+        settings: &str,
+        route: impl Fn(i32, SocketAddr) -> Result<SocketAddr>,
     ) -> Result<(Self, Nanos)> {
         let make = options.make(side)?.expect("a side with brokers");
         let mut cluster = Self {
@@ -124,13 +126,14 @@ impl ThreeBrokerBenchCluster {
             metadata_server: BenchClusterMetadataServer::Brokers,
             dir: dir.join(format!("{}-quorum", side.name())),
         };
-        let voters =
-            BenchMetadataAddress::Voters([free_address()?, free_address()?, free_address()?]);
+        let voters = [free_address()?, free_address()?, free_address()?];
         let prepared = BROKERS.map(|id| {
-            make.prepare(
-                &member(id, voters, &settings(id)),
-                &cluster.dir.join(id.to_string()),
-            )
+            let mut voters = voters;
+            for (_, address) in BROKERS.iter().zip(&mut voters).filter(|it| *it.0 != id) {
+                *address = route(id, *address)?;
+            }
+            let member = member(id, BenchMetadataAddress::Voters(voters), settings);
+            make.prepare(&member, &cluster.dir.join(id.to_string()))
         });
         let begun = Nanos::now();
         for broker in prepared {

@@ -1,9 +1,11 @@
 //! Measures a cluster of three combined nodes: its start, and the time without service after kill -9 of a leader of
 //! partitions or of the active controller.
 //!
-//! A timeout counts from the last contact, which the harness cannot see. So the leader that is killed sends frequent
-//! heartbeats, and the voters get a record just before the controller is killed. The time beyond a timeout is counted
-//! from the earliest moment at which it can end.
+//! A timeout counts from the last contact. So a proxy records the heartbeats of the leader that is killed, and the
+//! voters get a record just before the controller is killed. The time beyond a timeout is counted from the earliest
+//! moment at which it can end.
+//!
+//! Frequent heartbeats would be unfair: in Kafka 4 their interval is also their timeout.
 
 use std::path::Path;
 
@@ -14,15 +16,13 @@ use rustix::process::Signal;
 use crate::availability_probe::PartitionWriteAvailabilityProbe;
 use crate::cluster::{BROKERS, BenchPartitionLeaderPlacement, ThreeBrokerBenchCluster, reach};
 use crate::fail_over::{grow, kill, resident_mib_max};
+use crate::heartbeat_proxy::LastBrokerHeartbeat;
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::scenario_runner::IDLE;
 use crate::workloads::NamedMetrics;
 
 /// It leads all partitions, and is never the active controller when a node is killed.
 const LEADER: i32 = BROKERS[2];
-/// Short, so that a session ends at nearly the same time after each kill. Nodes that survive keep the default, since in
-/// Kafka 4 this is also the timeout of a heartbeat.
-const HEARTBEAT_INTERVAL_MS: u32 = 100;
 /// The default of `controller.quorum.fetch.timeout.ms`.
 const FETCH_TIMEOUT_MS: u32 = 2_000;
 const LOOK_AGAIN_AFTER: Nanos = Nanos(5_000_000);
@@ -35,7 +35,9 @@ pub fn of_start(
     dir: &Path,
 ) -> Result<NamedMetrics> {
     let (cluster, begun) =
-        ThreeBrokerBenchCluster::start_combined(side, options, dir, |_| SETTINGS.into())?;
+        ThreeBrokerBenchCluster::start_combined(side, options, dir, SETTINGS, |_, address| {
+            Ok(address)
+        })?;
     cluster.create("first", 1, BenchPartitionLeaderPlacement::InTurn)?;
     PartitionWriteAvailabilityProbe::start(&cluster, LEADER)?;
     let written_ms = begun.elapsed().millis();
@@ -67,19 +69,20 @@ pub fn of_kills(
     let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
     let mut times = NamedMetrics::new();
     for kills_leader in [true, false] {
-        let settings = |id| match kills_leader && id == LEADER {
-            true => format!("{settings}broker.heartbeat.interval.ms={HEARTBEAT_INTERVAL_MS}\n"),
-            false => settings.clone(),
+        let heartbeat = LastBrokerHeartbeat::default();
+        let route = |id, address| match kills_leader && id == LEADER {
+            true => heartbeat.proxy_for(address),
+            false => Ok(address),
         };
         let (mut cluster, _) =
-            ThreeBrokerBenchCluster::start_combined(side, options, dir, settings)?;
+            ThreeBrokerBenchCluster::start_combined(side, options, dir, &settings, route)?;
         // A restart of the leader takes less time with one partition.
         grow(&cluster, 0, 1, leaders)?;
         settle(&mut cluster)?;
         grow(&cluster, 1, partitions, leaders)?;
         let controller = settle(&mut cluster)?;
         times.extend(match kills_leader {
-            true => kill_leader(&mut cluster, controller, options.session_ms)?,
+            true => kill_leader(&mut cluster, controller, &heartbeat, options.session_ms)?,
             false => kill_controller(&mut cluster, controller, options.session_ms)?,
         });
         cluster.remove()?;
@@ -91,15 +94,23 @@ pub fn of_kills(
 fn kill_leader(
     cluster: &mut ThreeBrokerBenchCluster,
     controller: i32,
+    heartbeat: &LastBrokerHeartbeat,
     session_ms: u32,
 ) -> Result<NamedMetrics> {
-    let session_ms_min = f64::from(session_ms - HEARTBEAT_INTERVAL_MS);
     let mut probe = PartitionWriteAvailabilityProbe::start(cluster, controller)?;
+    let earlier = heartbeat.sent_at();
+    let sent_at = reach("the leader sends a heartbeat", LOOK_AGAIN_AFTER, || {
+        heartbeat.sent_at().filter(|it| Some(*it) != earlier)
+    })?;
     let (killed, _) = kill(cluster, LEADER)?;
-    let moved_ms = probe.write_to_all()?.since(killed).millis();
+    let written = probe.write_to_all()?;
+    let beyond_ms = written.since(sent_at).millis() - f64::from(session_ms);
     Ok(vec![
-        ("leader: kill -9 to writes in all", moved_ms),
-        ("leader: beyond the timeout", moved_ms - session_ms_min),
+        (
+            "leader: kill -9 to writes in all",
+            written.since(killed).millis(),
+        ),
+        ("leader: beyond the timeout", beyond_ms),
     ])
 }
 
