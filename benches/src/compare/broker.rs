@@ -55,8 +55,8 @@ pub struct BenchClusterMemberConfig {
 pub enum BenchMetadataAddress {
     ZooKeeper(SocketAddr),
     KRaftController(SocketAddr),
-    /// The controller listeners of the brokers 1, 2 and 3.
-    Voters([SocketAddr; 3]),
+    /// Where the controllers of the brokers 1, 2 and 3 are reached, and the controller listener of this one.
+    Voters([SocketAddr; 3], SocketAddr),
 }
 
 /// What a broker has beyond a standalone one with a plain listener.
@@ -277,12 +277,13 @@ fn member_settings(member: &BenchClusterMemberConfig, listeners: &str) -> String
             "process.roles=broker\nnode.id={id}\nlisteners={listeners}\n{}{KRAFT_LISTENERS}",
             BenchKRaftController::quorum_settings(server)
         ),
-        BenchMetadataAddress::Voters(all @ [first, second, third]) => format!(
+        BenchMetadataAddress::Voters(all @ [first, second, third], own) => format!(
             "process.roles=broker,controller\n\
              node.id={id}\n\
              controller.quorum.voters=1@{first},2@{second},3@{third}\n\
              controller.listener.names=CONTROLLER\n\
-             listeners={listeners},CONTROLLER://{}\n{KRAFT_LISTENERS}",
+             listeners={listeners},CONTROLLER://{own}\n\
+             advertised.listeners={listeners},CONTROLLER://{}\n{KRAFT_LISTENERS}",
             all[id as usize - 1]
         ),
     }

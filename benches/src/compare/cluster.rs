@@ -112,13 +112,13 @@ impl ThreeBrokerBenchCluster {
     }
 
     /// Like [`ThreeBrokerBenchCluster::start`], with brokers that are the voters of a static quorum. Also returns when
-    /// their processes were started. `route` gives the address at which the node with an id reaches another voter.
+    /// their processes were started. `route` gives the address at which a controller listener is reached.
     pub fn start_combined(
         side: BrokerComparisonBenchParticipant,
         options: &BrokerComparisonBenchOptions,
         dir: &Path,
         settings: &str,
-        route: impl Fn(i32, SocketAddr) -> Result<SocketAddr>,
+        route: impl Fn(SocketAddr) -> Result<SocketAddr>,
     ) -> Result<(Self, Nanos)> {
         let make = options.make(side)?.expect("a side with brokers");
         let mut cluster = Self {
@@ -126,13 +126,15 @@ impl ThreeBrokerBenchCluster {
             metadata_server: BenchClusterMetadataServer::Brokers,
             dir: dir.join(format!("{}-quorum", side.name())),
         };
-        let voters = [free_address()?, free_address()?, free_address()?];
+        let listeners = [free_address()?, free_address()?, free_address()?];
+        let voters = [
+            route(listeners[0])?,
+            route(listeners[1])?,
+            route(listeners[2])?,
+        ];
         let prepared = BROKERS.map(|id| {
-            let mut voters = voters;
-            for (_, address) in BROKERS.iter().zip(&mut voters).filter(|it| *it.0 != id) {
-                *address = route(id, *address)?;
-            }
-            let member = member(id, BenchMetadataAddress::Voters(voters), settings);
+            let metadata = BenchMetadataAddress::Voters(voters, listeners[id as usize - 1]);
+            let member = member(id, metadata, settings);
             make.prepare(&member, &cluster.dir.join(id.to_string()))
         });
         let begun = Nanos::now();

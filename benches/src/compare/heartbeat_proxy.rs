@@ -1,4 +1,4 @@
-//! TCP proxies between one broker and the controllers, which record when the broker last sent a heartbeat.
+//! TCP proxies in front of the controllers, which record when one broker last sent a heartbeat.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -10,10 +10,20 @@ use benches::{IoErrorContextExt, Result};
 use protocol::api::ApiKey;
 
 /// The time of a broker's last BrokerHeartbeat request.
-#[derive(Clone, Default)]
-pub struct LastBrokerHeartbeat(Arc<Mutex<Option<Nanos>>>);
+#[derive(Clone)]
+pub struct LastBrokerHeartbeat {
+    broker: i32,
+    sent_at: Arc<Mutex<Option<Nanos>>>,
+}
 
 impl LastBrokerHeartbeat {
+    pub fn of(broker: i32) -> Self {
+        Self {
+            broker,
+            sent_at: Arc::default(),
+        }
+    }
+
     /// Starts a proxy for a plaintext listener, and returns its address. It listens until the harness ends.
     pub fn proxy_for(&self, controller: SocketAddr) -> Result<SocketAddr> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("starting a proxy")?;
@@ -31,7 +41,7 @@ impl LastBrokerHeartbeat {
 
     /// The time just before the controller could read it.
     pub fn sent_at(&self) -> Option<Nanos> {
-        *self.0.lock().expect("lock poisoned")
+        *self.sent_at.lock().expect("lock poisoned")
     }
 
     fn forward(&self, broker: &TcpStream, controller: SocketAddr) -> io::Result<()> {
@@ -59,9 +69,19 @@ impl LastBrokerHeartbeat {
         frame.resize(length.len() + u32::from_be_bytes(length) as usize, 0);
         let request = &mut frame[length.len()..];
         broker.read_exact(request)?;
-        if request.starts_with(&(ApiKey::BrokerHeartbeat as i16).to_be_bytes()) {
-            *self.0.lock().expect("lock poisoned") = Some(Nanos::now());
+        if sender_of_heartbeat(request) == Some(self.broker) {
+            *self.sent_at.lock().expect("lock poisoned") = Some(Nanos::now());
         }
         controller.write_all(&frame)
     }
+}
+
+/// The broker id of a request, if it is a heartbeat. Brokers send no tagged fields in its header.
+fn sender_of_heartbeat(request: &[u8]) -> Option<i32> {
+    let after_key = request.strip_prefix(&ApiKey::BrokerHeartbeat.code().to_be_bytes())?;
+    let (_version_and_correlation_id, rest) = after_key.split_first_chunk::<6>()?;
+    let (client_id_length, rest) = rest.split_first_chunk()?;
+    let client_id_length = usize::try_from(i16::from_be_bytes(*client_id_length)).unwrap_or(0);
+    let body = rest.get(client_id_length..)?.strip_prefix(&[0])?;
+    Some(i32::from_be_bytes(*body.first_chunk()?))
 }

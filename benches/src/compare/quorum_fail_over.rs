@@ -35,9 +35,7 @@ pub fn of_start(
     dir: &Path,
 ) -> Result<NamedMetrics> {
     let (cluster, begun) =
-        ThreeBrokerBenchCluster::start_combined(side, options, dir, SETTINGS, |_, address| {
-            Ok(address)
-        })?;
+        ThreeBrokerBenchCluster::start_combined(side, options, dir, SETTINGS, Ok)?;
     cluster.create("first", 1, BenchPartitionLeaderPlacement::InTurn)?;
     PartitionWriteAvailabilityProbe::start(&cluster, LEADER)?;
     let written_ms = begun.elapsed().millis();
@@ -69,8 +67,8 @@ pub fn of_kills(
     let leaders = BenchPartitionLeaderPlacement::Only(LEADER);
     let mut times = NamedMetrics::new();
     for kills_leader in [true, false] {
-        let heartbeat = LastBrokerHeartbeat::default();
-        let route = |id, address| match kills_leader && id == LEADER {
+        let heartbeat = LastBrokerHeartbeat::of(LEADER);
+        let route = |address| match kills_leader {
             true => heartbeat.proxy_for(address),
             false => Ok(address),
         };
