@@ -37,6 +37,8 @@ impl Node {
             settings: SETTINGS,
             adapt: &|id, member| {
                 let setup = setup_of(id);
+                // The cluster adds the controllers' listener to the test's protocols.
+                let member = member.without("listener.security.protocol.map");
                 Setup {
                     settings: [setup.settings.clone(), member.settings].concat(),
                     target: member.target,
