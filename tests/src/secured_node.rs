@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use self::delegation_token::DelegationToken;
 use crate::certificates::{key_store, path, trust_store};
+use crate::cluster::KraftQuorumOptions;
 use crate::command_line::chiplog;
 use crate::node::{Node, Setup, Target};
 use crate::paths::free_port;
@@ -64,7 +65,7 @@ impl SecuredNode {
         let ports = free_ports();
         let node = Node::start_with_setups(|id| {
             let ports = if id == 1 { &ports } else { &free_ports() };
-            secured(Setup::new(), Target::selected(), ports)
+            with_controller_login(secured(Setup::new(), Target::selected(), ports))
         });
         SecuredNode::prepare(node, ports)
     }
@@ -195,6 +196,28 @@ fn with_security(mut setup: Setup) -> Setup {
         .set("delegation.token.secret.key", "the key of all tokens")
         .set("authorizer.class.name", authorizer)
         .set("allow.everyone.if.no.acl.found", "true")
+}
+
+/// Voters must be super users to elect a leader, and anonymous clients must not. Without a quorum this changes nothing.
+fn with_controller_login(setup: Setup) -> Setup {
+    const PROTOCOLS: &str = "listener.security.protocol.map";
+    if KraftQuorumOptions::selected().is_none() {
+        return setup;
+    }
+    let protocols = setup
+        .value(PROTOCOLS)
+        .expect("the listeners have protocols");
+    let protocols = protocols.replace("CONTROLLER:PLAINTEXT", "CONTROLLER:SASL_PLAINTEXT");
+    let login =
+        format!(r#"username="node" password="{USER_PASSWORD}" user_node="{USER_PASSWORD}""#);
+    let jaas = format!("{} required {login};", login_module("PLAIN"));
+    setup
+        .without(PROTOCOLS)
+        .set(PROTOCOLS, &protocols)
+        .set("sasl.mechanism.controller.protocol", "PLAIN")
+        .set("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
+        .set("listener.name.controller.plain.sasl.jaas.config", &jaas)
+        .set("super.users", "User:node")
 }
 
 /// The listener JWKS verifies the signature and the audience of tokens.
