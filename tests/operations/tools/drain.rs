@@ -8,7 +8,8 @@ use chiplog_tests::node::ClusterDescription;
 
 use super::pty::ToolOnTerminal;
 use super::{
-    SETTINGS, create, create_throttled, file, hold_copies_from, plan, wait_until_unthrottled,
+    SETTINGS, create, create_throttled, file, hold_copies_from, plan, wait_for_settings,
+    wait_until_unthrottled,
 };
 
 type ReplicasByPartitionName = BTreeMap<(String, i32), Vec<i32>>;
@@ -276,4 +277,32 @@ fn a_wait_fails_if_its_reassignment_is_cancelled() {
         );
         assert!(!waited.errors.contains('\u{1b}'), "{waited:?}");
     });
+}
+
+#[test]
+fn a_repeated_cancellation_removes_the_throttles_of_a_broker_that_was_down() {
+    let mut cluster = start(2, &[]);
+    create_throttled(&cluster, "ships", "1");
+    hold_copies_from(&cluster, 1);
+    let (_file, path) = file(&plan(&[("ships", 0, &[1, 2])]));
+    let with_plan =
+        |how: &str| format!("reassign-partitions {how} --reassignment-json-file {path}");
+    cluster
+        .run(1, &with_plan("--execute --throttle 1000"))
+        .succeeded();
+    cluster[2].stop();
+    cluster.wait_until_gone(2);
+
+    let incomplete = cluster.run(1, &with_plan("--cancel"));
+    let remedy = "Repeat this command when broker 2 runs again.";
+    assert!(
+        incomplete.exit == 1 && incomplete.errors.contains(remedy),
+        "{incomplete:?}"
+    );
+
+    cluster[2].start_again();
+    cluster.wait_until_all_say("both brokers run", |it| it.brokers.len() == 2);
+    wait_for_settings(&cluster, 2, "--broker 2", |it| it.contains("throttled"));
+    cluster.run(1, &with_plan("--cancel")).succeeded();
+    (1..=2).for_each(|id| wait_until_unthrottled(&cluster, id, "ships"));
 }

@@ -130,6 +130,7 @@ pub fn clear(
             Err(error) if error.is_unavailable() => {
                 let what = format!("The throttles of broker {broker} are not removed");
                 client.warn_lacking(&what, &error);
+                note!("Repeat this command when broker {broker} runs again.");
             }
             result => result?,
         }
