@@ -17,10 +17,14 @@ const PAUSE: Nanos = Nanos(5_000_000);
 const PAUSE_PER_PARTITION: Nanos = Nanos(5_000);
 /// The partitions that are written to continuously. All of 1,000 would saturate a small machine.
 const SAMPLE_MAX: usize = 20;
+/// Kafka checks all partitions of a waiting request whenever one of them is replicated. A request for 10,000 outlasts its
+/// timeout that way, and would measure those checks.
+const REQUEST_PARTITIONS_MAX: usize = 1_000;
 
 /// A producer for all partitions of a cluster.
 pub struct PartitionWriteAvailabilityProbe {
-    links: BTreeMap<i32, AvailabilityProbeBrokerConnection>,
+    /// For each broker enough connections to write to all partitions at once. A connection has one request at a time.
+    links: BTreeMap<i32, Vec<AvailabilityProbeBrokerConnection>>,
     /// The id of the broker whose metadata is used to find the leaders.
     informant: i32,
     leaders: BTreeMap<PartitionName, i32>,
@@ -36,14 +40,15 @@ struct AvailabilityProbeBrokerConnection {
 impl PartitionWriteAvailabilityProbe {
     /// Writes to all partitions once. The broker `informant` must run whenever the probe is used.
     pub fn start(cluster: &ThreeBrokerBenchCluster, informant: i32) -> Result<Self> {
-        let links = cluster
-            .brokers
-            .iter()
-            .map(|broker| AvailabilityProbeBrokerConnection {
+        let partitions = cluster.connect(informant)?.leaderships()?.into_iter();
+        let requests = partitions.len().div_ceil(REQUEST_PARTITIONS_MAX).max(1);
+        let links = cluster.brokers.iter().map(|broker| {
+            let link = |_| AvailabilityProbeBrokerConnection {
                 address: broker.address,
                 connection: None,
-            });
-        let partitions = cluster.connect(informant)?.leaderships()?.into_iter();
+            };
+            (0..requests).map(link).collect()
+        });
         let mut probe = Self {
             links: BROKERS.into_iter().zip(links).collect(),
             informant,
@@ -82,21 +87,22 @@ impl PartitionWriteAvailabilityProbe {
         })
     }
 
-    /// Sends a request to each leader at the same time. Returns the acknowledgements with their times.
+    /// Sends the requests to all leaders at the same time. Returns the acknowledgements with their times.
     fn write(&mut self, partitions: &BTreeSet<PartitionName>) -> Vec<(PartitionName, Nanos)> {
         if self.is_outdated {
             let informant = self.links.get_mut(&self.informant).expect("a broker's id");
-            for known in informant.send_request(BenchAdminClient::leaderships) {
+            for known in informant[0].send_request(BenchAdminClient::leaderships) {
                 self.leaders.insert(known.partition, known.leader);
             }
         }
         let mut acknowledged = Vec::new();
         thread::scope(|scope| {
             let mut requests = Vec::new();
-            for (id, link) in &mut self.links {
+            for (id, links) in &mut self.links {
                 let led = partitions.iter().filter(|it| self.leaders[*it] == *id);
                 let led: Vec<_> = led.collect();
-                if !led.is_empty() {
+                for (led, link) in led.chunks(REQUEST_PARTITIONS_MAX).zip(links) {
+                    let led = led.to_vec();
                     let write = move || (link.send_request(|it| it.write_once(&led)), Nanos::now());
                     requests.push(scope.spawn(write));
                 }
