@@ -4,7 +4,7 @@
 //! combined mode. Retention by time is disabled for both.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -222,11 +222,16 @@ impl BenchBrokerBinaryAndSettings {
     }
 }
 
-/// A free port of the loopback interface.
+/// A free port of the loopback interface. A JVM binds it seconds later, so a connection is left on it in TIME_WAIT: for a
+/// minute the kernel gives the port to no other socket, but a server with `SO_REUSEADDR` can bind it.
 pub fn free_address() -> Result<SocketAddr> {
     let doing = "looking for a free port";
     let probe = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context(doing)?;
-    probe.local_addr().context(doing)
+    let address = probe.local_addr().context(doing)?;
+    let _client = TcpStream::connect(address).context(doing)?;
+    // The side that closes first keeps the state.
+    drop(probe.accept().context(doing)?);
+    Ok(address)
 }
 
 /// The log directory of a broker with its files in `dir`.
@@ -359,4 +364,18 @@ pub fn write_settings(dir: &Path, settings: String) -> Result<PathBuf> {
     let path = dir.join("server.properties");
     fs::write(&path, settings).context(format!("writing {}", path.display()))?;
     Ok(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_free_address_is_given_once_and_can_be_bound() {
+        let addresses: BTreeSet<_> = (0..500).map(|_| free_address().unwrap()).collect();
+        assert_eq!(addresses.len(), 500);
+        TcpListener::bind(addresses.first().unwrap()).unwrap();
+    }
 }
