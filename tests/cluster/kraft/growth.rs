@@ -30,11 +30,8 @@ fn a_standalone_node_grows_to_three_and_shrinks_to_one() {
 #[test]
 fn one_command_adds_the_voters_and_the_replicas() {
     assert_growth_keeps_data(|[first, ..]| {
-        // A node may serve clients before it has registered as a controller.
-        reach_in_steps(POLL, "both controllers have registered", SOON, || {
-            let printed = run(first, "metadata-quorum grow --dry-run").output;
-            printed.contains("would be 1, 2, 3").then_some(())
-        });
+        let printed = run(first, "metadata-quorum grow --dry-run").succeeded();
+        assert!(printed.contains("would be 1, 2, 3"), "{printed}");
         run(first, "metadata-quorum grow --replication-factor 3").succeeded();
         let partitions = first.describe().expect("the node responds").partitions;
         assert!(

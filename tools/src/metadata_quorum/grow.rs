@@ -27,6 +27,8 @@ const POLL_PAUSE: Duration = Duration::from_millis(200);
 const WAIT_REPORTED_AFTER: Duration = Duration::from_secs(2);
 /// The controllers' listener is often closed to tools, which is to be reported soon.
 const DISCOVERY_TIME_MAX: Duration = Duration::from_secs(10);
+/// A controller fetches before it registers, and repeats a failed registration after a second.
+const REGISTRATION_TIME_MAX: Duration = Duration::from_secs(3);
 /// More brokers than this are no reason for more replicas.
 const SUGGESTED_FACTOR_MAX: usize = 3;
 
@@ -151,14 +153,15 @@ fn find_new_voters<'a>(
     let listener =
         listener.ok_or_else(|| ToolError::message("The quorum does not list its leader."))?;
     if addresses.is_empty() {
-        addresses = registered_controllers(client, listener).map_err(|error| {
+        let ids = Vec::from_iter(observers.iter().map(|it| it.replica_id));
+        let list = || registered_controllers(client, listener);
+        addresses = wait_until_registered(&ids, REGISTRATION_TIME_MAX, list).map_err(|error| {
             ToolError::message(format!(
                 "Unable to list the controllers at the leader's listener {}: {error}\nName each new controller with \
                  --controller ID@HOST:PORT, which needs no connection to that listener.",
                 listener.name
             ))
         })?;
-        // The other observers are only brokers.
         observers.retain(|it| addresses.contains_key(&it.replica_id));
     }
     let voters = observers.iter().map(|it| {
@@ -174,6 +177,29 @@ fn find_new_voters<'a>(
     });
     let voters = voters.collect();
     Ok((observers, voters))
+}
+
+/// Returns what `list` gives as soon as it has all `observers`, or after `time_max`. Until then an observer that is
+/// only a broker cannot be told from a controller that has just started.
+fn wait_until_registered(
+    observers: &[i32],
+    time_max: Duration,
+    mut list: impl FnMut() -> ClientResult<ControllerAddresses>,
+) -> ClientResult<ControllerAddresses> {
+    let deadline = Instant::now() + time_max;
+    loop {
+        let addresses = list()?;
+        let missing = observers.iter().filter(|id| !addresses.contains_key(id));
+        let missing = join(missing, ", ");
+        if missing.is_empty() {
+            return Ok(addresses);
+        }
+        if Instant::now() >= deadline {
+            note!("These nodes have not registered as controllers, and stay observers: {missing}");
+            return Ok(addresses);
+        }
+        pause(POLL_PAUSE);
+    }
 }
 
 /// Only the controllers' listener lists the controllers (KIP-919).
@@ -257,6 +283,21 @@ fn parse_controller(text: &str) -> Result<(i32, (String, u16)), &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn observers_get_a_limited_time_to_register_as_controllers() {
+        let registered = |time_max| {
+            let (mut addresses, mut ids) = (ControllerAddresses::new(), 1..);
+            let list = || {
+                addresses.insert(ids.next().unwrap(), ("h".to_owned(), 9093));
+                Ok(addresses.clone())
+            };
+            let found = wait_until_registered(&[2, 3], time_max, list);
+            Vec::from_iter(found.unwrap().into_keys())
+        };
+        assert_eq!(registered(Duration::from_secs(60)), [1, 2, 3]);
+        assert_eq!(registered(Duration::ZERO), [1]);
+    }
 
     #[test]
     fn a_controller_is_an_id_a_host_and_a_port() {
