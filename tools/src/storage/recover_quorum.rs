@@ -3,10 +3,11 @@
 
 use std::io::Write;
 use std::net::{TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chrono::DateTime;
 use clap::Args;
+use client::backoff::pause;
 use client::join::join;
 use server::config::ServerConfig;
 use server::{KraftQuorumRecovery, StoppedMetadataLogSummary};
@@ -16,6 +17,9 @@ use crate::log_lines;
 use crate::tool_error::{ToolError, ToolResult};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The listener of a process that has ended stays open until the kernel has cleaned up its io_uring.
+const LISTENER_CLOSED_WITHIN: Duration = Duration::from_secs(3);
+const POLL_PAUSE: Duration = Duration::from_millis(200);
 
 const LOSS_NOTE: &str = "\
 Changes of the metadata after this log's end will be lost: topics, settings, ACLs, users, leaders and in-sync replicas.
@@ -126,11 +130,7 @@ fn check_no_voter_runs(log: &StoppedMetadataLogSummary) -> ToolResult {
         let Some((host, port)) = address else {
             continue;
         };
-        let mut addresses = (host.as_str(), *port)
-            .to_socket_addrs()
-            .into_iter()
-            .flatten();
-        if addresses.any(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_ok()) {
+        if holds_throughout(LISTENER_CLOSED_WITHIN, || accepts_connections(host, *port)) {
             return Err(ToolError::message(format!(
                 "The address {host}:{port} of voter {id} accepts connections. Nothing was changed. If a majority of \
                  the voters can run, start them instead. Otherwise stop all controllers first, or add --force."
@@ -138,4 +138,41 @@ fn check_no_voter_runs(log: &StoppedMetadataLogSummary) -> ToolResult {
         }
     }
     Ok(())
+}
+
+fn accepts_connections(host: &str, port: u16) -> bool {
+    let mut addresses = (host, port).to_socket_addrs().into_iter().flatten();
+    addresses.any(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_ok())
+}
+
+/// Returns false as soon as `condition` does, and true after `time`.
+fn holds_throughout(time: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + time;
+    while condition() {
+        if Instant::now() >= deadline {
+            return true;
+        }
+        pause(POLL_PAUSE);
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn a_listener_that_closes_soon_is_not_a_running_voter() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let accepts = || accepts_connections("127.0.0.1", port);
+        assert!(holds_throughout(Duration::ZERO, accepts));
+        // The second connection is the first of the next check.
+        let closing = thread::spawn(move || listener.incoming().take(2).count());
+        assert!(!holds_throughout(Duration::from_secs(60), accepts));
+        closing.join().unwrap();
+    }
 }
