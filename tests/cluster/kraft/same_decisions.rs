@@ -12,10 +12,13 @@
 
 mod long {
     use chiplog_tests::cluster::BrokerKind::{self, Chiplog, Kafka};
-    use chiplog_tests::cluster::{Cluster, ClusterOptions, KraftQuorumOptions};
+    use chiplog_tests::cluster::{
+        Cluster, ClusterOptions, KraftQuorumOptions, POLL, stored_batches,
+    };
     use chiplog_tests::java::run_client;
     use chiplog_tests::node::Setup;
     use chiplog_tests::paths::{free_port, tests_directory};
+    use chiplog_tests::state::{SOON, reach_in_steps};
 
     use crate::kraft::under;
 
@@ -91,6 +94,12 @@ mod long {
         let controller = cluster.quorum().address(id);
         let admin = cluster[1].bootstrap();
         let log = cluster.quorum().metadata_log(id);
+        // It may register after the brokers. No other record has the name of its listener.
+        reach_in_steps(POLL, "the controller has registered", SOON, || {
+            let bytes = stored_batches(&log).concat();
+            let text = String::from_utf8_lossy(&bytes);
+            text.contains("CONTROLLER").then_some(())
+        });
         let files = [
             log.join("00000000000000000000.log"),
             tests_directory().join(TABLE),
