@@ -31,7 +31,9 @@ fn one_of_three_combined_nodes_recovers_the_quorum() {
     write(&cluster[2], "t", 0..RECORDS);
     assert_fails(recover(&cluster[1], &["--execute"]), "in use by");
     cluster[1].kill();
-    assert_fails(recover(&cluster[1], &["--execute"]), "accepts connections");
+    let refused = recover(&cluster[1], &["--execute"]);
+    assert!(refused.errors.contains("Waiting for voter 2"));
+    assert_fails(refused, "accepts connections");
     for id in [2, 3] {
         wipe(&mut cluster[id]);
     }

@@ -179,14 +179,15 @@ fn find_new_voters<'a>(
     Ok((observers, voters))
 }
 
-/// Returns what `list` gives as soon as it has all `observers`, or after `time_max`. Until then an observer that is
-/// only a broker cannot be told from a controller that has just started.
+/// Returns what `list` gives as soon as it has all `observers`, or after `time_max`. A controller that has just
+/// started is an observer without a registration, like a node that is only a broker.
 fn wait_until_registered(
     observers: &[i32],
     time_max: Duration,
     mut list: impl FnMut() -> ClientResult<ControllerAddresses>,
 ) -> ClientResult<ControllerAddresses> {
     let deadline = Instant::now() + time_max;
+    let mut has_reported = false;
     loop {
         let addresses = list()?;
         let missing = observers.iter().filter(|id| !addresses.contains_key(id));
@@ -197,6 +198,10 @@ fn wait_until_registered(
         if Instant::now() >= deadline {
             note!("These nodes have not registered as controllers, and stay observers: {missing}");
             return Ok(addresses);
+        }
+        if !has_reported {
+            has_reported = true;
+            note!("Waiting to see whether these observers register as controllers: {missing}");
         }
         pause(POLL_PAUSE);
     }

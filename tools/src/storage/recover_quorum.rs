@@ -9,6 +9,7 @@ use chrono::DateTime;
 use clap::Args;
 use client::backoff::pause;
 use client::join::join;
+use client::note;
 use server::config::ServerConfig;
 use server::{KraftQuorumRecovery, StoppedMetadataLogSummary};
 
@@ -130,6 +131,10 @@ fn check_no_voter_runs(log: &StoppedMetadataLogSummary) -> ToolResult {
         let Some((host, port)) = address else {
             continue;
         };
+        if !accepts_connections(host, *port) {
+            continue;
+        }
+        note!("Waiting for voter {id} to close its listener at {host}:{port}.");
         if holds_throughout(LISTENER_CLOSED_WITHIN, || accepts_connections(host, *port)) {
             return Err(ToolError::message(format!(
                 "The address {host}:{port} of voter {id} accepts connections. Nothing was changed. If a majority of \
