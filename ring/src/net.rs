@@ -222,9 +222,18 @@ impl TcpStream {
 
     /// Number of bytes waiting in the receive buffer.
     pub fn unreceived_bytes(&self) -> io::Result<usize> {
+        self.queued_bytes(libc::FIONREAD)
+    }
+
+    /// Number of sent bytes that the peer's kernel has not acknowledged.
+    pub fn unacknowledged_bytes(&self) -> io::Result<usize> {
+        self.queued_bytes(libc::TIOCOUTQ)
+    }
+
+    fn queued_bytes(&self, request: libc::Ioctl) -> io::Result<usize> {
         let mut bytes: libc::c_int = 0;
-        // SAFETY: FIONREAD writes an int through the pointer during the call.
-        check(unsafe { libc::ioctl(self.descriptor().raw(), libc::FIONREAD, &raw mut bytes) })?;
+        // SAFETY: both requests write an int through the pointer during the call.
+        check(unsafe { libc::ioctl(self.descriptor().raw(), request, &raw mut bytes) })?;
         Ok(usize::try_from(bytes).unwrap_or(0))
     }
 
@@ -241,6 +250,12 @@ impl TcpStream {
     pub fn shutdown(&self) {
         // SAFETY: shutdown takes no pointers. Its only failure is a socket that is closed already.
         unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_RDWR) };
+    }
+
+    /// Lets the peer see the end after all that was sent. Receives go on.
+    pub fn finish_sending(&self) {
+        // SAFETY: as in `shutdown`.
+        unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_WR) };
     }
 
     /// Returns the stream for another thread. Its events no longer wake this one, as they would with epoll.

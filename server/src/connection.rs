@@ -7,11 +7,13 @@
 //! A connection begins with the TLS handshake (`secure`) and the SASL login (`authentication`) that its listener
 //! requires, within the limits of `pending_logins`.
 //!
-//! Invariants: requests are started in the order in which they arrive, and none before the login.
+//! Invariants: requests are started in the order in which they arrive, none before the login, and none once the
+//! node stops (`drain`).
 
 mod authentication;
 mod client_software;
 pub(crate) mod dispatch;
+mod drain;
 mod pending_logins;
 pub(crate) mod registry;
 pub(crate) mod response_queue;
@@ -19,7 +21,7 @@ mod secure;
 mod shard_affinity;
 mod throttle;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Instant;
@@ -65,6 +67,8 @@ pub struct ClientConnection {
     last_active: Cell<Instant>,
     partial: Cell<bool>,
     sending: Cell<bool>,
+    /// When the stopping node has ended its direction.
+    finished_sending: OnceCell<Instant>,
     reason: RefCell<Option<String>>,
     /// What the task that reads gets from the shard that served the connection before, or leaves for the next.
     reader_state: Cell<Option<MovedConnectionRequestAndLogin>>,
@@ -132,6 +136,7 @@ impl ClientConnection {
             last_active: Cell::new(ring::timer::now()),
             partial: Cell::new(false),
             sending: Cell::new(false),
+            finished_sending: OnceCell::new(),
             reason: RefCell::new(None),
             reader_state: Cell::new(None),
             moves_to: Cell::new(None),
@@ -147,7 +152,7 @@ impl ClientConnection {
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
         // One that was closed on its arrival does not serve the request that moved with it.
         if self.reason.borrow().is_none() {
-            let writer = self.write_responses(&shard);
+            let writer = self.write_responses();
             let reader = self.read_requests(&shard);
             ring::event::first_of(reader, writer).await;
         }
@@ -237,7 +242,7 @@ impl ClientConnection {
                 if !self.wait_for_quotas(shard, &mut priority).await {
                     return None;
                 }
-                if self.authenticate(shard, &mut sasl, &frame).await {
+                if !shard.is_stopping() && self.authenticate(shard, &mut sasl, &frame).await {
                     self.begin(shard, frame, times).await;
                 }
             }
@@ -384,7 +389,7 @@ impl ClientConnection {
         self.responses.wait_below(1).await;
     }
 
-    async fn write_responses(&self, shard: &Shard) {
+    async fn write_responses(&self) {
         loop {
             let mut pieces: Vec<BytesOrFileSliceToSend> = Vec::new();
             let mut close = None;
@@ -418,9 +423,6 @@ impl ClientConnection {
             self.last_active.set(ring::timer::now());
             if let Some(reason) = close {
                 self.close(&reason);
-                return;
-            }
-            if shard.is_stopping() && self.is_idle() {
                 return;
             }
         }

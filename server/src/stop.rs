@@ -59,11 +59,11 @@ async fn drain_shard(shard: &Rc<Shard>) {
     const REASON: &str = "the server is shutting down";
     let connections = ConnectionRegistry::of(shard);
     shard.stop();
-    connections.close_idle(REASON);
     shard.service::<DelayedFetchWakeupRegistry>().end();
     coordination::end_all(shard);
     let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {
+        connections.drain(REASON);
         ring::timer::sleep(LOOK_INTERVAL).await;
     }
     connections.close_all(REASON);

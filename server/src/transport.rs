@@ -86,12 +86,27 @@ impl PlaintextOrTlsSocket {
         }
     }
 
-    /// Closes both directions. A TLS peer is notified if that needs no wait.
+    /// Closes both directions.
     pub fn shutdown(&self) {
+        self.finish_sending();
+        self.socket.shutdown();
+    }
+
+    /// Closes the direction to the peer. A TLS peer is notified if that needs no wait.
+    pub fn finish_sending(&self) {
         if let Some(tls) = self.tls.get() {
             tls.send_last_alert(&self.socket);
         }
-        self.socket.shutdown();
+        self.socket.finish_sending();
+    }
+
+    /// Whether all that was sent has reached the peer's machine.
+    pub fn is_delivered(&self) -> bool {
+        // The end of the stream counts as a byte.
+        !self
+            .socket
+            .unacknowledged_bytes()
+            .is_ok_and(|bytes| bytes > 1)
     }
 
     /// Returns the transport that continues on another thread. This one can no longer use TLS.

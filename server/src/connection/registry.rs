@@ -113,9 +113,11 @@ impl ConnectionRegistry {
         self.all.borrow().is_empty()
     }
 
-    /// Closes connections without requests in progress.
-    pub fn close_idle(&self, reason: &str) {
-        self.close(reason, |served| served.connection.is_idle());
+    /// Closes the connections whose clients have all their responses.
+    pub fn drain(&self, reason: &str) {
+        for served in self.all.borrow().values() {
+            served.connection.drain(reason, ring::timer::now());
+        }
     }
 
     pub fn close_all(&self, reason: &str) {
