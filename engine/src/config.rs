@@ -14,15 +14,15 @@ pub enum MessageTimestampType {
     LogAppendTime,
 }
 
-/// How much of a client's batch is checked before it is stored.
+/// How much of a client's batch is checked before it is stored. A wrong largest timestamp is always corrected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchValidationLevel {
     /// Only what is needed to find the batches' bounds: lengths and format version. The CRC is
     /// not computed.
     None,
-    /// Header, CRC-32C and counts; single records are not checked. The default.
+    /// Header, CRC-32C and counts; records that cannot be read are stored.
     Relaxed,
-    /// Every record as well, as in Kafka: compressed batches are decompressed.
+    /// Every record as well, as in Kafka: compressed batches are decompressed. The default.
     Strict,
 }
 
@@ -125,7 +125,7 @@ impl Default for LogConfig {
             timestamp_type: MessageTimestampType::CreateTime,
             timestamp_before_ms_max: i64::MAX,
             timestamp_after_ms_max: i64::MAX,
-            validation: BatchValidationLevel::Relaxed,
+            validation: BatchValidationLevel::Strict,
             compression: TopicCompressionConfig::Producer,
             flush_records: i64::MAX,
             flush_interval_ms: i64::MAX,

@@ -1,6 +1,7 @@
 //! A log's state of idempotent and transactional producers, in memory and in its snapshots.
 
 pub(crate) mod describe;
+pub(crate) mod earlier_batches;
 pub(crate) mod entry;
 pub(crate) mod load;
 pub(crate) mod snapshot;

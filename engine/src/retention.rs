@@ -11,10 +11,12 @@ use crate::config::LogConfig;
 use crate::directory::partition_name::TopicPartition;
 use crate::log::Log;
 use crate::segment::file_name::SegmentFileKind;
+use crate::segment::record_times::{Purpose, RecordTimes};
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::{SealedSegment, modified};
 use crate::segment::{file_name, removal};
 use protocol::ids::{Offset, TimestampMs};
+use ring::file::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,6 +45,8 @@ struct ActiveSegmentRetentionView {
     /// Negative if the records have no timestamps.
     max_timestamp: TimestampMs,
     path: PathBuf,
+    file: File,
+    record_times: Arc<RecordTimes>,
 }
 
 /// The segments to delete.
@@ -86,6 +90,8 @@ impl Log {
                 bytes: u64::from(active.end.0),
                 max_timestamp: active.rule.max_timestamp().0,
                 path: file_name::path(&self.directory, active.base_offset, SegmentFileKind::Log),
+                file: active.file.clone(),
+                record_times: active.record_times.clone(),
             },
             log_start: self.log_start,
             log_end: self.log_end,
@@ -184,8 +190,20 @@ impl PlannedLogRetentionCheck {
             if newest.0.saturating_sub(now.0) >= FUTURE_MS_MIN {
                 self.report_future(self.base_of(at), newest, now);
             }
-            Ok(now.0.saturating_sub(newest.0) > age_ms_max)
+            let kept_since = TimestampMs(now.0.saturating_sub(age_ms_max));
+            Ok(newest < kept_since && !self.has_since_blocking(at, kept_since)?)
         })
+    }
+
+    /// Whether a segment that its time index calls older has a record at or after `since`.
+    fn has_since_blocking(&self, at: usize, since: TimestampMs) -> io::Result<bool> {
+        if let Some(segment) = self.sealed.get(at) {
+            return segment.has_since_blocking(since);
+        }
+        let active = &self.active;
+        let (file, modified) = (|| Ok(active.file.clone()), || modified(&active.path));
+        let times = (active.record_times).examine(file, modified, since, Purpose::Deletion)?;
+        Ok(times.largest() >= since)
     }
 
     /// Warns once that a future timestamp prevents deletion by age.

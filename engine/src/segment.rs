@@ -6,6 +6,7 @@ pub(crate) mod file_name;
 pub(crate) mod file_state;
 pub(crate) mod last_batch;
 pub(crate) mod open_files;
+pub(crate) mod record_times;
 pub(crate) mod removal;
 pub(crate) mod scan;
 pub(crate) mod sealed;

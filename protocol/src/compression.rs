@@ -1,8 +1,7 @@
 //! Compresses and decompresses the records of a batch, in the formats of Kafka's clients.
 //!
-//! Produce and fetch requests do not decompress; strict validation, compaction, conversion of old
-//! formats and tools do. Invariant: decompression uses no more memory than the caller's limit plus
-//! a small constant, whatever size the input claims.
+//! Invariant: decompression uses no more memory than the caller's limit plus a small constant, whatever size the
+//! input claims.
 
 mod lz4;
 mod snappy;
@@ -10,8 +9,9 @@ mod snappy;
 pub use crate::batch::Compression;
 pub(crate) use lz4::Lz4HeaderChecksumPolicy;
 
-use flate2::read::MultiGzDecoder;
+use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
+use std::cell::RefCell;
 use std::io::{Read, Write};
 
 /// Kafka's default level for Zstandard.
@@ -20,6 +20,11 @@ const ZSTD_LEVEL: i32 = 3;
 const FIRST_GUESS_BYTES: usize = 64 * 1024;
 /// The number of bytes read from a stream at once.
 const STEP_BYTES: usize = 64 * 1024;
+
+thread_local! {
+    /// Creating a context takes longer than decompressing a small batch.
+    static ZSTD_CONTEXT: RefCell<zstd::bulk::Decompressor<'static>> = RefCell::default();
+}
 
 /// An error during decompression.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -56,6 +61,12 @@ pub fn decompress(
         Compression::Lz4 => lz4::decompress(input, Lz4HeaderChecksumPolicy::Checked, limit, out),
         Compression::Zstd => unzstd(input, limit, out),
     }
+}
+
+/// Whether `input` is of a kind that [`decompress`] reads and Kafka's Java client does not.
+#[must_use]
+pub fn is_unsupported_by_java(compression: Compression, input: &[u8]) -> bool {
+    compression == Compression::Lz4 && lz4::has_dependent_blocks(input)
 }
 
 /// Like [`decompress`], for messages of magic 0, whose LZ4 frames have a wrong header checksum.
@@ -130,8 +141,22 @@ pub fn compress(encoding: impl Into<CodecAndLevel>, input: &[u8], out: &mut Vec<
     }
 }
 
-fn gunzip(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), DecompressError> {
-    let mut decoder = MultiGzDecoder::new(input);
+/// Like Java, reads all members, and ignores other bytes after the last one.
+fn gunzip(mut input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), DecompressError> {
+    loop {
+        append_gzip_member(&mut input, limit, out)?;
+        if !input.starts_with(&[0x1f, 0x8b]) {
+            return Ok(());
+        }
+    }
+}
+
+fn append_gzip_member(
+    input: &mut &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), DecompressError> {
+    let mut decoder = GzDecoder::new(input);
     loop {
         let len = out.len();
         if len == limit {
@@ -174,7 +199,6 @@ fn unzstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Decompres
     if said.is_some_and(|bytes| bytes > limit) {
         return Err(DecompressError::TooLarge { limit });
     }
-    let mut decompressor = zstd::bulk::Decompressor::new().map_err(|_| DecompressError::Damaged)?;
     let mut guess = said
         .unwrap_or_else(|| input.len().saturating_mul(4))
         .max(FIRST_GUESS_BYTES)
@@ -182,7 +206,7 @@ fn unzstd(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Decompres
     loop {
         out.clear();
         out.reserve_exact(guess);
-        match decompressor.decompress_to_buffer(input, out) {
+        match ZSTD_CONTEXT.with_borrow_mut(|context| context.decompress_to_buffer(input, out)) {
             Ok(_) if out.len() <= limit => return Ok(()),
             Ok(_) => break,
             // The binding reports this error only as text. A larger buffer helps only if the

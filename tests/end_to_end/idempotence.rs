@@ -1,12 +1,19 @@
 //! Shows: duplicates of the last five batches of an idempotent producer return the original offset
-//! and are not stored again. For the last batch, this also holds after `kill -9` and a clean
-//! restart. Gaps in sequence numbers and old epochs are refused.
+//! and are not stored again. This also holds after `kill -9` and a clean restart, before which the node
+//! delivers its responses. Gaps in sequence numbers and old epochs are refused.
 
-use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io, thread};
 
-use chiplog_tests::node::Node;
-use chiplog_tests::raw::{Body, Connection, INIT_PRODUCER_ID, batch_by, end_offset, produce_to};
+use chiplog_tests::batch::FetchedBatch;
+use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::raw::{
+    Body, Connection, INIT_PRODUCER_ID, PRODUCE, batch, batch_by, end_offset, produce, produce_to,
+};
 use chiplog_tests::state::{SOON, reach};
+use rdkafka::producer::BaseRecord;
+
+use crate::librdkafka::{Sender, assert_all_delivered};
 
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 const INVALID_PRODUCER_EPOCH: i16 = 47;
@@ -67,6 +74,139 @@ fn duplicates_return_their_original_offset() -> io::Result<()> {
     let mut client = node.connect();
     assert_remembered(&mut client)?;
     assert_eq!(produce_to(&mut client, "once", &two_from(14))?, (0, 14));
+    Ok(())
+}
+
+#[test]
+fn five_batches_are_recognised_after_every_restart() -> io::Result<()> {
+    let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
+    node.create_topic("one-segment", 1);
+    node.create_topic_with("rolled", 1, &[("segment.bytes", "4000")]);
+    let (producer, epoch) = new_producer(&mut node.connect());
+    let send = |node: &Node, topic, sequence| {
+        produce_to(
+            &mut node.connect(),
+            topic,
+            &batch_by(producer, epoch, sequence, &[b"a"]),
+        )
+    };
+    for topic in ["one-segment", "rolled"] {
+        for sequence in 0..6 {
+            assert_eq!(send(&node, topic, sequence)?.0, 0);
+            produce_to(&mut node.connect(), topic, &batch(&[&b"b"[..]; 299]))?;
+        }
+        for (is_killed, order) in [
+            (true, [1, 2, 3, 4, 5]),
+            (false, [1, 2, 3, 4, 5]),
+            (true, [5, 4, 3, 2, 1]),
+        ] {
+            restart(&mut node, is_killed);
+            for sequence in order {
+                assert_eq!(
+                    send(&node, topic, sequence)?,
+                    (0, 300 * i64::from(sequence)),
+                    "{topic}"
+                );
+            }
+            assert_eq!(send(&node, topic, 0)?.0, OUT_OF_ORDER_SEQUENCE_NUMBER);
+        }
+        assert_eq!(send(&node, topic, 6)?, (0, 1800));
+    }
+    Ok(())
+}
+
+fn restart(node: &mut Node, is_killed: bool) {
+    match is_killed {
+        true => node.kill(),
+        false => assert!(node.stop().success()),
+    }
+    node.start_again();
+}
+
+#[test]
+fn a_stopping_node_responds_to_all_that_it_stores() -> io::Result<()> {
+    let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
+    node.create_topic("t", 1);
+    let request = produce("t", -1, &batch(&[&[7; 2000]]));
+    let mut acknowledged = 0;
+    for _ in 0..5 {
+        let mut reader = node.connect();
+        let mut writer = reader.second_handle()?;
+        acknowledged += thread::scope(|scope| {
+            scope.spawn(|| while writer.send(PRODUCE, 7, &request).is_ok() {});
+            let responses = scope.spawn(|| {
+                let count = std::iter::from_fn(|| reader.receive().ok()?).count();
+                let _ = reader.finish_sending();
+                count as i64
+            });
+            reach("records are stored", SOON, || {
+                (end_offset(&mut node.connect(), "t") > acknowledged).then_some(())
+            });
+            node.stop();
+            responses.join().expect("the reader does not panic")
+        });
+        node.start_again();
+        assert_eq!(end_offset(&mut node.connect(), "t"), acknowledged);
+    }
+    Ok(())
+}
+
+#[test]
+fn librdkafka_keeps_its_epoch_through_restarts() -> io::Result<()> {
+    let restarts = if chiplog_tests::is_full_check() {
+        100
+    } else {
+        6
+    };
+    let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
+    node.create_topic_with("t", 1, &[("segment.bytes", "2000")]);
+    let settings = [
+        ("enable.idempotence", "true"),
+        ("max.in.flight", "5"),
+        // librdkafka counts a partition's records in flight, not its requests.
+        ("batch.num.messages", "1"),
+        ("linger.ms", "0"),
+        ("queue.buffering.max.messages", "500"),
+        ("reconnect.backoff.max.ms", "100"),
+    ];
+    let (sender, is_done) = (Sender::to(&node, &settings), AtomicBool::new(false));
+    let sent = thread::scope(|scope| {
+        let sending = scope.spawn(|| {
+            let numbers = (0..1_000_000).take_while(|_| !is_done.load(Ordering::Relaxed));
+            numbers.fold(0, |sent, number: i64| {
+                sender.send(BaseRecord::to("t").payload(&number.to_be_bytes()[..]));
+                sent + 1
+            })
+        });
+        for round in 0..restarts {
+            let before = end_offset(&mut node.connect(), "t");
+            reach("more records are stored", SOON, || {
+                (end_offset(&mut node.connect(), "t") > before + 20).then_some(())
+            });
+            restart(&mut node, round % 2 == 1);
+        }
+        is_done.store(true, Ordering::Relaxed);
+        sending.join().expect("the producer has no fatal error")
+    });
+    assert_all_delivered(&sender.finish(), sent);
+    node.stop();
+    let mut stored = 0;
+    let partition = node.log_directory().join("t-0");
+    for segment in node
+        .files("log")
+        .iter()
+        .filter(|it| it.starts_with(&partition))
+    {
+        for batch in FetchedBatch::all(&fs::read(segment)?) {
+            assert_eq!((batch.producer(), batch.producer_epoch()), (0, 0));
+            assert_eq!(
+                batch.first_value(),
+                Some(&batch.base_offset().to_be_bytes()[..])
+            );
+            stored += 1;
+        }
+    }
+    assert_eq!(stored, sent);
     Ok(())
 }
 

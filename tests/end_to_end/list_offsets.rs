@@ -15,11 +15,11 @@ use crate::transactions::setup;
 const FIRST_MS: i64 = 1_600_000_000_000;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-const MAX_TIMESTAMP: i64 = -3;
+pub const MAX_TIMESTAMP: i64 = -3;
 const UNKNOWN: (i64, i64) = (-1, -1);
 
 /// Looks up a timestamp, and returns the timestamp and the offset of the found record.
-fn ask(client: &mut Connection, topic: &str, committed: bool, timestamp_ms: i64) -> (i64, i64) {
+pub fn ask(client: &mut Connection, topic: &str, committed: bool, timestamp_ms: i64) -> (i64, i64) {
     // Version 7 is flexible: it has compact strings and arrays, and tagged fields after the header
     // and each struct.
     let name = u32::try_from(topic.len() + 1).expect("short");

@@ -47,6 +47,7 @@ mod pipelining;
 mod prepared_transactions;
 mod record_durability;
 mod record_formats;
+mod record_validation;
 mod retention;
 mod round_trip;
 mod security;

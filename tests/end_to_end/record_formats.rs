@@ -344,10 +344,10 @@ impl Compared {
 
 #[test]
 fn record_formats_are_converted_as_by_kafka() {
-    let strict = Setup::new().set("chiplog.validation", "strict");
+    let relaxed = Setup::new().set("chiplog.validation", "relaxed");
     let setups = [
+        relaxed.of(Target::Chiplog),
         Setup::new().of(Target::Chiplog),
-        strict.of(Target::Chiplog),
         Setup::new().of(Target::Kafka),
     ];
     let nodes = setups.map(|setup| {

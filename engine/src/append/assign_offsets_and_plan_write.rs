@@ -42,6 +42,8 @@ pub(crate) struct InFlightLogWriteState {
     pub(crate) now: TimestampMs,
     /// Number of bytes that the write adds to the index of aborted transactions.
     pub(crate) aborted_bytes: usize,
+    /// Some batches are from the leader, so their records were not checked here.
+    pub(crate) has_unchecked: bool,
 }
 
 /// The write under construction.
@@ -101,6 +103,7 @@ impl InFlightLogWriteState {
         self.rolls_to = None;
         self.now = now;
         self.aborted_bytes = 0;
+        self.has_unchecked = false;
     }
 
     fn bytes(&self) -> u32 {
@@ -153,6 +156,9 @@ impl LogWriteBuilder<'_> {
         let mut bytes = 0;
         while let Some(append) = self.log.queue.front() {
             if bytes > 0 && bytes + append.bytes.len() > self.log.config.write_bytes_max {
+                break;
+            }
+            if self.log.search_needed_before().is_some() {
                 break;
             }
             let rolls = self.must_roll_for(append);
@@ -342,6 +348,7 @@ impl LogWriteBuilder<'_> {
             next = stored.last_offset.next();
         }
         if !stamps {
+            self.in_flight.has_unchecked = true;
             self.pieces.unchanged(append.bytes.clone());
         }
         self.in_flight.next_offset = next;

@@ -85,11 +85,7 @@ impl QueuedAppend {
             return Ok(AppendCheckOutcome::Unprepared(preparation));
         }
         let queued = Self::check_batches(append, config)?;
-        if let Some(preparation) = UnvalidatedAppend::of_batch(&queued, config) {
-            return Ok(AppendCheckOutcome::Unprepared(preparation));
-        }
-        queued.require_segment(config)?;
-        Ok(AppendCheckOutcome::Ready(queued))
+        UnvalidatedAppend::of_batch(queued, config)
     }
 
     fn check_batches(append: AppendRequest, config: &LogConfig) -> Result<Self, AppendError> {
@@ -313,7 +309,8 @@ pub(crate) fn to_append_error(error: BatchError) -> AppendError {
         BatchError::OtherMagic(_) => Corrupt("unknown format"),
         BatchError::Crc { .. } => Corrupt("the CRC is wrong"),
         BatchError::Compressed | BatchError::Decompression => {
-            Corrupt("the records cannot be decompressed")
+            // The CRC is right, so a retry would send the same.
+            InvalidRecord("the records cannot be decompressed")
         }
         BatchError::TooLarge { limit } => AppendError::RecordsTooLarge { bytes_max: limit },
         BatchError::InvalidCount { .. } => InvalidRecord("the record count is invalid"),

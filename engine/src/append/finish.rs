@@ -28,6 +28,9 @@ impl Log {
             in_flight.first_offset, self.log_end,
             "only writes move the log end"
         );
+        if let Some(found) = written.found {
+            self.finish_search(found, done);
+        }
         let epochs_stored = written.epochs_stored;
         self.flush.new_names |= epochs_stored;
         if let Some((roll, file)) = written.rolled {
@@ -76,6 +79,16 @@ impl Log {
     fn accept(&mut self, in_flight: &mut InFlightLogWriteState, epochs_stored: bool) {
         for batch in &in_flight.batches {
             self.segments.active.add_batch(batch);
+        }
+        if let Some(first) = in_flight
+            .batches
+            .first()
+            .filter(|_| in_flight.has_unchecked)
+        {
+            let active = &self.segments.active;
+            active
+                .record_times
+                .add_unchecked(first.position..active.end);
         }
         self.segments.active.txn_index_bytes += in_flight.aborted_bytes;
         self.flush.new_names |= in_flight.aborted_bytes > 0;
@@ -132,7 +145,8 @@ impl Log {
             old.base_offset,
             roll.old.lengths,
             config.index_interval_bytes,
-        );
+        )
+        .with_record_times(old.record_times);
         let sealed = match roll.place {
             Some(place) => Arc::new(sealed.with_file(old.file, place)),
             None => {

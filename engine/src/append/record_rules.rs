@@ -1,5 +1,5 @@
-//! Checks of every record of an append. Kafka always does them; chiplog does them only if
-//! configured or needed: keys on compacted topics, timestamps, content of control records.
+//! Checks of every record of an append: its encoding, keys on compacted topics, timestamps, content of control
+//! records.
 
 use crate::append::AppendError::InvalidRecord;
 use crate::append::check_batches_and_enqueue::to_append_error;
@@ -14,6 +14,9 @@ use std::ops::ControlFlow;
 /// Maximum size of a batch's decompressed records, relative to the largest allowed batch.
 const DECOMPRESSED_RATIO_MAX: usize = 128;
 
+/// Topics with a smaller `max.message.bytes` have the limit of this size: small batches reach higher ratios.
+const BATCH_BYTES_COUNTED_MIN: u32 = 1 << 20;
+
 /// Maximum size of any batch's decompressed records.
 pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
@@ -27,6 +30,14 @@ pub(crate) struct BatchTimestampRange {
     pub(crate) min: TimestampMs,
     /// The latest; [`TimestampMs::NONE`] if no record has one.
     pub(crate) max: TimestampMs,
+}
+
+/// What [`check`] has found in a valid batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CheckedRecords {
+    pub(crate) times: BatchTimestampRange,
+    /// The records are not numbered 0, 1, 2 and so on.
+    pub(crate) has_wrong_offsets: bool,
 }
 
 /// Checks the records of one append one after the other.
@@ -56,6 +67,7 @@ impl<'a> RecordValidator<'a> {
     }
 
     /// Checks the next record.
+    #[inline]
     pub(crate) fn check_record(
         &mut self,
         key: Option<&[u8]>,
@@ -76,6 +88,7 @@ impl<'a> RecordValidator<'a> {
     }
 
     /// Why a timestamp is not allowed; `None` if it is.
+    #[inline]
     fn timestamp_error(
         &self,
         timestamp: TimestampMs,
@@ -122,23 +135,25 @@ impl<'a> RecordValidator<'a> {
     }
 }
 
-/// Checks every record of a batch, and returns the range of their timestamps.
+/// Checks every record of a batch.
 pub(crate) fn check(
     batch: &BatchView<'_>,
     records: RecordIter<'_>,
     config: &LogConfig,
     now: Option<TimestampMs>,
-) -> Result<BatchTimestampRange, AppendError> {
+) -> Result<CheckedRecords, AppendError> {
     let timestamp_type = batch.header.attributes.timestamp_type();
     let mut validator = RecordValidator::new(config, now);
-    for (delta, record) in (0..).zip(records) {
+    let mut has_wrong_offsets = false;
+    for (delta, record) in (0..).zip(records.with_any_offsets()) {
         let record = record.map_err(to_append_error)?;
-        if record.offset != batch.header.base_offset + delta {
-            validator.reject("the record's offset leaves a gap".into());
-        }
+        has_wrong_offsets |= record.offset != batch.header.base_offset + delta;
         validator.check_record(record.key, record.timestamp, timestamp_type);
     }
-    validator.finish()
+    Ok(CheckedRecords {
+        times: validator.finish()?,
+        has_wrong_offsets,
+    })
 }
 
 /// The end of a transaction that a control batch marks; `None` for other control records and for a
@@ -183,7 +198,10 @@ pub(crate) fn each_record(
     mut each: impl FnMut(&RecordView<'_>) -> ControlFlow<()>,
 ) -> Result<(), BatchError> {
     let mut scratch = Vec::new();
-    for record in batch.records_in(&mut scratch, decompressed_bytes_max)? {
+    for record in batch
+        .records_in(&mut scratch, decompressed_bytes_max)?
+        .with_any_offsets()
+    {
         if each(&record?).is_break() {
             break;
         }
@@ -193,7 +211,7 @@ pub(crate) fn each_record(
 
 /// Maximum size of one append's decompressed records.
 pub(crate) fn decompressed_bytes_max(batch_bytes_max: u32) -> usize {
-    (batch_bytes_max as usize)
+    (batch_bytes_max.max(BATCH_BYTES_COUNTED_MIN) as usize)
         .saturating_mul(DECOMPRESSED_RATIO_MAX)
         .min(DECOMPRESSED_BYTES_MAX)
 }

@@ -1,12 +1,13 @@
-//! An optional step of an append: checks every record, or encodes a batch again, because the topic
-//! has its own compression or the client sent an old format.
+//! A step of a client's append: checks every record, and corrects the header's largest timestamp. Encodes the batch
+//! again if the topic has its own compression, or the client sent an old format or wrong offsets.
 //!
 //! May take long, so it knows no log and runs on any thread. Its memory is limited by the topic's
 //! largest batch: see [`record_rules::decompressed_bytes_max`]. Invariant: the result needs only
 //! the checks that depend on the log's state.
 
 use crate::append::check_batches_and_enqueue::{
-    AppendTimestampCheckMode, QueuedAppend, QueuedLogAppendBatch, require_size, to_append_error,
+    AppendCheckOutcome, AppendTimestampCheckMode, QueuedAppend, QueuedLogAppendBatch, require_size,
+    to_append_error,
 };
 use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
@@ -14,19 +15,26 @@ use crate::append::{AppendError, AppendOrigin, record_rules};
 use crate::config::{
     BatchValidationLevel, LogConfig, MessageTimestampType, TopicCompressionConfig,
 };
-use bytes::Bytes;
-use protocol::batch::{self, BatchHeader, BatchView, Compression, encode_batch};
-use protocol::compression::CodecAndLevel;
+use protocol::batch::{
+    self, BatchBuilder, BatchHeader, BatchOptions, Compression, RecordIter, encode_batch,
+};
+use protocol::compression::{CodecAndLevel, is_unsupported_by_java};
 use protocol::ids::TimestampMs;
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// Input up to this size is compressed on the shard's own thread: it takes less than a millisecond
 /// with the slowest codec at its default level.
 const COMPRESSED_INLINE_BYTES_MAX: usize = 16 << 10;
-/// The same for input that is only decompressed.
-const DECOMPRESSED_INLINE_BYTES_MAX: usize = 64 << 10;
-/// The same for input whose records are only checked.
-const INSPECTED_INLINE_BYTES_MAX: usize = 1 << 20;
+/// The same for records that are only decompressed and checked, with gzip.
+const GUNZIPPED_INLINE_BYTES_MAX: usize = 256 << 10;
+/// The same with the other codecs or none. It covers the largest batches of clients' default settings.
+const INSPECTED_INLINE_BYTES_MAX: usize = 1280 << 10;
+
+thread_local! {
+    /// For decompressed records. Kept up to [`INSPECTED_INLINE_BYTES_MAX`].
+    static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// An append whose records must be checked, or stored in another encoding.
 #[derive(Debug)]
@@ -55,24 +63,22 @@ impl UnvalidatedAppend {
         }
     }
 
-    /// The preparation that a batch needs; usually `None`.
-    pub(crate) fn of_batch(queued: &QueuedAppend, config: &Arc<LogConfig>) -> Option<Self> {
-        if matches!(queued.origin, AppendOrigin::Leader | AppendOrigin::Raft) {
-            return None;
+    /// Decides whether a batch needs this step.
+    pub(crate) fn of_batch(
+        queued: QueuedAppend,
+        config: &Arc<LogConfig>,
+    ) -> Result<AppendCheckOutcome, AppendError> {
+        let stored = stored_otherwise(&queued, config);
+        let needs_times =
+            queued.origin.is_client() && config.timestamp_type == MessageTimestampType::CreateTime;
+        if stored.is_none() && !needs_times && !needs_valid_records(&queued, config) {
+            queued.require_segment(config)?;
+            return Ok(AppendCheckOutcome::Ready(queued));
         }
-        let stored = stored_otherwise(&queued.first.header, queued.origin, config);
-        let claims = claims_append_time(&queued.first.header, queued.origin);
-        if stored.is_none() && !claims && !looks_at_records(queued.origin, config) {
-            return None;
-        }
-        let work = UnvalidatedRecords::Batch {
-            queued: queued.clone(),
-            stored,
-        };
-        Some(Self {
-            work,
+        Ok(AppendCheckOutcome::Unprepared(Self {
+            work: UnvalidatedRecords::Batch { queued, stored },
             config: config.clone(),
-        })
+        }))
     }
 
     /// Prepares the append. With `now`, the timestamp of each record is checked here; without it,
@@ -94,8 +100,8 @@ impl UnvalidatedAppend {
                 let came = queued.first.header.attributes.compression();
                 let small = match (stored, came) {
                     (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
-                    (None, Ok(Compression::None)) => INSPECTED_INLINE_BYTES_MAX,
-                    (None, _) => DECOMPRESSED_INLINE_BYTES_MAX,
+                    (None, Ok(Compression::Gzip)) => GUNZIPPED_INLINE_BYTES_MAX,
+                    (None, _) => INSPECTED_INLINE_BYTES_MAX,
                 };
                 (queued.bytes.len(), small)
             }
@@ -135,7 +141,20 @@ impl UnvalidatedAppend {
         match &self.work {
             UnvalidatedRecords::Legacy(set) => self.convert(set, bytes_max, now),
             UnvalidatedRecords::Batch { queued, stored } => {
-                self.validate_batch(queued, *stored, bytes_max, now)
+                let mut scratch = SCRATCH.take();
+                let validated = self.validate_batch(queued, *stored, &mut scratch, bytes_max, now);
+                if scratch.capacity() <= INSPECTED_INLINE_BYTES_MAX {
+                    SCRATCH.set(scratch);
+                }
+                let may_be_unread = stored.is_none() && !needs_valid_records(queued, &self.config);
+                match validated {
+                    // It is tried again with the whole limit.
+                    Err(AppendError::RecordsTooLarge { .. }) if bytes_max < self.bytes_max() => {
+                        validated
+                    }
+                    Err(_) if may_be_unread => self.require_sizes(queued.clone()),
+                    _ => self.require_sizes(validated?),
+                }
             }
         }
     }
@@ -171,47 +190,45 @@ impl UnvalidatedAppend {
         &self,
         queued: &QueuedAppend,
         stored: Option<CodecAndLevel>,
+        scratch: &mut Vec<u8>,
         bytes_max: usize,
         now: Option<TimestampMs>,
     ) -> Result<QueuedAppend, AppendError> {
         let config = &*self.config;
         let batch = queued.view(&queued.first);
-        let mut scratch = Vec::new();
+        let came = batch.compression().map_err(to_append_error)?;
         let records = batch
-            .records_in(&mut scratch, bytes_max)
+            .records_in(scratch, bytes_max)
             .map_err(to_append_error)?;
-        let seen = record_rules::check(&batch, records, config, now)?;
+        let checked = record_rules::check(&batch, records.clone(), config, now)?;
         let mut queued = queued.clone();
-        queued.first.times = times(seen, now);
-        let Some(encoding) = stored.or_else(|| self.encoding_for_repair(&batch, seen)) else {
-            return self.require_sizes(queued);
-        };
-        let records = match batch.compression() {
-            Ok(Compression::None) => batch.payload(),
-            _ => &scratch,
-        };
-        let attributes = batch.header.attributes;
+        queued.first.times = times(checked.times, now);
         let header = BatchHeader {
-            attributes: attributes.with_timestamp_type(batch::TimestampType::CreateTime),
-            max_timestamp: seen.max,
+            attributes: (batch.header.attributes)
+                .with_timestamp_type(batch::TimestampType::CreateTime),
+            max_timestamp: checked.times.max,
             ..batch.header
         };
-        let bytes = Bytes::from(encode_batch(&header, records, encoding));
+        let has_wrong_time = config.timestamp_type == MessageTimestampType::CreateTime
+            && batch.header.max_timestamp != header.max_timestamp;
+        let bytes = match stored {
+            _ if checked.has_wrong_offsets => {
+                renumber(&header, records, stored.unwrap_or(came.into()))
+            }
+            Some(encoding) if came == Compression::None => {
+                encode_batch(&header, batch.payload(), encoding)
+            }
+            Some(encoding) => encode_batch(&header, scratch, encoding),
+            None if has_wrong_time => batch.with_max_timestamp(header.max_timestamp),
+            None => return Ok(queued),
+        };
+        if config.validation == BatchValidationLevel::None {
+            // The new CRC would hide damage from consumers.
+            batch.validate_relaxed().map_err(to_append_error)?;
+        }
         queued.first = first_of(&bytes, queued.first.times)?;
-        queued.bytes = bytes;
-        self.require_sizes(queued)
-    }
-
-    /// The encoding for a batch whose header has a wrong maximum timestamp.
-    fn encoding_for_repair(
-        &self,
-        batch: &BatchView<'_>,
-        seen: BatchTimestampRange,
-    ) -> Option<CodecAndLevel> {
-        let is_create_time = self.config.timestamp_type == MessageTimestampType::CreateTime;
-        let is_right = batch.header.max_timestamp == seen.max;
-        let compression = batch.compression().ok()?;
-        (is_create_time && !is_right).then(|| compression.into())
+        queued.bytes = bytes.into();
+        Ok(queued)
     }
 
     fn require_sizes(&self, queued: QueuedAppend) -> Result<QueuedAppend, AppendError> {
@@ -221,24 +238,33 @@ impl UnvalidatedAppend {
     }
 }
 
-/// Whether records must be checked though they are stored as received.
-fn looks_at_records(origin: AppendOrigin, config: &LogConfig) -> bool {
+/// Encodes valid records again, with consecutive offsets.
+fn renumber(header: &BatchHeader, records: RecordIter<'_>, encoding: CodecAndLevel) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchOptions::of(header));
+    for (delta, record) in (0..).zip(records.with_any_offsets().flatten()) {
+        builder.copy_at(header.base_offset + delta, &record);
+    }
+    builder.finish_with(encoding)
+}
+
+/// Whether an invalid record rejects a batch that would be stored as received.
+fn needs_valid_records(queued: &QueuedAppend, config: &LogConfig) -> bool {
+    let origin = queued.origin;
     let limits_times = config.timestamp_type == MessageTimestampType::CreateTime
         && (config.timestamp_before_ms_max < i64::MAX || config.timestamp_after_ms_max < i64::MAX);
     origin.is_client()
         && (config.validation == BatchValidationLevel::Strict
             || config.cleanup.compact
-            || limits_times)
+            || limits_times
+            || claims_append_time(&queued.first.header, origin))
 }
 
 /// The encoding to store a batch in, if it differs from the received one.
-fn stored_otherwise(
-    header: &BatchHeader,
-    origin: AppendOrigin,
-    config: &LogConfig,
-) -> Option<CodecAndLevel> {
+fn stored_otherwise(queued: &QueuedAppend, config: &LogConfig) -> Option<CodecAndLevel> {
+    let (header, origin) = (&queued.first.header, queued.origin);
     let came = header.attributes.compression().ok()?;
-    if header.attributes.is_control() {
+    if header.attributes.is_control() || matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft)
+    {
         return None;
     }
     if let TopicCompressionConfig::Always(encoding) = config.compression
@@ -251,7 +277,8 @@ fn stored_otherwise(
     let holds = claims_append_time(header, origin)
         && config.timestamp_type == MessageTimestampType::CreateTime
         && header.max_timestamp != TimestampMs::NONE;
-    holds.then(|| came.into())
+    let payload = queued.view(&queued.first).payload();
+    (holds || is_unsupported_by_java(came, payload)).then(|| came.into())
 }
 
 /// Whether a client's batch claims that the broker set its timestamps.

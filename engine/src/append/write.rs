@@ -17,6 +17,7 @@ use crate::disk;
 use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
+use crate::producers::earlier_batches::{BatchSearch, FoundBatches};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
@@ -42,6 +43,8 @@ pub struct PlannedLogWrite {
     aborted: Option<Box<PendingTxnIndexEntries>>,
     entries: Option<Box<ActiveSegmentIndexWrites>>,
     ahead: Option<PreallocationRange>,
+    /// Only in a write without appends.
+    search: Option<Box<BatchSearch>>,
 }
 
 /// The result of a write.
@@ -56,6 +59,7 @@ pub struct LogWriteResult {
     pub(crate) outcome: Result<(), LogWriteFailure>,
     /// The index entries that were written to their files.
     pub(crate) entries: Option<Box<ActiveSegmentIndexWrites>>,
+    pub(crate) found: Option<FoundBatches>,
 }
 
 /// Why a write failed, and whether the log can go on.
@@ -113,6 +117,11 @@ impl PlannedLogWrite {
             aborted,
             entries,
             ahead,
+            search: in_flight
+                .outcomes
+                .is_empty()
+                .then(|| log.plan_search())
+                .flatten(),
         }
     }
 
@@ -126,6 +135,10 @@ impl PlannedLogWrite {
         let (directory, mut file) = (self.directory, self.file);
         let position = u64::from(self.position.0);
         let (mut written, on) = (LogWriteResult::nothing(), file.disk());
+        if let Some(search) = self.search {
+            let search = move || search.run_blocking();
+            written.found = Some(disk::offload(on, DiskCallKind::Read, search).await);
+        }
         if let Some(epochs) = self.epochs {
             let directory = directory.clone();
             let store = move || store_epochs(&directory, &epochs);
@@ -176,6 +189,7 @@ impl PlannedLogWrite {
         // Index entries are written by the next write on the ring, or when the segment is closed.
         let (directory, mut file, aborted) = (self.directory, self.file, self.aborted);
         let mut written = LogWriteResult::nothing();
+        written.found = self.search.map(|search| search.run_blocking());
         if let Some(epochs) = self.epochs
             && written
                 .set_epochs_stored(store_epochs(&directory, &epochs))
@@ -202,6 +216,7 @@ impl LogWriteResult {
             rolled: None,
             outcome: Ok(()),
             entries: None,
+            found: None,
         }
     }
 

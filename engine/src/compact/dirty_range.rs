@@ -96,7 +96,7 @@ impl PlannedCompactionDirtyRangeCheck {
         let lag_ms = self.config.compaction_lag_ms_min;
         if lag_ms > 0 {
             for segment in &self.sealed[self.floor(first_dirty)..] {
-                if segment.checked_timestamp_blocking()?.0 > now.0.saturating_sub(lag_ms) {
+                if segment.has_since_blocking(TimestampMs(now.0.saturating_sub(lag_ms - 1)))? {
                     first = first.min(segment.base_offset);
                     break;
                 }

@@ -11,8 +11,8 @@ use super::transactions::CleanerTransactionTracker;
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::index::transactions::TxnIndexEntry;
 use protocol::batch::{
-    BatchAttributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, Compression, NewRecord,
-    RecordIter, RecordView, TimestampType, encode_batch,
+    BatchAttributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, Compression, RecordIter,
+    RecordView, encode_batch,
 };
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::HashMap;
@@ -180,30 +180,14 @@ fn rewritten(
     stay: &[bool],
     delete_horizon: Option<TimestampMs>,
 ) -> io::Result<Vec<u8>> {
-    let attributes = header.attributes;
-    let by_log = attributes.timestamp_type() == TimestampType::LogAppendTime;
     let mut builder = BatchBuilder::new(BatchOptions {
-        base_offset: header.base_offset,
-        leader_epoch: header.leader_epoch,
-        compression: attributes.compression().map_err(damaged)?,
-        log_append_time: by_log.then_some(header.max_timestamp),
-        producer_id: header.producer_id,
-        producer_epoch: header.producer_epoch,
-        base_sequence: header.base_sequence,
-        transactional: attributes.is_transactional(),
-        control: attributes.is_control(),
+        compression: header.attributes.compression().map_err(damaged)?,
         delete_horizon,
+        ..BatchOptions::of(header)
     });
     for (record, _) in records.zip(stay).filter(|(_, stays)| **stays) {
         let record = record.map_err(damaged)?;
-        let headers: Vec<_> = record.headers.collect();
-        let kept = NewRecord {
-            timestamp: record.timestamp,
-            key: record.key,
-            value: record.value,
-            headers: &headers,
-        };
-        builder.append_at(record.offset, &kept);
+        builder.copy_at(record.offset, &record);
     }
     builder.extend_to(header.last_offset());
     Ok(builder.finish())

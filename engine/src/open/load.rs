@@ -416,6 +416,7 @@ pub(crate) fn open_active(
         end: Position(length),
         index_in_file: Arc::new(MappedIndex::new(offset_index.bytes_only_in_file())),
         index_damaged: Arc::default(),
+        record_times: Arc::default(),
         offset_index,
         time_index,
         rule,
@@ -427,6 +428,8 @@ pub(crate) fn open_active(
         tail: RecentBatchPositionCache::default(),
         reserve: SegmentPreallocationProgress::new(u64::from(length)),
     };
+    let tail = newest.map_or(Position::ZERO, |entry| entry.position);
+    active.record_times.add_unchecked(tail..active.end);
     let next = last.map_or(base, |batch| batch.last_offset.next());
     Ok(Some((active, next)))
 }

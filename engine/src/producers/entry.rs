@@ -25,6 +25,11 @@ impl ProducerBatchMetadata {
         sequence_after(self.last_sequence, -self.offset_delta)
     }
 
+    /// Whether it begins after `sequence`, by the shorter way around the wrap.
+    pub(crate) fn follows(&self, sequence: i32) -> bool {
+        (1..i32::MAX / 2).contains(&sequence_after(self.first_sequence(), -sequence))
+    }
+
     pub(crate) fn first_offset(&self) -> Offset {
         self.last_offset - i64::from(self.offset_delta)
     }
@@ -174,6 +179,15 @@ impl ProducerStateEntry {
         } else {
             self.batches.rotate_left(1);
             self.batches[BATCHES_REMEMBERED - 1] = batch;
+        }
+    }
+
+    /// Stores batches from before the known ones, oldest first, as far as there is room.
+    pub(crate) fn remember_earlier(&mut self, earlier: &[ProducerBatchMetadata]) {
+        let known = *self;
+        self.batches_count = 0;
+        for batch in earlier.iter().chain(known.batches()) {
+            self.remember(*batch);
         }
     }
 

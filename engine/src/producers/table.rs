@@ -6,12 +6,13 @@
 
 use crate::append::{AppendError, AppendOrigin};
 use crate::producers::entry::{
-    DataBatchForProducerState, ProducerBatchMetadata, ProducerEpochSequenceCheckMode,
-    ProducerStateEntry, TxnMarkerForProducerState,
+    BATCHES_REMEMBERED, DataBatchForProducerState, ProducerBatchMetadata,
+    ProducerEpochSequenceCheckMode, ProducerStateEntry, TxnMarkerForProducerState,
 };
 use crate::producers::verification::{TransactionVerifications, VerificationGuard};
+use protocol::batch::BatchHeader;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// A transaction that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +45,8 @@ pub(crate) struct StagedProducerChangesSavepoint {
 #[derive(Debug, Default)]
 pub(crate) struct ProducerStateTable {
     producers: HashMap<ProducerId, ProducerStateEntry>,
+    /// The producers from a snapshot, of which the log may have more batches (`earlier_batches`).
+    incomplete: HashSet<ProducerId>,
     /// Open transactions by their first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
     /// Completed transactions whose marker may be above the high watermark: first to last offset.
@@ -59,6 +62,27 @@ impl ProducerStateTable {
             self.ongoing.insert(start, producer);
         }
         self.producers.insert(producer, entry);
+        self.incomplete.insert(producer);
+    }
+
+    /// The offset before which a client's batch may be in the log, as one of its producer's last five.
+    pub(crate) fn may_lack(&self, batch: &BatchHeader) -> Option<Offset> {
+        let entry = self.entry(*self.incomplete.get(&batch.producer_id)?);
+        let oldest = entry.batches().first()?;
+        let may_lack = entry.epoch == batch.producer_epoch
+            && entry.batches().len() < BATCHES_REMEMBERED
+            && oldest.follows(batch.base_sequence);
+        may_lack.then(|| oldest.first_offset())
+    }
+
+    /// Adds what the search for `repeated` has found. One that has failed to find it is the producer's last.
+    pub(crate) fn add_earlier(&mut self, repeated: &BatchHeader, found: &[ProducerBatchMetadata]) {
+        if let Some(entry) = self.producers.get_mut(&repeated.producer_id) {
+            entry.remember_earlier(found);
+        }
+        if self.may_lack(repeated).is_some() {
+            self.incomplete.remove(&repeated.producer_id);
+        }
     }
 
     /// Starts staging an append, which may have several batches.
@@ -235,11 +259,13 @@ impl ProducerStateTable {
     pub(crate) fn expire(&mut self, now: TimestampMs, expiration_ms: i64) {
         self.producers
             .retain(|_, entry| !is_expired(entry, now, expiration_ms));
+        self.incomplete.retain(|id| self.producers.contains_key(id));
         self.verifications.expire(now, expiration_ms);
     }
 
     pub(crate) fn clear(&mut self) {
         self.producers.clear();
+        self.incomplete.clear();
         self.ongoing.clear();
         self.unreplicated.clear();
         self.verifications = TransactionVerifications::default();

@@ -12,6 +12,7 @@ use crate::index::repair::SegmentReaderForIndexValidation;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
+use crate::segment::record_times::{Purpose, RecordTimes};
 use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, sealed};
 use protocol::batch::BatchView;
@@ -72,11 +73,12 @@ pub struct TimestampSearch {
 
 /// The active segment as it was when the look-up began.
 #[derive(Debug)]
-struct ActiveSegmentLookupView {
-    base_offset: Offset,
+pub(crate) struct ActiveSegmentLookupView {
+    pub(crate) base_offset: Offset,
     directory: Arc<Path>,
-    file: File,
-    end: Position,
+    pub(crate) file: File,
+    pub(crate) end: Position,
+    record_times: Arc<RecordTimes>,
     max_timestamp: TimestampMs,
     index_damaged: Arc<AtomicBool>,
     offsets: ActiveIndexView,
@@ -118,7 +120,7 @@ impl Log {
         }))
     }
 
-    fn view_active(&self) -> ActiveSegmentLookupView {
+    pub(crate) fn view_active(&self) -> ActiveSegmentLookupView {
         let active = &self.segments.active;
         let path = |kind| file_name::path(&self.directory, active.base_offset, kind);
         ActiveSegmentLookupView {
@@ -126,6 +128,7 @@ impl Log {
             directory: self.directory.clone(),
             file: active.file.clone(),
             end: active.end,
+            record_times: active.record_times.clone(),
             max_timestamp: active.rule.max_timestamp().0,
             index_damaged: active.index_damaged.clone(),
             offsets: ActiveIndexView::of(&active.offset_index, path(SegmentFileKind::OffsetIndex)),
@@ -166,7 +169,12 @@ impl TimestampSearch {
     fn first_since(&self, target: TimestampMs) -> io::Result<Option<TimestampAndOffset>> {
         let mut skipped = None;
         for segment in self.sealed.iter() {
-            if segment.largest_timestamp_blocking()? < target {
+            if segment.largest_timestamp_blocking()? < target
+                && segment
+                    .record_times_blocking(target, Purpose::Lookup)?
+                    .largest()
+                    < target
+            {
                 skipped = Some(segment);
                 continue;
             }
@@ -180,7 +188,10 @@ impl TimestampSearch {
             }
         }
         let before = self.first_in_skipped(skipped, target)?;
-        if before.is_some() || self.active.largest_timestamp()? < target {
+        if before.is_some()
+            || (self.active.largest_timestamp()? < target
+                && self.active.record_times(target)?.largest() < target)
+        {
             return Ok(before);
         }
         self.first_in_active(target)
@@ -188,7 +199,9 @@ impl TimestampSearch {
 
     fn first_in_active(&self, target: TimestampMs) -> io::Result<Option<TimestampAndOffset>> {
         let from = self.active.floor_time(target)?.max(self.log_start);
-        let walk = BatchHeaderWalk::new(self.active.floor_position(from)?, self.active.end);
+        let indexed = self.active.floor_position(from)?;
+        let unindexed = self.active.record_times(target)?.start_of(target);
+        let walk = BatchHeaderWalk::new(unindexed.unwrap_or(indexed).min(indexed), self.active.end);
         scan_since(&self.active.file, walk, self.log_start, target)
     }
 
@@ -214,14 +227,20 @@ impl TimestampSearch {
     ) -> io::Result<Option<TimestampAndOffset>> {
         let indexed = segment.floor_time_blocking(target)?;
         let from = indexed.unwrap_or(segment.base_offset).max(self.log_start);
-        let walk = BatchHeaderWalk::new(segment.floor_position_blocking(from)?, segment.end);
+        let indexed = segment.floor_position_blocking(from)?;
+        let unindexed = segment
+            .record_times_blocking(target, Purpose::Lookup)?
+            .start_of(target);
+        let walk = BatchHeaderWalk::new(unindexed.unwrap_or(indexed).min(indexed), segment.end);
         scan_since(&segment.file_blocking()?, walk, self.log_start, target)
     }
 
     fn of_max_timestamp(&self) -> io::Result<Option<TimestampAndOffset>> {
         let (mut best, mut owner) = (self.active.max_timestamp, None);
+        best = best.max(self.active.record_times(best)?.largest());
         for segment in self.sealed.iter().rev() {
-            let candidate = segment.max_timestamp_blocking()?;
+            let unindexed = segment.record_times_blocking(best, Purpose::Lookup)?;
+            let candidate = segment.max_timestamp_blocking()?.max(unindexed.largest());
             if candidate >= best {
                 (best, owner) = (candidate, Some(segment));
             }
@@ -239,6 +258,15 @@ impl ActiveSegmentLookupView {
         if self.max_timestamp >= TimestampMs(0) {
             return Ok(self.max_timestamp);
         }
+        self.modified()
+    }
+
+    fn record_times(&self, since: TimestampMs) -> io::Result<&RecordTimes> {
+        let file = || Ok(self.file.clone());
+        (self.record_times).examine(file, || self.modified(), since, Purpose::Lookup)
+    }
+
+    fn modified(&self) -> io::Result<TimestampMs> {
         let path = file_name::path(&self.directory, self.base_offset, SegmentFileKind::Log);
         sealed::modified(&path)
     }
@@ -256,7 +284,7 @@ impl ActiveSegmentLookupView {
         Ok(self.base_offset)
     }
 
-    fn floor_position(&self, offset: Offset) -> io::Result<Position> {
+    pub(crate) fn floor_position(&self, offset: Offset) -> io::Result<Position> {
         let target = relative_to_search(offset, self.base_offset);
         let floor = floor(&self.offsets.entries()?, target);
         if self.batches().confirms(&floor)? {
@@ -302,7 +330,10 @@ fn scan_since(
     log_start: Offset,
     target: TimestampMs,
 ) -> io::Result<Option<TimestampAndOffset>> {
-    let wanted = |b: &BatchLocation| b.max_timestamp >= target && b.last_offset >= log_start;
+    // The header of a batch may have a timestamp that is too small (`record_times`).
+    let wanted = |b: &BatchLocation| {
+        (b.max_timestamp >= target || b.header.is_some()) && b.last_offset >= log_start
+    };
     while let Some(batch) = find_blocking(file, walk, wanted)? {
         if let Some((timestamp, offset)) = record_since(file, &batch, log_start, target)? {
             return Ok(Some(TimestampAndOffset {
@@ -328,9 +359,17 @@ fn record_since(
         return message_since(&bytes, log_start, target)
             .map_err(|error| disk::invalid(file, error));
     }
-    BatchView::first_of(&bytes)
-        .and_then(|batch| record_rules::first_since(&batch, log_start, target))
-        .map_err(|error| disk::invalid(file, error))
+    let view = BatchView::first_of(&bytes).map_err(|error| disk::invalid(file, error))?;
+    match record_rules::first_since(&view, log_start, target) {
+        Ok(found) => Ok(found),
+        Err(_) if batch.max_timestamp < target => Ok(None),
+        // The disk has returned what a producer sent, so the header is all that is known.
+        Err(_) if view.computed_crc() == view.header.crc => Ok(Some((
+            batch.max_timestamp,
+            view.header.base_offset.max(log_start),
+        ))),
+        Err(error) => Err(disk::invalid(file, error)),
+    }
 }
 
 /// The same in a message of format 1, which may be a wrapper of many.

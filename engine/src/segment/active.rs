@@ -12,6 +12,7 @@ use crate::index::entry::{
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
 use crate::read::recent_batches::{RecentBatchPosition, RecentBatchPositionCache};
+use crate::segment::record_times::RecordTimes;
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub(crate) struct ActiveSegment {
     /// is closed.
     pub(crate) index_damaged: Arc<AtomicBool>,
     pub(crate) rule: SegmentIndexer,
+    pub(crate) record_times: Arc<RecordTimes>,
     pub(crate) age: SegmentRollAgeState,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
@@ -114,6 +116,7 @@ impl ActiveSegment {
             time_index: ActiveSegmentIndex::new(config.index_bytes_max),
             index_in_file: Arc::new(MappedIndex::new(0)),
             index_damaged: Arc::default(),
+            record_times: Arc::default(),
             rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
             age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,

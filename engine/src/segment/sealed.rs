@@ -15,6 +15,7 @@ use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::segment::file_state::SegmentRenameTracker;
 use crate::segment::open_files::{OpenSegmentCache, UnflushedSegmentPermit};
+use crate::segment::record_times::{Purpose, RecordTimes};
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
@@ -51,6 +52,7 @@ pub(crate) struct SealedSegment {
     largest_timestamp: OnceLock<TimestampMs>,
     /// The same, checked against the batches.
     checked_timestamp: OnceLock<TimestampMs>,
+    record_times: OnceLock<Arc<RecordTimes>>,
 }
 
 /// Sizes of a sealed segment's files.
@@ -86,6 +88,7 @@ impl SealedSegment {
             beyond_repair: AtomicBool::new(false),
             largest_timestamp: OnceLock::new(),
             checked_timestamp: OnceLock::new(),
+            record_times: OnceLock::new(),
         }
     }
 
@@ -95,6 +98,14 @@ impl SealedSegment {
         *self.slot() = Some(file);
         *self.unflushed.lock().expect("lock poisoned") = Some(place);
         self
+    }
+
+    /// Keeps what was known about its batches while it was active.
+    pub(crate) fn with_record_times(self, times: Arc<RecordTimes>) -> Self {
+        Self {
+            record_times: times.into(),
+            ..self
+        }
     }
 
     /// The same segment, in a renamed directory. It must not have concurrent readers.
@@ -299,14 +310,8 @@ impl SealedSegment {
         if let Some(known) = checked.or(self.largest_timestamp.get()) {
             return Ok(*known);
         }
-        let file = self.open_blocking(TimeIndex, |path| disk::open_to_read(path))?;
-        let length = disk::length(&file)?;
-        let mut timestamp = TimestampMs::NONE;
-        if let Some(last) = length.checked_sub(TimeIndexEntry::BYTES as u64) {
-            let mut entry = [0; TimeIndexEntry::BYTES];
-            disk::read_exact_at(&file, &mut entry, last / 12 * 12)?;
-            timestamp = TimeIndexEntry::decode(&entry).timestamp;
-        }
+        let last = self.last_entry_blocking::<TimeIndexEntry>(TimeIndex)?;
+        let mut timestamp = last.map_or(TimestampMs::NONE, |last| last.timestamp);
         if timestamp < TimestampMs(0) {
             timestamp = self.open_blocking(SegmentFileKind::Log, modified)?;
         }
@@ -324,6 +329,44 @@ impl SealedSegment {
             timestamp = self.open_blocking(SegmentFileKind::Log, modified)?;
         }
         Ok(*self.checked_timestamp.get_or_init(|| timestamp))
+    }
+
+    /// Whether it has a record at or after `since`. The caller deletes records if not.
+    pub(crate) fn has_since_blocking(self: &Arc<Self>, since: TimestampMs) -> io::Result<bool> {
+        Ok(self.checked_timestamp_blocking()? >= since
+            || self
+                .record_times_blocking(since, Purpose::Deletion)?
+                .largest()
+                >= since)
+    }
+
+    /// See [`RecordTimes::examine`].
+    pub(crate) fn record_times_blocking(
+        self: &Arc<Self>,
+        since: TimestampMs,
+        purpose: Purpose,
+    ) -> io::Result<&RecordTimes> {
+        let times = self.record_times.get_or_init(|| {
+            // Without the index the whole segment is read.
+            let last = self.last_entry_blocking::<OffsetIndexEntry>(OffsetIndex);
+            let tail = last.ok().flatten().map_or(Position::ZERO, |it| it.position);
+            let times = RecordTimes::default();
+            times.add_unchecked(tail..self.end);
+            Arc::new(times)
+        });
+        let modified = || self.open_blocking(SegmentFileKind::Log, modified);
+        times.examine(|| self.file_blocking(), modified, since, purpose)
+    }
+
+    /// Reads the last entry of an index, without mapping it.
+    fn last_entry_blocking<E: IndexEntry>(&self, kind: SegmentFileKind) -> io::Result<Option<E>> {
+        let file = self.open_with_free_descriptor(kind, open_files::of_process())?;
+        let Some(last) = (disk::length(&file)? / E::BYTES as u64).checked_sub(1) else {
+            return Ok(None);
+        };
+        let mut entry = vec![0; E::BYTES];
+        disk::read_exact_at(&file, &mut entry, last * E::BYTES as u64)?;
+        Ok(Some(E::decode(&entry)))
     }
 
     /// Both indexes, mapped if necessary; a damaged or missing one is rebuilt.

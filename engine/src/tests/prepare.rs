@@ -267,22 +267,44 @@ fn claimed_append_time_becomes_create_time() {
 }
 
 #[test]
-fn strict_validation_corrects_the_maximum_timestamp() {
+fn every_validation_corrects_the_maximum_timestamp() {
     let mut sent = batch(3, 500).to_vec();
     sent[35..43].copy_from_slice(&9_i64.to_be_bytes());
     let crc = protocol::checksum::crc32c(&sent[21..]);
     sent[17..21].copy_from_slice(&crc.to_be_bytes());
-    for (validation, expected) in [
-        (BatchValidationLevel::Strict, 500),
-        (BatchValidationLevel::Relaxed, 9),
+    for validation in [
+        BatchValidationLevel::Strict,
+        BatchValidationLevel::Relaxed,
+        BatchValidationLevel::None,
     ] {
         let (_place, mut log) = open(LogConfig {
             validation,
             ..LogConfig::default()
         });
         append(&mut log, sent.clone().into()).unwrap();
-        assert_eq!(stored(&log)[0].0.max_timestamp, TimestampMs(expected));
+        assert_eq!(stored(&log)[0].0.max_timestamp, TimestampMs(500));
     }
+}
+
+#[test]
+fn lz4_is_stored_with_independent_blocks() {
+    let compression = Compression::Lz4;
+    let independent = batch_with(
+        3,
+        500,
+        BatchOptions {
+            compression,
+            ..BatchOptions::default()
+        },
+    );
+    let mut sent = independent.to_vec();
+    // The frame's flags, block size and header checksum.
+    sent[65..68].copy_from_slice(&[0x40, 0x40, 0xc0]);
+    let crc = protocol::checksum::crc32c(&sent[21..]);
+    sent[17..21].copy_from_slice(&crc.to_be_bytes());
+    let (_place, mut log) = open(LogConfig::default());
+    append(&mut log, sent.into()).unwrap();
+    assert_eq!(read_bytes(&log, Offset(0), 1000)[16..], independent[16..]);
 }
 
 /// A record set of an old format: three records, the second without a key.

@@ -5,6 +5,7 @@ use super::header::{
     BATCH_OVERHEAD, BatchAttributes, BatchHeader, CRC_AT, CRC_COVERS_FROM, Compression,
     LOG_OVERHEAD, TimestampType,
 };
+use super::record::RecordView;
 use crate::compression::{self, CodecAndLevel};
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 use crate::wire::{WireEncoder, varint_len, varlong_len};
@@ -47,6 +48,27 @@ impl Default for BatchOptions {
             base_sequence: -1,
             transactional: false,
             control: false,
+            delete_horizon: None,
+        }
+    }
+}
+
+impl BatchOptions {
+    /// The properties of an existing batch, without compression and delete horizon.
+    #[must_use]
+    pub fn of(header: &BatchHeader) -> Self {
+        let attributes = header.attributes;
+        let by_log = attributes.timestamp_type() == TimestampType::LogAppendTime;
+        Self {
+            base_offset: header.base_offset,
+            leader_epoch: header.leader_epoch,
+            compression: Compression::None,
+            log_append_time: by_log.then_some(header.max_timestamp),
+            producer_id: header.producer_id,
+            producer_epoch: header.producer_epoch,
+            base_sequence: header.base_sequence,
+            transactional: attributes.is_transactional(),
+            control: attributes.is_control(),
             delete_horizon: None,
         }
     }
@@ -113,6 +135,37 @@ impl BatchBuilder {
     ///
     /// If `offset` is not greater than that of the last record, or too far from the base offset.
     pub fn append_at(&mut self, offset: Offset, record: &NewRecord<'_>) {
+        let header_len =
+            |(name, value): &(&str, _)| bytes_len(Some(name.as_bytes())) + bytes_len(*value);
+        let headers_len = record.headers.iter().map(header_len).sum();
+        self.begin_record(offset, record, record.headers.len(), headers_len);
+        for (name, value) in record.headers {
+            write_bytes(&mut self.encoder, Some(name.as_bytes()));
+            write_bytes(&mut self.encoder, *value);
+        }
+    }
+
+    /// Like [`BatchBuilder::append_at`], for a record of another batch. Its headers keep their bytes.
+    pub fn copy_at(&mut self, offset: Offset, record: &RecordView<'_>) {
+        let fields = NewRecord {
+            timestamp: record.timestamp,
+            key: record.key,
+            value: record.value,
+            headers: &[],
+        };
+        let headers = record.headers;
+        self.begin_record(offset, &fields, headers.len(), headers.bytes.len());
+        self.encoder.raw(headers.bytes);
+    }
+
+    /// Writes a record up to its first header.
+    fn begin_record(
+        &mut self,
+        offset: Offset,
+        record: &NewRecord<'_>,
+        header_count: usize,
+        headers_len: usize,
+    ) {
         let offset_delta = i32::try_from(offset - self.options.base_offset)
             .expect("the offsets of a batch differ by an int32");
         assert!(
@@ -123,7 +176,21 @@ impl BatchBuilder {
         let base = *self.base_timestamp.get_or_insert(record.timestamp);
         // Old clients may send any timestamp; the delta wraps here and again when it is read.
         let timestamp_delta = record.timestamp.0.wrapping_sub(base.0);
-        self.write(offset_delta, timestamp_delta, record);
+        let len = 1
+            + varlong_len(timestamp_delta)
+            + varint_len(offset_delta)
+            + bytes_len(record.key)
+            + bytes_len(record.value)
+            + varint_len(header_count as i32)
+            + headers_len;
+        let out = &mut self.encoder;
+        out.varint(i32::try_from(len).expect("a record is smaller than 2 GiB"));
+        out.i8(0);
+        out.varlong(timestamp_delta);
+        out.varint(offset_delta);
+        write_bytes(out, record.key);
+        write_bytes(out, record.value);
+        out.varint(header_count as i32);
         self.last_offset_delta = offset_delta;
         self.max_timestamp = self.max_timestamp.max(record.timestamp);
         self.records_count += 1;
@@ -143,35 +210,6 @@ impl BatchBuilder {
             "a batch ends at its last record or after it"
         );
         self.last_offset_delta = delta;
-    }
-
-    fn write(&mut self, offset_delta: i32, timestamp_delta: i64, record: &NewRecord<'_>) {
-        let bytes_len =
-            |bytes: Option<&[u8]>| bytes.map_or(1, |b| varint_len(b.len() as i32) + b.len());
-        let headers_len: usize = record
-            .headers
-            .iter()
-            .map(|(name, value)| bytes_len(Some(name.as_bytes())) + bytes_len(*value))
-            .sum();
-        let len = 1
-            + varlong_len(timestamp_delta)
-            + varint_len(offset_delta)
-            + bytes_len(record.key)
-            + bytes_len(record.value)
-            + varint_len(record.headers.len() as i32)
-            + headers_len;
-        let out = &mut self.encoder;
-        out.varint(i32::try_from(len).expect("a record is smaller than 2 GiB"));
-        out.i8(0);
-        out.varlong(timestamp_delta);
-        out.varint(offset_delta);
-        write_bytes(out, record.key);
-        write_bytes(out, record.value);
-        out.varint(record.headers.len() as i32);
-        for (name, value) in record.headers {
-            write_bytes(out, Some(name.as_bytes()));
-            write_bytes(out, *value);
-        }
     }
 
     fn attributes(&self) -> BatchAttributes {
@@ -262,7 +300,7 @@ pub fn encode_batch(header: &BatchHeader, records: &[u8], encoding: CodecAndLeve
 }
 
 /// Writes the header in front of the records, with the correct length and CRC.
-fn seal(mut header: BatchHeader, bytes: &mut [u8]) {
+pub(super) fn seal(mut header: BatchHeader, bytes: &mut [u8]) {
     header.length = i32::try_from(bytes.len() - LOG_OVERHEAD).expect("a batch is under 2 GiB");
     let front = bytes
         .first_chunk_mut::<BATCH_OVERHEAD>()
@@ -270,6 +308,10 @@ fn seal(mut header: BatchHeader, bytes: &mut [u8]) {
     header.write(front);
     let crc = crate::checksum::crc32c(&bytes[CRC_COVERS_FROM..]);
     bytes[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
+}
+
+fn bytes_len(bytes: Option<&[u8]>) -> usize {
+    bytes.map_or(1, |bytes| varint_len(bytes.len() as i32) + bytes.len())
 }
 
 fn write_bytes(out: &mut WireEncoder, bytes: Option<&[u8]>) {

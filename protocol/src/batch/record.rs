@@ -23,11 +23,12 @@ pub struct RecordView<'a> {
     pub headers: RecordHeaders<'a>,
 }
 
-/// The headers of a record: names with optional values. They are already checked.
+/// The headers of a record: names with optional values. They are already checked. Kafka stores names that are not
+/// UTF-8; those are returned as the replacement character.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RecordHeaders<'a> {
     left: i32,
-    bytes: &'a [u8],
+    pub(super) bytes: &'a [u8],
 }
 
 impl RecordHeaders<'_> {
@@ -52,10 +53,11 @@ impl<'a> Iterator for RecordHeaders<'a> {
             return None;
         }
         let mut decoder = WireDecoder::new(self.bytes);
-        let header = read_header(&mut decoder).expect("headers are checked with their record");
+        let (name, value) =
+            read_header(&mut decoder).expect("headers are checked with their record");
         self.left -= 1;
         self.bytes = decoder.rest();
-        Some(header)
+        Some((std::str::from_utf8(name).unwrap_or("\u{fffd}"), value))
     }
 }
 
@@ -70,6 +72,7 @@ pub struct RecordIter<'a> {
     count: i32,
     offset_delta_last: i32,
     offset_delta_max: i32,
+    checks_offsets: bool,
     base_offset: Offset,
     base_timestamp: TimestampMs,
     append_time: Option<TimestampMs>,
@@ -87,12 +90,21 @@ impl<'a> RecordIter<'a> {
             count: header.records_count,
             offset_delta_last: -1,
             offset_delta_max: header.last_offset_delta,
+            checks_offsets: true,
             base_offset: header.base_offset,
             base_timestamp: header.base_timestamp,
             append_time,
         }
     }
 
+    /// Also returns records whose offsets do not ascend within the batch, as some producers send them.
+    #[must_use]
+    pub fn with_any_offsets(mut self) -> Self {
+        self.checks_offsets = false;
+        self
+    }
+
+    #[inline]
     fn read(&mut self) -> Result<RecordView<'a>, &'static str> {
         let mut decoder = WireDecoder::new(self.rest);
         let len = usize::try_from(decoder.varint()).map_err(|_| "its length is negative")?;
@@ -106,7 +118,9 @@ impl<'a> RecordIter<'a> {
         decoder.i8();
         let timestamp_delta = decoder.varlong();
         let offset_delta = decoder.varint();
-        if offset_delta <= self.offset_delta_last || offset_delta > self.offset_delta_max {
+        let follows =
+            offset_delta > self.offset_delta_last && offset_delta <= self.offset_delta_max;
+        if self.checks_offsets && !follows {
             return Err("its offset is out of order, or beyond the batch");
         }
         self.offset_delta_last = offset_delta;
@@ -141,6 +155,7 @@ impl<'a> RecordIter<'a> {
 impl<'a> Iterator for RecordIter<'a> {
     type Item = Result<RecordView<'a>, BatchError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let index = self.index;
         let fail = |what| Some(Err(BatchError::InvalidRecord { index, what }));
@@ -163,6 +178,7 @@ impl<'a> Iterator for RecordIter<'a> {
     }
 }
 
+#[inline]
 fn read_bytes<'a>(decoder: &mut WireDecoder<'a>) -> Option<&'a [u8]> {
     let len = usize::try_from(decoder.varint()).ok()?;
     Some(decoder.take(len))
@@ -170,12 +186,11 @@ fn read_bytes<'a>(decoder: &mut WireDecoder<'a>) -> Option<&'a [u8]> {
 
 fn read_header<'a>(
     decoder: &mut WireDecoder<'a>,
-) -> Result<(&'a str, Option<&'a [u8]>), &'static str> {
+) -> Result<(&'a [u8], Option<&'a [u8]>), &'static str> {
     let name = read_bytes(decoder).ok_or("a header has no name")?;
     let value = read_bytes(decoder);
     if decoder.status().is_err() {
         return Err("a header is truncated");
     }
-    let name = std::str::from_utf8(name).map_err(|_| "a header's name is not UTF-8")?;
     Ok((name, value))
 }

@@ -172,6 +172,20 @@ impl<'a> BatchView<'a> {
         }
     }
 
+    /// A copy with another largest timestamp and a new CRC. The records keep their bytes.
+    #[must_use]
+    pub fn with_max_timestamp(&self, max_timestamp: TimestampMs) -> Vec<u8> {
+        let mut bytes = self.bytes.to_vec();
+        super::builder::seal(
+            BatchHeader {
+                max_timestamp,
+                ..self.header
+            },
+            &mut bytes,
+        );
+        bytes
+    }
+
     /// The bytes up to the CRC with a new base offset and leader epoch. Followed by
     /// `bytes[PATCHED_LEN..]` they are a valid batch with the same CRC.
     #[must_use]

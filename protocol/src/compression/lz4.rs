@@ -25,6 +25,8 @@ const WINDOW_BYTES: usize = 64 * 1024;
 /// The maximum compression ratio of LZ4. A block that claims more is rejected before memory is
 /// allocated.
 const RATIO_MAX: usize = 255;
+/// The ratio that a block is tried with first. Its output must be zeroed before, and its size is not in the frame.
+const RATIO_USUAL_MAX: usize = 12;
 
 /// Whether the checksum of a frame's header is checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -80,6 +82,13 @@ fn header_checksum(descriptor: &[u8]) -> u8 {
 /// 0.10, which also covers the frame's magic and which its clients expect.
 pub(super) fn break_header_checksum(frame: &mut [u8]) {
     frame[6] = header_checksum(&frame[..6]);
+}
+
+pub(super) fn has_dependent_blocks(frame: &[u8]) -> bool {
+    let flags = frame
+        .strip_prefix(&MAGIC.to_le_bytes())
+        .and_then(<[u8]>::first);
+    flags.is_some_and(|flags| flags & INDEPENDENT_BLOCKS == 0)
 }
 
 /// Decompresses the frame at the start of `input`. `out` must be empty.
@@ -175,24 +184,30 @@ impl Lz4FrameHeader {
             .block_bytes_max
             .min(bytes.len().saturating_mul(RATIO_MAX));
         let allowed = room.min(limit - at);
-        make_room(out, allowed, limit);
-        out.resize(at + allowed, 0);
-        let (before, block) = out.split_at_mut(at);
-        let result = if self.has(INDEPENDENT_BLOCKS) {
-            block::decompress_into(bytes, block)
-        } else {
-            let window = &before[at.saturating_sub(WINDOW_BYTES)..];
-            block::decompress_into_with_dict(bytes, block, window)
-        };
-        match result {
-            Ok(written) => {
-                out.truncate(at + written);
-                Ok(())
+        let mut tried = allowed.min(bytes.len().saturating_mul(RATIO_USUAL_MAX));
+        loop {
+            make_room(out, at + tried - out.len(), limit);
+            out.resize(at + tried, 0);
+            let (before, block) = out.split_at_mut(at);
+            let result = if self.has(INDEPENDENT_BLOCKS) {
+                block::decompress_into(bytes, block)
+            } else {
+                let window = &before[at.saturating_sub(WINDOW_BYTES)..];
+                block::decompress_into_with_dict(bytes, block, window)
+            };
+            match result {
+                Ok(written) => {
+                    out.truncate(at + written);
+                    return Ok(());
+                }
+                Err(block::DecompressError::OutputTooSmall { .. }) if tried < allowed => {
+                    tried = allowed
+                }
+                Err(block::DecompressError::OutputTooSmall { .. }) if allowed < room => {
+                    return Err(DecompressError::TooLarge { limit });
+                }
+                Err(_) => return Err(DecompressError::Damaged),
             }
-            Err(block::DecompressError::OutputTooSmall { .. }) if allowed < room => {
-                Err(DecompressError::TooLarge { limit })
-            }
-            Err(_) => Err(DecompressError::Damaged),
         }
     }
 }

@@ -20,14 +20,16 @@ pub(super) fn decompress(
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), DecompressError> {
-    let Some(mut blocks) = input.strip_prefix(&MAGIC) else {
+    if !input.starts_with(&MAGIC) {
         return append_block(input, limit, out);
-    };
-    blocks = blocks
-        .get(HEADER_BYTES - MAGIC.len()..)
-        .ok_or(DecompressError::Damaged)?;
-    while !blocks.is_empty() {
-        let (len, rest) = blocks.split_first_chunk().ok_or(DecompressError::Damaged)?;
+    }
+    let mut blocks = input;
+    // Like Java, reads streams that follow each other, and ignores less than a length at the end.
+    while let Some((len, rest)) = blocks.split_first_chunk() {
+        if blocks.starts_with(&MAGIC) {
+            blocks = blocks.get(HEADER_BYTES..).ok_or(DecompressError::Damaged)?;
+            continue;
+        }
         let len =
             usize::try_from(i32::from_be_bytes(*len)).map_err(|_| DecompressError::Damaged)?;
         let (block, rest) = rest.split_at_checked(len).ok_or(DecompressError::Damaged)?;

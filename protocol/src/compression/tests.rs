@@ -25,6 +25,18 @@ fn sample(len: usize) -> Vec<u8> {
 }
 
 #[test]
+fn streams_may_follow_each_other_and_end_with_padding() {
+    for codec in [Compression::Gzip, Compression::Snappy] {
+        let (mut input, mut out) = (Vec::new(), Vec::new());
+        compress(codec, b"one", &mut input);
+        compress(codec, b"two", &mut input);
+        input.push(0);
+        assert_eq!(decompress(codec, &input, 100, &mut out), Ok(()));
+        assert_eq!(out, b"onetwo");
+    }
+}
+
+#[test]
 fn compressed_data_round_trips() {
     for compression in Compression::ALL {
         for len in [0, 1, 100, BLOCK - 1, BLOCK, BLOCK + 1, 1_000_000] {

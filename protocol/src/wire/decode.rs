@@ -226,6 +226,10 @@ impl<'a> WireDecoder<'a> {
                 self.rest = rest;
                 u32::from(*first)
             }
+            [first, second, rest @ ..] if *second < 0x80 => {
+                self.rest = rest;
+                u32::from(*first & 0x7f) | u32::from(*second) << 7
+            }
             _ => {
                 let value = self.long_unsigned_varint(32);
                 value as u32

@@ -359,8 +359,8 @@ fn kernel_interface(values: &ValidatedConfigValues) -> Option<ring::KernelIoInte
 fn validation(values: &ValidatedConfigValues) -> BatchValidationLevel {
     match values.value("chiplog.validation") {
         ConfigValue::Text(mode) if mode == "none" => BatchValidationLevel::None,
-        ConfigValue::Text(mode) if mode == "strict" => BatchValidationLevel::Strict,
-        _ => BatchValidationLevel::Relaxed,
+        ConfigValue::Text(mode) if mode == "relaxed" => BatchValidationLevel::Relaxed,
+        _ => BatchValidationLevel::Strict,
     }
 }
 

@@ -189,7 +189,7 @@ mod tests {
         let config = ServerConfig::local([
             ("log.segment.bytes", "1000"),
             ("log.roll.hours", "1"),
-            ("chiplog.validation", "strict"),
+            ("chiplog.validation", "relaxed"),
         ])
         .unwrap();
         let broker = BrokerConfigDescriber::new(&config, &MetadataImage::new("c"));
@@ -216,7 +216,7 @@ mod tests {
         );
         assert_eq!(
             settings.log.validation,
-            engine::config::BatchValidationLevel::Strict
+            engine::config::BatchValidationLevel::Relaxed
         );
         assert_eq!(
             settings.log.compression,

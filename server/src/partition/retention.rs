@@ -31,7 +31,7 @@ impl Partition {
         };
         let Some((check, disk)) = check else { return };
         let check = move || check.run_blocking(clock::now_ms());
-        match disk.offload(DiskCallKind::Change, check).await {
+        match disk.offload(DiskCallKind::Read, check).await {
             Ok(Some(expired)) => self.drop_segments(expired, disk).await,
             Ok(None) => {}
             Err(error) => self.warn("check", &error),
