@@ -149,7 +149,7 @@ pub fn is_security_key(key: &str) -> bool {
         || key
             .strip_prefix("sasl.")
             .is_some_and(|it| SASL_KEYS.contains(&it))
-        || [SECURITY_PROTOCOL, "security.providers"].contains(&key)
+        || [SECURITY_PROTOCOL, "security.providers", tls::CRL_LOCATION].contains(&key)
 }
 
 /// The host of `host:port`, without the brackets of an IPv6 address.

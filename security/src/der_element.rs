@@ -6,9 +6,12 @@ use x509_parser::der_parser::oid::Oid;
 const IDENTIFIER_BYTES_MAX: usize = 256;
 
 pub(crate) const BIT_STRING: u8 = 0x03;
+pub(crate) const OCTET_STRING: u8 = 0x04;
 pub(crate) const OBJECT_IDENTIFIER: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
+/// The bit of a tag whose content consists of elements.
+pub(crate) const CONSTRUCTED: u8 = 0x20;
 
 /// A tag, a length and a content.
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +58,16 @@ impl<'d> DerElement<'d> {
     pub fn sequence(bytes: &'d [u8]) -> Option<Vec<DerElement<'d>>> {
         let whole = DerElement::first(bytes).filter(|it| it.encoded.len() == bytes.len())?;
         whole.children(SEQUENCE)
+    }
+}
+
+/// The element with this tag and content.
+pub(crate) fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
+    let digits = content.len().to_be_bytes();
+    let digits = &digits[content.len().leading_zeros() as usize / 8..];
+    match content.len() {
+        length @ ..0x80 => [&[tag, length as u8], content].concat(),
+        _ => [&[tag, 0x80 | digits.len() as u8], digits, content].concat(),
     }
 }
 

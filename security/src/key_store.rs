@@ -3,6 +3,7 @@
 //! JKS and PKCS12 are detected by content, as in Java: since Java 9 `keytool` writes PKCS12 whatever the
 //! name of the file. Must not open files or know any settings.
 
+mod ber;
 mod derivation_cost;
 mod encrypted_key;
 mod jks;
@@ -18,7 +19,7 @@ pub const NO_TRUSTED_CERTIFICATE: &str = "has no trusted certificate. In a store
 /// The type of a store, as settings name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyStoreFormat {
-    /// A Java key store: `JKS` or `PKCS12`.
+    /// A Java key store: `JKS`, `JCEKS` or `PKCS12`.
     Java,
     /// Certificates and a key as text.
     Pem,
@@ -31,6 +32,8 @@ pub struct KeyStore {
     pub trusted: Vec<CertificateDer<'static>>,
     /// The private keys.
     pub identities: Vec<PrivateKeyEntry>,
+    /// How many other private keys have another password.
+    pub locked_keys: usize,
 }
 
 /// A private key with its certificate, which is followed by those of its issuers.
@@ -109,6 +112,25 @@ impl KeyStore {
         KeyStore::read_with(bytes, format, password, KeyStoreKeyDecryptionMode::None)
     }
 
+    /// Leaves out a key with another password, as Java's key manager PKIX does.
+    fn add_key(
+        &mut self,
+        entry: Result<PrivateKeyEntry, KeyStoreError>,
+    ) -> Result<(), KeyStoreError> {
+        match entry {
+            Err(KeyStoreError::KeyPassword) => self.locked_keys += 1,
+            entry => self.identities.push(entry?),
+        }
+        Ok(())
+    }
+
+    fn unless_locked(self) -> Result<KeyStore, KeyStoreError> {
+        match self.identities.is_empty() && self.locked_keys > 0 {
+            true => Err(KeyStoreError::KeyPassword),
+            false => Ok(self),
+        }
+    }
+
     fn read_with(
         bytes: &[u8],
         format: KeyStoreFormat,
@@ -124,16 +146,10 @@ impl KeyStore {
                 "set its type to JKS or PKCS12, or convert it with openssl x509 -inform DER",
             ),
             (_, KeyStoreFormat::Pem) => pem::read(bytes, password, access),
-            ([0xfe, 0xed, 0xfe, 0xed, ..], KeyStoreFormat::Java) => {
+            ([0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..], KeyStoreFormat::Java) => {
                 jks::read(bytes, password, access)
             }
-            ([0x30, ..], KeyStoreFormat::Java) => {
-                pkcs12::read(bytes, password.unwrap_or_default(), access)
-            }
-            ([0xce, 0xce, 0xce, 0xce, ..], KeyStoreFormat::Java) => other(
-                "a JCEKS key store",
-                "convert it with keytool -importkeystore -deststoretype PKCS12",
-            ),
+            ([0x30, ..], KeyStoreFormat::Java) => pkcs12::read(bytes, password, access),
             _ if has_pem => other("a PEM file", "set its type to PEM"),
             _ => other("neither JKS nor PKCS12", "copy it again"),
         }

@@ -5,7 +5,7 @@
 //! Must not know sockets.
 //!
 //! Sessions are not resumed. Each connection is therefore checked against the current trust store and the
-//! current time, and handshakes share no lock.
+//! current time.
 
 mod alternative_name;
 mod certificate;
@@ -13,30 +13,39 @@ mod certificate_policies;
 mod certified_keys;
 pub mod cipher_suites;
 mod client;
+mod disabled_algorithms;
 mod distinguished_name;
 mod explain_error;
 mod failure;
 mod host_name;
+mod jvm_policy;
 mod name_constraints;
+mod peer_checks;
 mod principal_mapper;
 mod record_cipher;
 mod record_layer;
 mod reload_check;
+mod revocation_file;
+mod revocation_list;
 mod server;
 mod settings;
+mod signature;
 mod store_settings;
 mod stores;
 mod trusted;
 mod verifier;
 
+pub(crate) use certificate::chain_of;
 pub use client::TlsClientContext;
 pub use explain_error::{explain, explain_io};
 pub use failure::TlsFailure;
+pub use jvm_policy::JvmPolicy;
 pub use principal_mapper::{SslPrincipalMapper, SslPrincipalMappingError};
 pub use record_cipher::{PLAINTEXT_BYTES_MAX, complete_record_bytes};
 pub use record_layer::TlsRecordLayer;
+pub use revocation_list::RevocationLists;
 pub use server::TlsServerContext;
-pub use settings::{KEYS, RECONFIGURABLE_KEYS, SslClientAuth, TlsSettings};
+pub use settings::{CRL_LOCATION, KEYS, RECONFIGURABLE_KEYS, SslClientAuth, TlsSettings};
 pub use store_settings::KeyOrTrustStoreSettings;
 pub use stores::KeyAndTrustStoreDigests;
 pub use trusted::{CertificateRejection, TrustedCertificates};

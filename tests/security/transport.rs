@@ -2,9 +2,14 @@
 //! and connections between brokers.
 
 mod between_brokers;
+mod controllers;
 mod handshakes;
+mod java_stores;
+mod jvm_options;
 mod other_libraries;
+mod pki;
 mod records;
+mod revocation;
 mod run_time;
 mod tls_client;
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
+use security::jvm::Jvm;
 use server::BootstrapScramCredentials;
 use server::config::ServerConfig;
 use server::monitor::NodeHealthAndMetricsSource;
@@ -93,6 +94,11 @@ pub fn run_node(
     credentials: &BootstrapScramCredentials,
     monitor: &Arc<NodeHealthAndMetricsSource>,
 ) -> ExitCode {
+    // Options that cannot be read are an error only for TLS and SASL.
+    if let Ok(Err(error)) = Jvm::of_process().map(Jvm::check_security_manager) {
+        note!("chiplog: {error}");
+        return ExitCode::from(2);
+    }
     match web::serve_node(config, credentials, monitor) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

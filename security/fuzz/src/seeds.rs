@@ -16,6 +16,9 @@ const TOKENS: &str = include_str!("../../samples/oauth/tokens.txt");
 const SHARED_KEY: &str = include_str!("../samples/shared_key.json");
 const PASSWORDS: &str = include_str!("../../samples/encoded_passwords.txt");
 
+/// An empty list with an empty issuer and signature.
+const REVOCATION_LIST: &[u8] =
+    b"\x30\x20\x30\x16\x30\x03\x06\x01\x2a\x30\0\x17\x0d200101000000Z\x30\x03\x06\x01\x2a\x03\x01\0";
 const JKS_DIGEST_BYTES: usize = 20;
 const PACKAGE: &str = "org.apache.kafka.common.security";
 
@@ -53,6 +56,10 @@ impl Seeds {
             self.add("jks", &file[..file.len() - JKS_DIGEST_BYTES]);
         }
         self.add("pkcs12", fs::read(stores.join("unprotected.p12"))?);
+        self.add("pkcs12", fs::read(stores.join("bouncy_castle.p12"))?);
+        self.add("revocation_lists", REVOCATION_LIST);
+        let disabled = "jdk.tls.disabledAlgorithms=TLS_*_SHA, EC keySize < 384 & usage TLSServer";
+        self.add("jvm_options", disabled);
         for name in ["plain.pem", "odd.pem"] {
             self.add("pem", fs::read(stores.join(name))?);
         }

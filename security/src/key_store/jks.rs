@@ -2,7 +2,7 @@
 //!
 //! A file is a number of entries, followed by a digest over the password and all before it. Certificates
 //! are not encrypted. A private key is, with a key stream: each block is the digest of the password and
-//! the block before it.
+//! the block before it. JCEKS files differ only in the encryption of keys.
 
 use pkcs8::der::asn1::OctetStringRef;
 use pkcs8::der::{Decode, Reader, SliceReader};
@@ -10,7 +10,9 @@ use pkcs8::spki::AlgorithmIdentifierRef;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use super::{KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, content};
+use super::{
+    KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, content, encrypted_key,
+};
 
 const DIGEST_BYTES: usize = 20;
 /// What the digest of a file has after the password.
@@ -18,6 +20,10 @@ const WHITENER: &[u8] = b"Mighty Aphrodite";
 
 const PRIVATE_KEY: u32 = 1;
 const TRUSTED_CERTIFICATE: u32 = 2;
+/// A serialized Java object, whose length is not stored.
+const SECRET_KEY: u32 = 3;
+/// The algorithm of keys that are encrypted with the key stream.
+const KEY_STREAM: &[u8] = b"\x2b\x06\x01\x04\x01\x2a\x02\x11\x01\x01";
 
 /// Reads a file. Without a password its digest is not checked, and private keys are left out.
 pub(super) fn read(
@@ -25,12 +31,10 @@ pub(super) fn read(
     password: Option<&str>,
     access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
-    let utf16 =
-        |text: &str| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_be_bytes).collect() };
     let key_password = match access {
         KeyStoreKeyDecryptionMode::None => None,
-        KeyStoreKeyDecryptionMode::StorePassword => password.map(utf16),
-        KeyStoreKeyDecryptionMode::Password(own) => own.or(password).map(utf16),
+        KeyStoreKeyDecryptionMode::StorePassword => password,
+        KeyStoreKeyDecryptionMode::Password(own) => own.or(password),
     };
     let password = password.map(utf16);
     let parts = bytes.split_last_chunk::<DIGEST_BYTES>();
@@ -55,13 +59,18 @@ pub(super) fn read(
                     chain.push(rest.certificate(version)?);
                 }
                 if let Some(password) = &key_password {
-                    let key = decrypted(encrypted, password)?.into();
-                    store.identities.push(PrivateKeyEntry { chain, key });
+                    let key = decrypted(encrypted, password).map(Into::into);
+                    store.add_key(key.map(|key| PrivateKeyEntry { chain, key }))?;
                 } else if access == KeyStoreKeyDecryptionMode::None {
                     store.trusted.extend(chain.into_iter().next());
                 }
             }
             TRUSTED_CERTIFICATE => store.trusted.push(rest.certificate(version)?),
+            SECRET_KEY => {
+                return Err(content(
+                    "it has a secret key: convert it with keytool -importkeystore -deststoretype PKCS12",
+                ));
+            }
             other => {
                 return Err(content(format!(
                     "it is damaged: it has an entry of type {other}"
@@ -69,7 +78,11 @@ pub(super) fn read(
             }
         }
     }
-    Ok(store)
+    store.unless_locked()
+}
+
+fn utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
 
 fn cut_off() -> KeyStoreError {
@@ -85,15 +98,23 @@ fn digest_of(parts: &[&[u8]]) -> [u8; DIGEST_BYTES] {
 /// Decrypts a private key: a salt, the encrypted key, and a digest over the password and the key.
 fn decrypted(
     encrypted: &[u8],
-    password: &[u8],
+    password: &str,
 ) -> Result<PrivatePkcs8KeyDer<'static>, KeyStoreError> {
     let parts = SliceReader::new(encrypted).and_then(|mut reader| {
         reader.sequence(|reader| {
-            AlgorithmIdentifierRef::decode(reader)?;
-            <&OctetStringRef>::decode(reader)
+            let algorithm = AlgorithmIdentifierRef::decode(reader)?;
+            <&OctetStringRef>::decode(reader).map(|parts| (algorithm.oid, parts))
         })
     });
-    let parts = parts.map_err(|_| content("it is damaged: a private key cannot be read"))?;
+    let (algorithm, parts) =
+        parts.map_err(|_| content("it is damaged: a private key cannot be read"))?;
+    if algorithm.as_bytes() != KEY_STREAM {
+        return match encrypted_key::decrypt(encrypted.to_vec(), password) {
+            Err(KeyStoreError::Content(fault)) => Err(content(format!("its key {fault}"))),
+            key => key.map(Into::into),
+        };
+    }
+    let password = &utf16(password)[..];
     let (salt, rest) = parts.as_bytes().split_first_chunk().ok_or_else(cut_off)?;
     let parts = rest.split_last_chunk::<DIGEST_BYTES>();
     let (encrypted, digest) = parts.ok_or_else(cut_off)?;

@@ -26,7 +26,7 @@ pub(super) fn read(
     password: Option<&str>,
     access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
-    let text = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
+    let text = decoded(bytes);
     let chain = certificates(&text)?;
     let (trusted, key) = match access {
         KeyStoreKeyDecryptionMode::None => (chain.clone(), None),
@@ -45,6 +45,7 @@ pub(super) fn read(
     Ok(KeyStore {
         trusted,
         identities: Vec::from_iter(key.map(|key| PrivateKeyEntry { chain, key })),
+        locked_keys: 0,
     })
 }
 
@@ -71,6 +72,20 @@ pub(crate) fn private_key(
             first.line, second.line
         ))),
     }
+}
+
+/// The revocation lists of a file, of which there must be at least one.
+pub(crate) fn revocation_lists(bytes: &[u8]) -> Result<Vec<Vec<u8>>, KeyStoreError> {
+    let mut sections = sections(&decoded(bytes))?;
+    sections.retain(|section| section.label.ends_with("CRL"));
+    if sections.is_empty() {
+        return Err(content("it has no revocation list in PEM or DER"));
+    }
+    sections.iter().map(PemSection::der).collect()
+}
+
+fn decoded(bytes: &[u8]) -> String {
+    text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned())
 }
 
 fn key_sections(text: &str) -> Result<Vec<PemSection>, KeyStoreError> {
@@ -125,10 +140,20 @@ impl PemSection {
         if self.body.contains("DEK-Info:") {
             return Err(in_line(&encrypted_key::unsupported()));
         }
-        match self.label.as_str() {
-            "RSA PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs1(self.der()?.into())),
-            "EC PRIVATE KEY" => Ok(PrivateKeyDer::Sec1(self.der()?.into())),
-            "PRIVATE KEY" | "ENCRYPTED PRIVATE KEY" => {
+        // Kafka reads PKCS8 under any label. Only there is an algorithm among the fields.
+        let has_algorithm = |der: Vec<u8>| {
+            Some(
+                DerElement::sequence(&der)?
+                    .iter()
+                    .take(2)
+                    .any(|it| it.tag == SEQUENCE),
+            )
+        };
+        let is_pkcs8 = self.der().ok().and_then(has_algorithm) == Some(true);
+        match (self.label.as_str(), is_pkcs8) {
+            ("RSA PRIVATE KEY", false) => Ok(PrivateKeyDer::Pkcs1(self.der()?.into())),
+            ("EC PRIVATE KEY", false) => Ok(PrivateKeyDer::Sec1(self.der()?.into())),
+            ("PRIVATE KEY" | "ENCRYPTED PRIVATE KEY", _) | (_, true) => {
                 match encrypted_key::decrypt(self.der()?, password.unwrap_or_default()) {
                     Ok(der) => Ok(PrivateKeyDer::Pkcs8(der.into())),
                     Err(KeyStoreError::Content(fault)) => Err(in_line(&fault)),

@@ -1,200 +1,243 @@
-//! PKCS12 files, as `keytool` and `openssl pkcs12` write them.
+//! PKCS12 files (RFC 7292), in DER or BER.
 //!
-//! A file has a checksum (MAC) over some parts, each with keys or certificates. Attributes link a key with
-//! its certificate.
+//! A file has a checksum (MAC) over some parts, each with bags of keys or certificates. Attributes link a key
+//! with its certificate.
 
-use p12_keystore::error::Error;
-use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
-use pkcs8::der::{Any, Decode, Encode, Tag, Tagged};
-use pkcs12::AuthenticatedSafe;
-use pkcs12::pfx::Pfx;
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use hmac::digest::block_api::BlockSizeUser;
+use hmac::digest::{Digest, FixedOutputReset};
+use hmac::{KeyInit, Mac, SimpleHmac};
+use pkcs8::der::Decode;
+use pkcs12::kdf::{Pkcs12KeyType, derive_key};
+use rustls::pki_types::PrivatePkcs8KeyDer;
 
 use super::derivation_cost::KeyDerivationCost;
-use super::{
-    KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, content, encrypted_key,
-};
-use crate::der_element::{DerElement, SEQUENCE};
+use super::encrypted_key::{self, terminated_utf16};
+use super::{KeyStore, KeyStoreError, KeyStoreKeyDecryptionMode, PrivateKeyEntry, ber, content};
+use crate::der_element::{DerElement, SEQUENCE, SET, identifier_text};
+use crate::tls::chain_of;
+
+const DATA: &str = "1.2.840.113549.1.7.1";
+const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
+const KEY_BAG: &str = "1.2.840.113549.1.12.10.1.1";
+const ENCRYPTED_KEY_BAG: &str = "1.2.840.113549.1.12.10.1.2";
+const CERTIFICATE_BAG: &str = "1.2.840.113549.1.12.10.1.3";
+const FRIENDLY_NAME: &str = "1.2.840.113549.1.9.20";
+const LOCAL_KEY_ID: &str = "1.2.840.113549.1.9.21";
+const TRUSTED_USAGE: &str = "2.16.840.1.113894.746875.1.1";
+
+/// A key or a certificate, with its attributes.
+#[derive(Default)]
+struct Bag {
+    der: Vec<u8>,
+    key_id: Option<Vec<u8>>,
+    /// In lower case.
+    name: Option<Vec<u8>>,
+    is_trusted: bool,
+}
+
+#[derive(Default)]
+struct Bags {
+    /// Not yet decrypted.
+    keys: Vec<Bag>,
+    certificates: Vec<Bag>,
+}
 
 /// Reads a file. Like Java it trusts only certificates that are marked for it, which OpenSSL does not.
 pub(super) fn read(
     bytes: &[u8],
-    password: &str,
+    password: Option<&str>,
     access: KeyStoreKeyDecryptionMode<'_>,
 ) -> Result<KeyStore, KeyStoreError> {
     let key_password = match access {
         KeyStoreKeyDecryptionMode::Password(Some(key_password)) => key_password,
-        KeyStoreKeyDecryptionMode::Password(None)
-        | KeyStoreKeyDecryptionMode::StorePassword
-        | KeyStoreKeyDecryptionMode::None => password,
+        _ => password.unwrap_or_default(),
     };
-    check_cost(bytes, password, key_password).map_err(|fault| content(format!("it {fault}")))?;
-    let (archive, has_all_keys) = match Pkcs12Archive::from_pkcs12(bytes, password) {
-        Ok(archive) if key_password == password || archive.keys.is_empty() => (archive, true),
-        Ok(_) => return Err(KeyStoreError::KeyPassword),
-        // The checksum is right, which is checked first.
-        Err(error) if is_undecryptable(&error) => {
-            (read_parts(bytes, password, key_password, access)?, false)
-        }
-        Err(error) => return Err(fault(error)),
+    let about_file = |error| match error {
+        KeyStoreError::Content(fault) => content(format!("it {fault}")),
+        other => other,
     };
-    // Without the keys, their certificates are recognised by having an id.
-    let has_key = |bag: &CertificateBag| match has_all_keys {
-        true => archive
-            .keys
-            .iter()
-            .any(|key| certificate_of(key, &archive) == Some(bag)),
-        false => bag.local_key_id.is_some(),
-    };
+    let bags = Bags::read(bytes, password, key_password).map_err(about_file)?;
     let mut store = KeyStore::default();
-    for bag in &archive.certs {
-        let is_marked = bag.trusted && bag.local_key_id.is_none();
-        if is_marked || (access == KeyStoreKeyDecryptionMode::None && has_key(bag)) {
-            store.trusted.push(owned(bag));
-        }
-    }
-    for key in archive
-        .keys
-        .iter()
-        .filter(|_| access != KeyStoreKeyDecryptionMode::None)
-    {
-        if let Some(own) = certificate_of(key, &archive) {
-            store.identities.push(PrivateKeyEntry {
-                chain: chain(own, &archive.certs),
-                key: PrivatePkcs8KeyDer::from(key.key.as_der().to_vec()).into(),
-            });
-        }
-    }
-    Ok(store)
-}
-
-/// Checks all key derivations of a file. An encrypted part can have encrypted keys, so it is decrypted with
-/// each password that the library will get.
-fn check_cost(bytes: &[u8], password: &str, key_password: &str) -> Result<(), KeyStoreError> {
-    // The library reports a file that cannot be parsed, and derives no key for it.
-    let Ok(file) = Pfx::from_der(bytes) else {
-        return Ok(());
-    };
-    let mut cost = KeyDerivationCost::default();
-    if let Some(checksum) = &file.mac_data {
-        cost.add_iterations(u64::try_from(checksum.iterations).unwrap_or(0))?;
-    }
-    let parts = file.auth_safe.content.value();
-    cost.add_all(parts)?;
-    let mut passwords = vec![Some(password), Some(key_password)];
-    passwords.dedup();
-    if passwords.contains(&Some("")) {
-        passwords.push(None);
-    }
-    for part in AuthenticatedSafe::from_der(parts).unwrap_or_default() {
-        let is_encrypted = part.content.tag() == Tag::Sequence;
-        let found = scheme_and_ciphertext(part.content.value()).filter(|_| is_encrypted);
-        let Some((scheme, encrypted)) = found else {
+    let marked = bags.certificates.iter().filter(|bag| bag.is_trusted);
+    store.trusted.extend(marked.map(|it| it.der.clone().into()));
+    // The copies that were stored as part of a chain are preferred.
+    let mut issuers: Vec<&Bag> = bags.certificates.iter().collect();
+    issuers.sort_by_key(|bag| bag.is_trusted);
+    let issuers: Vec<&[u8]> = issuers.iter().map(|bag| &bag.der[..]).collect();
+    for key in &bags.keys {
+        let Some(own) = bags.certificate_of(key) else {
             continue;
         };
-        for password in &passwords {
-            let decrypted = encrypted_key::decrypt_part(scheme, *password, encrypted);
-            cost.add_all(&decrypted.unwrap_or_default())?;
+        if access == KeyStoreKeyDecryptionMode::None {
+            store.trusted.push(own.der.clone().into());
+            continue;
         }
+        let key = encrypted_key::decrypt(key.der.clone(), key_password).map_err(about_file);
+        store.add_key(key.map(|key| PrivateKeyEntry {
+            chain: chain_of(&own.der, &issuers),
+            key: PrivatePkcs8KeyDer::from(key).into(),
+        }))?;
     }
-    Ok(())
+    store.unless_locked()
 }
 
-/// Reads the fields of an `EncryptedData`: RFC 5652, section 8.
-fn scheme_and_ciphertext(fields: &[u8]) -> Option<(DerElement<'_>, &[u8])> {
-    let version = DerElement::first(fields)?;
-    let info = DerElement::first(&fields[version.encoded.len()..])?;
-    let [_type, scheme, encrypted] = info.children(SEQUENCE)?[..] else {
+impl Bags {
+    /// Without a password the checksum is not checked, as in Java. An error continues a sentence about the file.
+    fn read(
+        bytes: &[u8],
+        password: Option<&str>,
+        key_password: &str,
+    ) -> Result<Bags, KeyStoreError> {
+        let file = ber::definite(bytes).ok_or_else(damaged)?;
+        let fields = DerElement::sequence(&file).ok_or_else(damaged)?;
+        let (_, parts) = fields.get(1).copied().and_then(typed).ok_or_else(damaged)?;
+        let mut cost = KeyDerivationCost::default();
+        if let (Some(checksum), Some(password)) = (fields.get(2), password) {
+            verify(*checksum, parts.content, password, &mut cost)?;
+        }
+        let parts = ber::definite(parts.content).ok_or_else(damaged)?;
+        let mut bags = Bags::default();
+        for part in DerElement::sequence(&parts).ok_or_else(damaged)? {
+            let (kind, value) = typed(part).ok_or_else(damaged)?;
+            let plain = match kind.as_str() {
+                DATA => ber::definite(value.content).ok_or_else(damaged)?,
+                ENCRYPTED_DATA => {
+                    let (scheme, encrypted) = scheme_and_ciphertext(value).ok_or_else(damaged)?;
+                    cost.add_all(scheme.encoded)?;
+                    let decrypt = |password| {
+                        encrypted_key::decrypt_sequence(scheme, password, &encrypted)
+                            .map_err(|_| unsupported())
+                    };
+                    match decrypt(password.unwrap_or_default())? {
+                        Some(plain) => plain,
+                        None => decrypt(key_password)?.ok_or(KeyStoreError::Password)?,
+                    }
+                }
+                _ => return Err(unsupported()),
+            };
+            cost.add_all(&plain)?;
+            for bag in DerElement::sequence(&plain).ok_or_else(damaged)? {
+                bags.add(bag).ok_or_else(damaged)?;
+            }
+        }
+        Ok(bags)
+    }
+
+    fn add(&mut self, element: DerElement<'_>) -> Option<()> {
+        let (kind, value) = typed(element)?;
+        let (bags, der) = match kind.as_str() {
+            KEY_BAG | ENCRYPTED_KEY_BAG => (&mut self.keys, value.encoded),
+            CERTIFICATE_BAG => (&mut self.certificates, typed(value)?.1.content),
+            _ => return Some(()),
+        };
+        let mut bag = Bag {
+            der: der.to_vec(),
+            ..Bag::default()
+        };
+        let attributes = element
+            .children(SEQUENCE)?
+            .get(2)
+            .and_then(|it| it.children(SET));
+        for (kind, value) in attributes.into_iter().flatten().filter_map(typed) {
+            match kind.as_str() {
+                FRIENDLY_NAME => bag.name = Some(value.content.to_ascii_lowercase()),
+                LOCAL_KEY_ID => bag.key_id = Some(value.content.to_vec()),
+                TRUSTED_USAGE => bag.is_trusted = true,
+                _ => {}
+            }
+        }
+        bags.push(bag);
+        Some(())
+    }
+
+    /// Some programs give all keys the same id, so the name counts too.
+    fn certificate_of(&self, key: &Bag) -> Option<&Bag> {
+        let differences = |bag: &&Bag| {
+            [(&key.key_id, &bag.key_id), (&key.name, &bag.name)]
+                .map(|(own, other)| own.is_none() || own != other)
+        };
+        let best = self.certificates.iter().min_by_key(differences)?;
+        (self.keys.len() == 1 || differences(&best).contains(&false)).then_some(best)
+    }
+}
+
+/// Reads a sequence of an identifier and a wrapped value: a part, a bag or an attribute.
+fn typed(element: DerElement<'_>) -> Option<(String, DerElement<'_>)> {
+    let [id, wrapped, ..] = element.children(SEQUENCE)?[..] else {
         return None;
     };
-    Some((scheme, encrypted.content))
+    identifier_text(id.content).zip(DerElement::first(wrapped.content))
 }
 
-/// Reads a file whose keys have a password of their own. The library takes one password, so it gets each
-/// part as a file without a checksum.
-fn read_parts(
-    bytes: &[u8],
+/// Reads an `EncryptedData`: RFC 5652, section 8.
+fn scheme_and_ciphertext(data: DerElement<'_>) -> Option<(DerElement<'_>, Vec<u8>)> {
+    let [_type, scheme, encrypted] = data.children(SEQUENCE)?.get(1)?.children(SEQUENCE)?[..]
+    else {
+        return None;
+    };
+    Some((scheme, ber::octets(encrypted)?))
+}
+
+struct Checksum<'c> {
+    algorithm: String,
+    value: &'c [u8],
+    salt: &'c [u8],
+    iterations: i32,
+}
+
+fn verify(
+    checksum: DerElement<'_>,
+    parts: &[u8],
     password: &str,
-    key_password: &str,
-    access: KeyStoreKeyDecryptionMode<'_>,
-) -> Result<Pkcs12Archive, KeyStoreError> {
-    let malformed = |error: pkcs8::der::Error| fault(error.into());
-    let mut file = Pfx::from_der(bytes).map_err(malformed)?;
-    let has_checksum = file.mac_data.take().is_some();
-    let parts = AuthenticatedSafe::from_der(file.auth_safe.content.value()).map_err(malformed)?;
-    let mut archive = Pkcs12Archive::default();
-    for part in parts {
-        let parts = vec![part].to_der().map_err(malformed)?;
-        file.auth_safe.content = Any::new(Tag::OctetString, parts).map_err(malformed)?;
-        let bytes = file.to_der().map_err(malformed)?;
-        let read = Pkcs12Archive::from_pkcs12(&bytes, password);
-        match read.or_else(|_| Pkcs12Archive::from_pkcs12(&bytes, key_password)) {
-            Ok(read) => {
-                archive.keys.extend(read.keys);
-                archive.certs.extend(read.certs);
-            }
-            Err(error) if !has_checksum => return Err(fault(error)),
-            Err(_) if access == KeyStoreKeyDecryptionMode::None => {}
-            Err(Error::Pkcs5Error(_) | Error::UnpadError) => {
-                return Err(KeyStoreError::KeyPassword);
-            }
-            Err(error) => return Err(fault(error)),
-        }
-    }
-    Ok(archive)
+    cost: &mut KeyDerivationCost,
+) -> Result<(), KeyStoreError> {
+    let checksum = Checksum::parse(checksum).ok_or_else(damaged)?;
+    cost.add_iterations(u64::try_from(checksum.iterations).unwrap_or(0))?;
+    let matches = match checksum.algorithm.as_str() {
+        "1.3.14.3.2.26" => Checksum::matches::<sha1::Sha1>,
+        "2.16.840.1.101.3.4.2.1" => Checksum::matches::<sha2::Sha256>,
+        "2.16.840.1.101.3.4.2.2" => Checksum::matches::<sha2::Sha384>,
+        "2.16.840.1.101.3.4.2.3" => Checksum::matches::<sha2::Sha512>,
+        "2.16.840.1.101.3.4.2.4" => Checksum::matches::<sha2::Sha224>,
+        "2.16.840.1.101.3.4.2.5" => Checksum::matches::<sha2::Sha512_224>,
+        "2.16.840.1.101.3.4.2.6" => Checksum::matches::<sha2::Sha512_256>,
+        _ => return Err(unsupported()),
+    };
+    let is_right = terminated_utf16(password).any(|it| matches(&checksum, parts, &it));
+    is_right.then_some(()).ok_or(KeyStoreError::Password)
 }
 
-/// Whether a wrong password can cause the error. One in 256 gives a valid padding, and then no valid key.
-fn is_undecryptable(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::Pkcs5Error(_) | Error::UnpadError | Error::InvalidPrivateKey
-    )
-}
-
-fn fault(error: Error) -> KeyStoreError {
-    match error {
-        Error::MacError(_) => KeyStoreError::Password,
-        error if is_undecryptable(&error) => KeyStoreError::Password,
-        Error::UnsupportedEncryptionScheme
-        | Error::UnsupportedMacAlgorithm
-        | Error::InvalidParameters => content(
-            "it is protected in a way that is not supported: convert it with keytool -importkeystore",
-        ),
-        error => content(format!("it is damaged, or no PKCS12 file: {error}")),
-    }
-}
-
-fn certificate_of<'a>(
-    key: &PrivateKeyBag,
-    archive: &'a Pkcs12Archive,
-) -> Option<&'a CertificateBag> {
-    let id: Option<&[u8]> = key.local_key_id.as_ref().map(AsRef::as_ref);
-    let name = &key.friendly_name;
-    let all = || archive.certs.iter();
-    let by_id = all().find(|bag| id.is_some() && bag.local_key_id.as_deref() == id);
-    let by_name = || all().find(|bag| name.is_some() && bag.friendly_name == *name);
-    let first = || all().next().filter(|_| archive.keys.len() == 1);
-    by_id.or_else(by_name).or_else(first)
-}
-
-/// The certificate and its issuers. The copies that were stored as part of a chain are preferred.
-fn chain(own: &CertificateBag, all: &[CertificateBag]) -> Vec<CertificateDer<'static>> {
-    let mut chain = vec![own];
-    let mut last = own;
-    while last.cert.subject() != last.cert.issuer() {
-        let issuers = all.iter().filter(|bag| {
-            bag.cert.subject() == last.cert.issuer() && chain.iter().all(|it| it.cert != bag.cert)
-        });
-        let Some(issuer) = issuers.min_by_key(|bag| bag.trusted) else {
-            break;
+impl<'c> Checksum<'c> {
+    fn parse(element: DerElement<'c>) -> Option<Checksum<'c>> {
+        let fields = element.children(SEQUENCE)?;
+        let [algorithm, value] = fields.first()?.children(SEQUENCE)?[..] else {
+            return None;
         };
-        chain.push(issuer);
-        last = issuer;
+        let iterations = fields.get(2).map_or(Ok(1), |it| i32::from_der(it.encoded));
+        Some(Checksum {
+            algorithm: identifier_text(DerElement::first(algorithm.content)?.content)?,
+            value: value.content,
+            salt: fields.get(1)?.content,
+            iterations: iterations.ok()?,
+        })
     }
-    chain.into_iter().map(owned).collect()
+
+    fn matches<D: Digest + FixedOutputReset + BlockSizeUser>(
+        &self,
+        parts: &[u8],
+        password: &[u8],
+    ) -> bool {
+        let (kind, bytes) = (Pkcs12KeyType::Mac, <D as Digest>::output_size());
+        let key = derive_key::<D>(password, self.salt, kind, self.iterations, bytes).ok();
+        let mac = key.and_then(|key| SimpleHmac::<D>::new_from_slice(&key).ok());
+        mac.is_some_and(|mac| mac.chain_update(parts).verify_slice(self.value).is_ok())
+    }
 }
 
-fn owned(bag: &CertificateBag) -> CertificateDer<'static> {
-    bag.cert.as_der().to_vec().into()
+fn damaged() -> KeyStoreError {
+    content("is damaged, or no PKCS12 file")
+}
+
+fn unsupported() -> KeyStoreError {
+    content("is protected in a way that is not supported: convert it with keytool -importkeystore")
 }

@@ -7,6 +7,7 @@
 //! | `old.jks` | `keytool -importkeystore -deststoretype JKS` |
 //! | `openssl.p12` | `openssl pkcs12 -export` of OpenSSL 3 |
 //! | `legacy.p12` | the same with `-legacy`, as before OpenSSL 3 and Java 9 |
+//! | `bouncy_castle.p12` | the `KeyStore` of Bouncy Castle 1.72, in BER; `tests/security` reads it |
 //! | `plain.pem` | the key and the certificates in one file |
 //! | `odd.pem` | the same with an encrypted key, byte-order mark, CRLF and other text |
 //! | `java8.p12`, `java25.p12` | `keytool` with `-J-Dkeystore.pkcs12.legacy`, and that of Java 25 |
@@ -123,7 +124,11 @@ fn damaged_and_other_files_are_refused() {
             KeyStoreFormat::Pem,
             "it is damaged",
         ),
-        (b"\xce\xce\xce\xce\0\0", KeyStoreFormat::Java, "JCEKS"),
+        (
+            b"\xce\xce\xce\xce\0\0",
+            KeyStoreFormat::Java,
+            "its end is missing",
+        ),
     ] {
         let rejection = rejection(bytes, format, PASSWORD);
         assert!(rejection.contains(expected), "{rejection}");
@@ -197,7 +202,7 @@ fn of_a_key_entry_only_the_first_certificate_is_trusted() {
 fn encrypted_pem_keys_are_decrypted_or_name_their_conversion() {
     let key = PrivateKeyDer::from_pem_slice(PEM[0].1).unwrap();
     let keys: Vec<&str> = ENCRYPTED_KEYS.split("openssl ").skip(1).collect();
-    let (supported, others) = keys.split_at(7);
+    let (supported, others) = keys.split_at(8);
     for text in supported {
         assert_eq!(
             pem::private_key(text, PASSWORD).as_ref(),
@@ -209,7 +214,7 @@ fn encrypted_pem_keys_are_decrypted_or_name_their_conversion() {
             assert_eq!(error, KeyStoreError::KeyPassword, "{text}");
         }
     }
-    assert_eq!(others.len(), 2);
+    assert_eq!(others.len(), 1);
     for text in others {
         let error = pem::private_key(text, PASSWORD).unwrap_err().to_string();
         assert!(

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::retry::OAuthProviderRequestError;
 use super::setting_lookup::OAuthSettingLookupFn;
+use crate::jvm::Jvm;
 use crate::tls::TlsSettings;
 
 /// The largest file or response of an identity provider.
@@ -45,10 +46,7 @@ impl OAuthProviderUrlOrFile {
     ) -> Result<OAuthProviderUrlOrFile, String> {
         let text = settings.text(key);
         let text = text.ok_or_else(|| format!("{key} must be set for signed tokens"))?;
-        let jvm_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
-        if !is_allowed(&text, &jvm_options) {
-            return Err(format!("{key} is not among {ALLOWED_URLS} in KAFKA_OPTS"));
-        }
+        check_allowed(key, &text, Jvm::of_process()?)?;
         if let Some(rest) = without_scheme(&text, "file:") {
             let after_host = rest
                 .strip_prefix("//")
@@ -63,7 +61,7 @@ impl OAuthProviderUrlOrFile {
             "ssl.endpoint.identification.algorithm" => None,
             name => options.get(name).cloned(),
         };
-        let tls = url.is_https.then(|| TlsSettings::parse(&option));
+        let tls = url.is_https.then(|| TlsSettings::for_https(&option));
         let tls = tls.transpose();
         let tls = tls.map_err(|error| format!("the JAAS options for {key}: {error}"))?;
         Ok(OAuthProviderUrlOrFile::Http(url, tls.map(Box::new)))
@@ -164,16 +162,23 @@ fn without_scheme<'a>(url: &'a str, scheme: &str) -> Option<&'a str> {
 }
 
 /// Without the option all URLs are allowed, as in Kafka 3.9.1.
-fn is_allowed(url: &str, jvm_options: &str) -> bool {
-    let prefix = format!("-D{ALLOWED_URLS}=");
-    let mut options = jvm_options.split_whitespace().rev();
-    let list = options.find_map(|option| option.strip_prefix(&prefix));
-    list.is_none_or(|list| list.split(',').any(|allowed| allowed == url))
+fn check_allowed(key: &str, url: &str, jvm: &Jvm) -> Result<(), String> {
+    match jvm.option(ALLOWED_URLS) {
+        Some(allowed) if allowed.list().all(|it| it != url) => {
+            Err(format!("{key} is not among {}", allowed.origin))
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn is_allowed(url: &str, options: &str) -> bool {
+        let jvm = Jvm::read(&|_| Some(options.to_owned()), &|_| Ok(Vec::new()));
+        check_allowed("key", url, &jvm.unwrap()).is_ok()
+    }
 
     fn endpoint(url: &str) -> Result<OAuthProviderUrlOrFile, String> {
         let lookup = |_: &str| Some(url.to_owned());

@@ -10,6 +10,7 @@ use text::jvm_options::JAAS_FILE;
 use super::error::SaslSettingsError;
 use super::jaas_file::{JaasEntry, JaasFile};
 use super::mechanism::SaslMechanism;
+use crate::jvm::Jvm;
 use crate::oauth;
 
 /// Returns the value of a key, if it is set.
@@ -158,6 +159,9 @@ impl SaslMechanismPropertyLookup<'_> {
 
     /// The JAAS entry: that of the setting, or else a section of the file.
     pub fn jaas_entry(&self) -> Result<Option<JaasEntry>, SaslSettingsError> {
+        let (name, module) = (self.mechanism.name(), self.mechanism.login_module());
+        let allowed = Jvm::of_process().and_then(|jvm| jvm.check_login(name, module));
+        allowed.map_err(SaslSettingsError)?;
         let entry = match self.own(JAAS_CONFIG) {
             Some(setting) => Some(entry_of(setting)?),
             None => self.config.jaas_file.entry(&self.sections())?,

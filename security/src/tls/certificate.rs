@@ -2,7 +2,6 @@
 
 use std::sync::LazyLock;
 
-use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, UnparsedPublicKey};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime, alg_id};
 use x509_parser::extensions::{ParsedExtension, X509Extension};
@@ -14,16 +13,15 @@ use super::alternative_name::X509SubjectAlternativeName;
 use super::certificate_policies::{ANY_POLICY, CertificatePolicies};
 use super::distinguished_name::X500Name;
 use super::name_constraints::X509NameConstraints;
+use super::revocation_list::point_names;
+use super::signature::{Signature, SignatureCheck};
 use super::{TlsPeerRole, printable};
-use crate::der_element::{BIT_STRING, DerElement, SEQUENCE, identifier_text};
+use crate::der_element::{DerElement, identifier_text};
 
 /// The algorithms of signatures in handshakes and certificates.
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms
 });
-
-/// `sha1WithRSAEncryption` without parameters.
-const RSA_WITH_SHA1: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x05\x05\x00";
 
 const NAME_CONSTRAINTS: &str = "2.5.29.30";
 
@@ -48,18 +46,18 @@ pub(super) struct Certificate {
     pub extensions: CertificateExtensions,
     not_before: ASN1Time,
     not_after: ASN1Time,
-    /// The bytes that the issuer has signed.
-    signed: Vec<u8>,
-    signature_algorithm: Vec<u8>,
-    signature: Vec<u8>,
+    pub serial: Vec<u8>,
+    pub signature: Signature,
 }
 
 #[derive(Debug)]
 pub(super) struct CertificatePublicKey {
     /// The whole `SubjectPublicKeyInfo`.
     pub der: Vec<u8>,
-    algorithm: Vec<u8>,
-    bytes: Vec<u8>,
+    pub algorithm: Vec<u8>,
+    pub bytes: Vec<u8>,
+    /// Java's names for its type, and its size in bits.
+    pub in_java: (&'static str, Option<usize>),
     /// What kind of key this is, if it is not supported.
     pub unsupported: Option<String>,
 }
@@ -77,37 +75,22 @@ pub(super) struct CertificateExtensions {
     pub alternative_names: Vec<X509SubjectAlternativeName>,
     has_critical_names: bool,
     pub name_constraints: Option<X509NameConstraints>,
+    /// Where its revocation would be published.
+    pub distribution_points: Vec<String>,
     pub policies: CertificatePolicies,
     /// The number of a critical extension that is not supported.
     pub unsupported: Option<String>,
 }
 
-/// The result of checking a certificate's signature against a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CertificateSignatureCheckResult {
-    Valid,
-    ValidWithSha1,
-    Invalid,
-    UnsupportedAlgorithm,
-}
-
 impl Certificate {
     /// Returns `None` if the certificate is malformed.
     pub fn parse(der: &[u8]) -> Option<Certificate> {
-        let [signed, signature_algorithm, signature] = DerElement::sequence(der)?[..] else {
-            return None;
-        };
+        let signature = Signature::of(der)?;
         let (_, parsed) = X509Certificate::from_der(der).ok()?;
         let content = &parsed.tbs_certificate;
         let is_version_3 = content.version.0 == 2;
-        let mut fields = signed.children(SEQUENCE)?.into_iter();
-        let signed_algorithm = fields.find(|field| field.tag == SEQUENCE)?;
-        // x509-parser ignores the class of a tag, and the signature does not cover these two.
-        if [signature_algorithm.tag, signature.tag] != [SEQUENCE, BIT_STRING]
-            || content.as_ref() != signed.encoded
-            || without_null(signed_algorithm.content) != without_null(signature_algorithm.content)
+        if content.as_ref() != signature.signed
             || (!is_version_3 && !content.extensions().is_empty())
-            || parsed.signature_value.unused_bits != 0
         {
             return None;
         }
@@ -120,9 +103,8 @@ impl Certificate {
             extensions: CertificateExtensions::of(content.extensions())?,
             not_before: content.validity.not_before,
             not_after: content.validity.not_after,
-            signed: signed.encoded.to_vec(),
-            signature_algorithm: signature_algorithm.content.to_vec(),
-            signature: parsed.signature_value.data.to_vec(),
+            serial: content.serial.to_bytes_be(),
+            signature,
         };
         let has_name = !certificate.subject.is_empty() || certificate.extensions.has_critical_names;
         (has_name && !certificate.issuer.is_empty()).then_some(certificate)
@@ -133,7 +115,13 @@ impl Certificate {
         printable(&self.subject.text)
     }
 
+    /// Whether it gives an authority another key, which exempts it from path lengths and name constraints.
     pub fn is_self_issued(&self) -> bool {
+        self.subject.is_same_in_java(&self.issuer)
+    }
+
+    /// Whether it names no other issuer.
+    pub fn is_root(&self) -> bool {
         self.subject.is_same(&self.issuer)
     }
 
@@ -161,27 +149,35 @@ impl Certificate {
             TlsPeerRole::Server => self.extensions.forbids_server,
         }
     }
+}
 
-    pub fn check_signature(&self, key: &CertificatePublicKey) -> CertificateSignatureCheckResult {
-        if self.signature_algorithm == RSA_WITH_SHA1 {
-            let algorithm = &RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY;
-            let rsa = UnparsedPublicKey::new(algorithm, &key.bytes);
-            let is_rsa = key.algorithm == *alg_id::RSA_ENCRYPTION;
-            return match is_rsa && rsa.verify(&self.signed, &self.signature).is_ok() {
-                true => CertificateSignatureCheckResult::ValidWithSha1,
-                false => CertificateSignatureCheckResult::Invalid,
-            };
+/// The certificate `own`, followed by its issuers among `others`. After an authority has changed its key,
+/// several have its name.
+pub(crate) fn chain_of(own: &[u8], others: &[&[u8]]) -> Vec<CertificateDer<'static>> {
+    let mut others: Vec<_> = others
+        .iter()
+        .filter_map(|it| Certificate::parse(it))
+        .collect();
+    let mut chain = vec![own.to_vec().into()];
+    let mut next = Certificate::parse(own);
+    while let Some(last) = next {
+        let is_other = |issuer: &Certificate| {
+            last.signature.check(&issuer.public_key) == SignatureCheck::Invalid
+        };
+        if last.is_root() && !is_other(&last) {
+            break;
         }
-        let mut algorithms = ALGORITHMS.all.to_vec();
-        algorithms.retain(|algorithm| *algorithm.signature_alg_id() == *self.signature_algorithm);
-        if algorithms.is_empty() {
-            return CertificateSignatureCheckResult::UnsupportedAlgorithm;
-        }
-        match key.has_signed(&algorithms, &self.signed, &self.signature) {
-            true => CertificateSignatureCheckResult::Valid,
-            false => CertificateSignatureCheckResult::Invalid,
-        }
+        others.retain(|it| it.der != last.der);
+        let named = others
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.subject.is_same(&last.issuer));
+        let best =
+            named.min_by_key(|(_, it)| (is_other(it), it.check_dates(UnixTime::now()).is_err()));
+        next = best.map(|(at, _)| at).map(|at| others.remove(at));
+        chain.extend(next.iter().map(|it| it.der.clone()));
     }
+    chain
 }
 
 impl CertificatePublicKey {
@@ -191,9 +187,17 @@ impl CertificatePublicKey {
         };
         let mut algorithms = ALGORITHMS.all.iter();
         let is_known = algorithms.any(|it| *it.public_key_alg_id() == *algorithm.content);
+        let mut in_java = match algorithm.content {
+            id if *id == *alg_id::ECDSA_P256 => ("EC secp256r1", Some(256)),
+            id if *id == *alg_id::ECDSA_P384 => ("EC secp384r1", Some(384)),
+            id if *id == *alg_id::ECDSA_P521 => ("EC secp521r1", Some(521)),
+            id if *id == *alg_id::ED25519 => ("EdDSA Ed25519", Some(255)),
+            _ => ("", None),
+        };
         let unsupported = match info.parsed() {
             Ok(ParsedPublicKey::RSA(key)) => {
                 let bits = key.modulus.iter().skip_while(|byte| **byte == 0).count() * 8;
+                in_java = ("RSA", Some(bits));
                 let is_supported = is_known && (2048..=8192).contains(&bits);
                 (!is_supported).then(|| format!("an RSA key of {bits} bits"))
             }
@@ -208,6 +212,7 @@ impl CertificatePublicKey {
         let supported = "RSA of 2048 to 8192 bits, EC P-256, P-384 and P-521, and Ed25519";
         Some(CertificatePublicKey {
             der: info.raw.to_vec(),
+            in_java,
             algorithm: algorithm.content.to_vec(),
             bytes: info.subject_public_key.data.to_vec(),
             unsupported: unsupported.map(|kind| format!("{kind} (supported are {supported})")),
@@ -299,6 +304,10 @@ impl CertificateExtensions {
             ParsedExtension::InhibitAnyPolicy(inhibit) => {
                 self.policies.any_ends_after = Some(inhibit.skip_certs);
             }
+            ParsedExtension::CRLDistributionPoints(points) if !extension.critical => {
+                let points = points.iter().map(|it| it.distribution_point.as_ref());
+                self.distribution_points = points.flat_map(point_names).collect();
+            }
             _ if RESTRICTIONS.contains(&number.as_str()) => return None,
             _ if extension.critical => self.unsupported = Some(printable(&number)),
             _ => {}
@@ -316,13 +325,8 @@ impl CertificateExtensions {
     }
 }
 
-/// An algorithm's identifier and parameters, for which NULL is the same as none.
-fn without_null(algorithm: &[u8]) -> &[u8] {
-    algorithm.strip_suffix(b"\x05\x00").unwrap_or(algorithm)
-}
-
 /// A time as `2021-01-01 00:00:00 UTC`, which is the zone of certificates.
-fn printed(time: ASN1Time) -> String {
+pub(super) fn printed(time: ASN1Time) -> String {
     let time = time.to_datetime();
     let (hour, minute, second) = time.time().as_hms();
     format!("{} {hour:02}:{minute:02}:{second:02} UTC", time.date())

@@ -6,12 +6,12 @@ use rustls::client::ResolvesClientCert;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::UnixTime;
 use rustls::server::{ClientHello, ResolvesServerCert};
-use rustls::sign::CertifiedKey;
+use rustls::sign::{CertifiedKey, Signer, SigningKey};
 use rustls::{SignatureAlgorithm, SignatureScheme, SupportedCipherSuite};
 
 use super::certificate::Certificate;
 use super::distinguished_name::X500Name;
-use super::{TlsConfigError, reject};
+use super::{TlsConfigError, TlsPeerRole, host_name, reject};
 use crate::key_store::{KeyStore, PrivateKeyEntry};
 
 /// The content of a key store.
@@ -27,7 +27,7 @@ pub(super) struct ParsedTlsKeyStore {
 pub(super) struct PrivateKeyWithCertificateChain {
     /// The own certificate, followed by those of its issuers.
     pub chain: Vec<Certificate>,
-    certified: Arc<CertifiedKey>,
+    certified: CertifiedKey,
 }
 
 /// Chooses a server's certificate.
@@ -35,7 +35,21 @@ pub(super) struct PrivateKeyWithCertificateChain {
 pub(super) struct ServerCertificateResolver {
     pub identities: Arc<ParsedTlsKeyStore>,
     pub suites: Vec<SupportedCipherSuite>,
+    pub schemes: Vec<SignatureScheme>,
+    /// Whether the name that a client asks for (SNI) counts.
+    pub chooses_by_host: bool,
 }
+
+/// Chooses a client's certificate.
+#[derive(Debug, Default)]
+pub(super) struct ClientCertificateResolver {
+    pub identities: Arc<ParsedTlsKeyStore>,
+    pub schemes: Vec<SignatureScheme>,
+}
+
+/// A key that signs only with these schemes.
+#[derive(Debug)]
+struct RestrictedKey(Arc<dyn SigningKey>, Vec<SignatureScheme>);
 
 impl ParsedTlsKeyStore {
     /// Prepares the keys of a store, which messages call `setting`. One that cannot be used is an error
@@ -60,6 +74,12 @@ impl ParsedTlsKeyStore {
                 .iter()
                 .map(|it| format!("{it}. Its other keys are used")),
         );
+        if store.locked_keys > 0 {
+            warnings.push(format!(
+                "{setting}: {} of its private keys have another password, and are not used",
+                store.locked_keys
+            ));
+        }
         let now = UnixTime::now();
         for certificate in usable.iter().flat_map(|identity| &identity.chain) {
             if let Err(cause) = certificate.check_dates(now) {
@@ -104,13 +124,28 @@ impl PrivateKeyWithCertificateChain {
         }
         Ok(PrivateKeyWithCertificateChain {
             chain: parsed,
-            certified: Arc::new(CertifiedKey::new(chain, key)),
+            certified: CertifiedKey::new(chain, key),
         })
     }
 
     /// The cipher suites of TLS 1.2 are each for one type of key.
     fn can_use(&self, suite: &SupportedCipherSuite) -> bool {
         suite.usable_for_signature_algorithm(self.certified.key.algorithm())
+    }
+
+    /// What speaks against the key, the worst first, in the order of Java's key manager PKIX.
+    fn drawbacks(&self, role: TlsPeerRole, host: Option<&str>) -> [bool; 3] {
+        let own = &self.chain[0];
+        [
+            own.forbids(role).is_some(),
+            own.check_dates(UnixTime::now()).is_err(),
+            host.is_some_and(|host| host_name::check(own, host).is_err()),
+        ]
+    }
+
+    fn signing_with(&self, schemes: Vec<SignatureScheme>) -> Arc<CertifiedKey> {
+        let key = Arc::new(RestrictedKey(self.certified.key.clone(), schemes));
+        Arc::new(CertifiedKey::new(self.certified.cert.clone(), key))
     }
 
     fn can_sign(&self, schemes: &[SignatureScheme]) -> bool {
@@ -133,16 +168,19 @@ impl ResolvesServerCert for ServerCertificateResolver {
             suites.any(|suite| hello.cipher_suites().contains(&suite.suite()))
         };
         let all = &self.identities.usable;
-        let fits = |it: &&PrivateKeyWithCertificateChain| {
-            it.can_sign(hello.signature_schemes()) && has_suite(it)
-        };
+        let schemes = common(hello.signature_schemes(), &self.schemes);
+        let host = hello.server_name().filter(|_| self.chooses_by_host);
+        let fits = |it: &&PrivateKeyWithCertificateChain| it.can_sign(&schemes) && has_suite(it);
+        let best = all
+            .iter()
+            .filter(fits)
+            .min_by_key(|it| it.drawbacks(TlsPeerRole::Server, host));
         // With a key that does not fit, rustls reports what is missing.
-        let chosen = all.iter().find(fits).or(all.first())?;
-        Some(chosen.certified.clone())
+        Some(best.or(all.first())?.signing_with(schemes))
     }
 }
 
-impl ResolvesClientCert for ParsedTlsKeyStore {
+impl ResolvesClientCert for ClientCertificateResolver {
     /// As Java does, sends no certificate if the server has named its authorities and none has issued the chain.
     fn resolve(
         &self,
@@ -157,12 +195,35 @@ impl ResolvesClientCert for ParsedTlsKeyStore {
             let mut names = names.iter();
             names.any(|name| name.is_same(&certificate.issuer))
         };
-        let mut usable = self.usable.iter().filter(|it| it.can_sign(schemes));
-        let chosen = usable.find(|it| authorities.is_empty() || it.chain.iter().any(is_named))?;
-        Some(chosen.certified.clone())
+        let schemes = common(schemes, &self.schemes);
+        let usable = self
+            .identities
+            .usable
+            .iter()
+            .filter(|it| it.can_sign(&schemes));
+        let named = usable.filter(|it| authorities.is_empty() || it.chain.iter().any(is_named));
+        let chosen = named.min_by_key(|it| it.drawbacks(TlsPeerRole::Client, None))?;
+        Some(chosen.signing_with(schemes))
     }
 
     fn has_certs(&self) -> bool {
-        !self.usable.is_empty()
+        !self.identities.usable.is_empty()
     }
+}
+
+impl SigningKey for RestrictedKey {
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
+        self.0.choose_scheme(&common(offered, &self.1))
+    }
+
+    fn algorithm(&self) -> SignatureAlgorithm {
+        self.0.algorithm()
+    }
+}
+
+fn common(offered: &[SignatureScheme], own: &[SignatureScheme]) -> Vec<SignatureScheme> {
+    own.iter()
+        .copied()
+        .filter(|it| offered.contains(it))
+        .collect()
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};
 
+use super::{JvmPolicy, TlsConfigError};
+
 /// A setting with a list of names.
 #[derive(Clone, Copy, Debug)]
 pub struct TlsCipherOrProtocolListSetting<'l> {
@@ -66,17 +68,21 @@ pub(super) fn is_supported(name: &str) -> bool {
     all.any(|suite| name_in_java(suite) == name)
 }
 
-/// The cryptography with these suites, and their versions of TLS.
+/// The cryptography with those of the suites that the policy allows, and their versions of TLS.
 pub(super) fn provider(
     suites: &[CipherSuite],
-) -> (Arc<CryptoProvider>, Vec<&'static SupportedProtocolVersion>) {
+    named: &[String],
+    policy: &JvmPolicy,
+) -> Result<(Arc<CryptoProvider>, Vec<&'static SupportedProtocolVersion>), TlsConfigError> {
     let all = aws_lc_rs::ALL_CIPHER_SUITES;
     let find = |id: &CipherSuite| all.iter().find(|suite| suite.suite() == *id).copied();
+    let suites: Vec<_> = suites.iter().filter_map(find).collect();
     let provider = CryptoProvider {
-        cipher_suites: suites.iter().filter_map(find).collect(),
+        cipher_suites: policy.suites(&suites, named).map_err(TlsConfigError)?,
+        kx_groups: policy.groups().map_err(TlsConfigError)?,
         ..aws_lc_rs::default_provider()
     };
     let versions = provider.cipher_suites.iter().map(|suite| suite.version());
     let versions = versions.collect();
-    (Arc::new(provider), versions)
+    Ok((Arc::new(provider), versions))
 }

@@ -5,18 +5,21 @@ use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection};
+use rustls::{CipherSuite, ClientConfig, ClientConnection};
 
-use super::certified_keys::ParsedTlsKeyStore;
+use super::certified_keys::ClientCertificateResolver;
+use super::peer_checks::{PeerChecks, Revocation};
 use super::stores::{LoadedKeyAndTrustStores, system_authorities};
 use super::verifier::TlsServerCertificateVerifier;
-use super::{TlsConfigError, TlsSettings, TrustedCertificates, cipher_suites, printable, reject};
+use super::{
+    TlsConfigError, TlsPeerRole, TlsSettings, TrustedCertificates, cipher_suites, printable, reject,
+};
 
 /// A client's settings with the content of its stores.
 #[derive(Clone, Debug)]
 pub struct TlsClientContext {
     config: Arc<ClientConfig>,
-    stores: Arc<LoadedKeyAndTrustStores>,
+    pub(super) stores: Arc<LoadedKeyAndTrustStores>,
     checks_host_names: bool,
 }
 
@@ -37,13 +40,15 @@ impl TlsClientContext {
     pub(super) fn new(
         stores: Arc<LoadedKeyAndTrustStores>,
     ) -> Result<TlsClientContext, TlsConfigError> {
-        let verifier = verifier(&stores)?;
-        Ok(TlsClientContext::with_verifier(stores, verifier))
+        let verifier = verifier(&stores, Revocation::Strict)?;
+        TlsClientContext::with_verifier(&stores, &stores.settings.client_suites, verifier)
     }
 
     /// A client of the listener that has these stores, which sends no certificate. It trusts what the
-    /// listener trusts, and the listener's own certificates with their issuers.
-    pub(super) fn without_certificate(stores: Arc<LoadedKeyAndTrustStores>) -> TlsClientContext {
+    /// listener trusts, and the listener's own certificates with their issuers. It has the listener's algorithms.
+    pub(super) fn without_certificate(
+        stores: Arc<LoadedKeyAndTrustStores>,
+    ) -> Result<TlsClientContext, TlsConfigError> {
         // A listener without client certificates needs no usable trust store.
         let others = match stores.trusted() {
             Ok(Some(trusted)) => Some(trusted),
@@ -58,42 +63,53 @@ impl TlsClientContext {
             all.map(|it| CertificateDer::from(&it.der[..])).collect();
         let verifier = TlsServerCertificateVerifier {
             trusted: Arc::new(TrustedCertificates::new(&all)),
+            // The lists of a listener may be only those of its clients' authorities.
+            checks: PeerChecks::new(&stores, TlsPeerRole::Client, Revocation::Listed)?,
             checks_host_names: stores.settings.checks_host_names,
         };
-        let mut context = TlsClientContext::with_verifier(stores, verifier);
+        let mut context =
+            TlsClientContext::with_verifier(&stores, &stores.settings.server_suites, verifier)?;
         Arc::make_mut(&mut context.config).client_auth_cert_resolver =
-            Arc::new(ParsedTlsKeyStore::default());
-        context
+            Arc::new(ClientCertificateResolver::default());
+        Ok(context)
     }
 
     /// A client for a handshake in memory, in which the server has no name.
     pub(super) fn for_any_host(
         stores: Arc<LoadedKeyAndTrustStores>,
     ) -> Result<TlsClientContext, TlsConfigError> {
-        let mut verifier = verifier(&stores)?;
+        let mut verifier = verifier(&stores, Revocation::Ignored)?;
         verifier.checks_host_names = false;
-        Ok(TlsClientContext::with_verifier(stores, verifier))
+        TlsClientContext::with_verifier(&stores, &stores.settings.client_suites, verifier)
     }
 
     fn with_verifier(
-        stores: Arc<LoadedKeyAndTrustStores>,
+        stores: &Arc<LoadedKeyAndTrustStores>,
+        suites: &[CipherSuite],
         verifier: TlsServerCertificateVerifier,
-    ) -> TlsClientContext {
+    ) -> Result<TlsClientContext, TlsConfigError> {
         let checks_host_names = verifier.checks_host_names;
-        let (provider, versions) = cipher_suites::provider(&stores.settings.client_suites);
+        let (settings, policy) = (&stores.settings, verifier.checks.policy.clone());
+        let (provider, versions) =
+            cipher_suites::provider(suites, &settings.named_suites, &policy)?;
+        let identities = ClientCertificateResolver {
+            identities: stores.identities.clone(),
+            schemes: verifier.checks.schemes.clone(),
+        };
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions)
-            .expect("the versions are those of the suites")
+            .map_err(|error| TlsConfigError(error.to_string()))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
-            .with_client_cert_resolver(stores.identities.clone());
+            .with_client_cert_resolver(Arc::new(identities));
+        config.require_ems |= policy.requires_ems.is_some();
         config.resumption = Resumption::disabled();
         config.enable_secret_extraction = true;
-        TlsClientContext {
+        Ok(TlsClientContext {
             config: Arc::new(config),
-            stores,
+            stores: stores.clone(),
             checks_host_names,
-        }
+        })
     }
 
     /// The configuration for a connection.
@@ -134,13 +150,18 @@ impl TlsClientContext {
 
 fn verifier(
     stores: &LoadedKeyAndTrustStores,
+    revocation: Revocation,
 ) -> Result<TlsServerCertificateVerifier, TlsConfigError> {
+    if let Some(error) = &stores.settings.client_error {
+        return Err(error.clone());
+    }
     let trusted = match stores.trusted()? {
         Some(trusted) => trusted,
         None => Arc::new(system_authorities()?),
     };
     Ok(TlsServerCertificateVerifier {
         trusted,
+        checks: PeerChecks::new(stores, TlsPeerRole::Server, revocation)?,
         checks_host_names: stores.settings.checks_host_names,
     })
 }

@@ -19,6 +19,8 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
+const UTF8: u8 = 0x0c;
+const PRINTABLE: u8 = 0x13;
 const EMAIL_ADDRESS: &str = "1.2.840.113549.1.9.1";
 
 /// A subject or an issuer, in the forms for printing and for comparing.
@@ -32,12 +34,14 @@ pub(super) struct X500Name {
     pub emails: Vec<String>,
     /// The parts, the same for names that differ only in case, spaces and the types of their strings.
     canonical: Vec<String>,
+    /// The values that Java compares byte by byte, sorted, with the index of their part.
+    exact: Vec<(usize, Vec<u8>)>,
 }
 
 impl X500Name {
     pub fn parse(der: &[u8]) -> Option<X500Name> {
         let (mut texts, mut canonicals, mut common_name) = (Vec::new(), Vec::new(), None);
-        let mut emails = Vec::new();
+        let (mut emails, mut exact) = (Vec::new(), Vec::new());
         for part in DerElement::sequence(der)?.into_iter().rev() {
             let (mut text, mut canonical) = (Vec::new(), Vec::new());
             for attribute in part.children(SET)? {
@@ -50,6 +54,9 @@ impl X500Name {
                 let number = identifier_text(kind.content)?;
                 let keyword = KEYWORDS.iter().find(|(known, _)| *known == number);
                 let name = keyword.map_or(number.as_str(), |(_, keyword)| keyword);
+                if keyword.is_none() || ![UTF8, PRINTABLE].contains(&value.tag) {
+                    exact.push((texts.len(), attribute.encoded.to_vec()));
+                }
                 let string = string_of(value);
                 let hexadecimal = || format!("{name}=#{}", HEXLOWER.encode(value.encoded));
                 text.push(match (keyword, &string) {
@@ -70,18 +77,25 @@ impl X500Name {
             texts.push(text.join("+"));
             canonicals.push(canonical.join("+"));
         }
+        exact.sort();
         Some(X500Name {
             der: der.to_vec(),
             text: texts.join(","),
             common_name: common_name.flatten(),
             emails,
             canonical: canonicals,
+            exact,
         })
     }
 
     /// Whether both name the same holder.
     pub fn is_same(&self, other: &X500Name) -> bool {
         self.canonical == other.canonical
+    }
+
+    /// Like [`Self::is_same`], but only UTF8String and PrintableString are interchangeable.
+    pub fn is_same_in_java(&self, other: &X500Name) -> bool {
+        self.is_same(other) && self.exact == other.exact
     }
 
     /// Whether this is `base` with any number of more specific parts.
@@ -97,8 +111,6 @@ impl X500Name {
 /// The text of a value, if it is a string. An invalid one has no text: Java replaces its invalid
 /// characters, so that different holders would get the same name.
 fn string_of(value: DerElement<'_>) -> Option<String> {
-    const UTF8: u8 = 0x0c;
-    const PRINTABLE: u8 = 0x13;
     const TELETEX: u8 = 0x14;
     const IA5: u8 = 0x16;
     const GENERAL: u8 = 0x1b;

@@ -6,6 +6,7 @@ use rustls::{Connection, Error, ServerConnection};
 use super::alternative_name::X509SubjectAlternativeName;
 use super::certificate::Certificate;
 use super::certified_keys::ParsedTlsKeyStore;
+use super::peer_checks::Revocation;
 use super::settings::{ALLOW_DN_CHANGES, ALLOW_SAN_CHANGES};
 use super::{
     TlsClientContext, TlsConfigError, TlsPeerRole, TlsServerContext, TlsSettings, explain, reject,
@@ -40,19 +41,7 @@ impl TlsServerContext {
 
     /// Checks that a certificate that is valid now is not replaced by one that is not.
     pub fn check_successor_dates(&self, new: &TlsServerContext) -> Result<(), TlsConfigError> {
-        let now = UnixTime::now();
-        let has_valid = |tls: &TlsServerContext| {
-            let mut all = tls.stores.identities.usable.iter();
-            all.any(|it| it.chain[0].check_dates(now).is_ok())
-        };
-        let own = &new.stores.identities.usable[0].chain[0];
-        match own.check_dates(now) {
-            Err(cause) if has_valid(self) && !has_valid(new) => reject(format!(
-                "the certificate of {} in the changed key store {cause}",
-                own.name()
-            )),
-            _ => Ok(()),
-        }
+        check_dates(&self.stores.identities, &new.stores.identities)
     }
 
     /// When the first of the own certificates or of their issuers expires, in seconds since the epoch. An invalid
@@ -105,7 +94,8 @@ impl TlsServerContext {
         for (client, server, failure) in directions {
             let client =
                 TlsClientContext::for_any_host(client.stores.clone())?.connect("127.0.0.1")?;
-            let server = ServerConnection::new(server.config());
+            let server =
+                ServerConnection::new(super::server::config(&server.stores, Revocation::Ignored)?);
             let server = server.map_err(|error| TlsConfigError(error.to_string()))?;
             if let Err((peer, error)) = shake_hands(&mut client.into(), &mut server.into()) {
                 let rejection = match peer {
@@ -120,6 +110,48 @@ impl TlsServerContext {
         }
         Ok(())
     }
+}
+
+impl TlsClientContext {
+    /// Checks that a changed file does not replace a valid certificate by an invalid one, or by none.
+    pub fn check_changed_files(&self, new: &TlsClientContext) -> Result<(), TlsConfigError> {
+        match self.stores.settings.key_store == new.stores.settings.key_store {
+            true => check_dates(&self.stores.identities, &new.stores.identities),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Checks that each valid certificate has a valid successor: one of those that are most like it. A valid
+/// certificate for servers does not make up for an expired one for clients.
+fn check_dates(old: &ParsedTlsKeyStore, new: &ParsedTlsKeyStore) -> Result<(), TlsConfigError> {
+    let now = UnixTime::now();
+    let old = old.usable.iter().map(|key| &key.chain[0]);
+    for old in old.filter(|it| it.check_dates(now).is_ok()) {
+        let successor = new
+            .usable
+            .iter()
+            .map(|key| &key.chain[0])
+            .min_by_key(|new| {
+                let loses = |role| old.forbids(role).is_none() && new.forbids(role).is_some();
+                let loses_role = loses(TlsPeerRole::Client) || loses(TlsPeerRole::Server);
+                (
+                    loses_role,
+                    !new.subject.is_same(&old.subject),
+                    new.check_dates(now).is_err(),
+                )
+            });
+        let Some(successor) = successor else {
+            return reject("the changed key store has no private key");
+        };
+        if let Err(cause) = successor.check_dates(now) {
+            let name = successor.name();
+            return reject(format!(
+                "the certificate of {name} in the changed key store {cause}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// The certificates of a key store by their kind.

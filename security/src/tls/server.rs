@@ -8,11 +8,12 @@ use rustls::server::NoServerSessionStorage;
 
 use super::certificate::Certificate;
 use super::certified_keys::ServerCertificateResolver;
+use super::peer_checks::{PeerChecks, Revocation};
 use super::stores::LoadedKeyAndTrustStores;
 use super::verifier::TlsClientCertificateVerifier;
 use super::{
-    SslClientAuth, SslPrincipalMappingError, TlsClientContext, TlsConfigError, TlsSettings,
-    cipher_suites, reject,
+    SslClientAuth, SslPrincipalMappingError, TlsClientContext, TlsConfigError, TlsPeerRole,
+    TlsSettings, cipher_suites, reject,
 };
 use crate::principal::KafkaPrincipal;
 
@@ -37,31 +38,8 @@ impl TlsServerContext {
             let setting = key_store.described();
             return reject(format!("{setting} has no private key with a certificate"));
         }
-        let (provider, versions) = cipher_suites::provider(&settings.server_suites);
-        let identities = ServerCertificateResolver {
-            identities: stores.identities.clone(),
-            suites: provider.cipher_suites.clone(),
-        };
-        if !identities.has_cipher_suite() {
-            return reject(format!(
-                "ssl.cipher.suites has no suite for the type of the key in {}",
-                key_store.described()
-            ));
-        }
-        let builder = ServerConfig::builder_with_provider(provider);
-        let builder = builder.with_protocol_versions(&versions);
-        let builder = builder.expect("the versions are those of the suites");
-        let builder = match client_verifier(&stores)? {
-            Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
-            None => builder.with_no_client_auth(),
-        };
-        let mut config = builder.with_cert_resolver(Arc::new(identities));
-        config.ignore_client_order = true;
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        config.send_tls13_tickets = 0;
-        config.enable_secret_extraction = true;
         Ok(TlsServerContext {
-            config: Arc::new(config),
+            config: config(&stores, Revocation::Strict)?,
             stores: Arc::new(stores),
         })
     }
@@ -103,6 +81,7 @@ impl TlsServerContext {
     /// the broker's certificate. Blocks if no trust store is set.
     pub fn client_without_certificate(&self) -> TlsClientContext {
         TlsClientContext::without_certificate(self.stores.clone())
+            .expect("the listener has the same algorithms")
     }
 
     /// Whether the content of a store's file is no longer the one that was loaded. Blocks.
@@ -111,8 +90,45 @@ impl TlsServerContext {
     }
 }
 
+pub(super) fn config(
+    stores: &LoadedKeyAndTrustStores,
+    revocation: Revocation,
+) -> Result<Arc<ServerConfig>, TlsConfigError> {
+    let (settings, policy) = (&stores.settings, &stores.settings.server_policy);
+    let (provider, versions) =
+        cipher_suites::provider(&settings.server_suites, &settings.named_suites, policy)?;
+    let identities = ServerCertificateResolver {
+        identities: stores.identities.clone(),
+        suites: provider.cipher_suites.clone(),
+        schemes: policy.schemes().map_err(TlsConfigError)?,
+        chooses_by_host: settings.chooses_key_by_host,
+    };
+    if !identities.has_cipher_suite() {
+        let key_store = settings.key_store.as_ref().expect("a server has one");
+        return reject(format!(
+            "ssl.cipher.suites has no suite for the type of the key in {}",
+            key_store.described()
+        ));
+    }
+    let builder = ServerConfig::builder_with_provider(provider);
+    let builder = builder.with_protocol_versions(&versions);
+    let builder = builder.map_err(|error| TlsConfigError(error.to_string()))?;
+    let builder = match client_verifier(stores, revocation)? {
+        Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
+        None => builder.with_no_client_auth(),
+    };
+    let mut config = builder.with_cert_resolver(Arc::new(identities));
+    config.ignore_client_order = true;
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    config.enable_secret_extraction = true;
+    config.require_ems |= policy.requires_ems.is_some();
+    Ok(Arc::new(config))
+}
+
 fn client_verifier(
     stores: &LoadedKeyAndTrustStores,
+    revocation: Revocation,
 ) -> Result<Option<TlsClientCertificateVerifier>, TlsConfigError> {
     if stores.settings.client_auth == SslClientAuth::None {
         return Ok(None);
@@ -127,6 +143,7 @@ fn client_verifier(
     Ok(Some(TlsClientCertificateVerifier {
         subjects: trusted.subjects(),
         trusted,
+        checks: PeerChecks::new(stores, TlsPeerRole::Client, revocation)?,
         requires_certificate: stores.settings.client_auth == SslClientAuth::Required,
     }))
 }

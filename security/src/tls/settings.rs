@@ -1,11 +1,18 @@
 //! The settings `ssl.*` of a listener or a client, with Kafka's defaults.
 
+use std::path::PathBuf;
+
 use rustls::{CipherSuite, SupportedCipherSuite};
 
 use super::cipher_suites::{self, TlsCipherOrProtocolListSetting};
 use super::store_settings::{CERTIFICATES, CHAIN, KEY};
-use super::{KeyOrTrustStoreSettings, SslPrincipalMapper, TlsConfigError, reject};
+use super::{
+    JvmPolicy, KeyOrTrustStoreSettings, SslPrincipalMapper, TlsConfigError, TlsPeerRole, reject,
+};
+use crate::jvm::Jvm;
 
+/// The key of the file with certificate revocation lists.
+pub const CRL_LOCATION: &str = "chiplog.ssl.crl.location";
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const VERSION: &str = "ssl.protocol";
 const VERSIONS: &str = "ssl.enabled.protocols";
@@ -93,6 +100,16 @@ pub struct TlsSettings {
     /// In the order of preference. They also determine the versions of TLS.
     pub(super) server_suites: Vec<CipherSuite>,
     pub(super) client_suites: Vec<CipherSuite>,
+    /// `ssl.cipher.suites`.
+    pub(super) named_suites: Vec<String>,
+    pub(super) server_policy: JvmPolicy,
+    pub(super) client_policy: JvmPolicy,
+    /// `-Djavax.net.ssl.trustStore`, which counts only if a trust store is needed and none is set.
+    pub(super) jvm_trust_store: Option<KeyOrTrustStoreSettings>,
+    pub(super) crl_location: Option<PathBuf>,
+    pub(super) chooses_key_by_host: bool,
+    /// The error of a setting that only clients read.
+    pub(super) client_error: Option<TlsConfigError>,
     pub(super) principal_mapper: SslPrincipalMapper,
     pub(super) allows_dn_changes: bool,
     pub(super) allows_san_changes: bool,
@@ -105,12 +122,18 @@ pub struct TlsSettings {
 pub(super) struct TlsProperties<'v>(&'v dyn Fn(&str) -> Option<String>);
 
 impl TlsSettings {
-    /// Parses the settings. `lookup` returns an empty text for a key that is set to nothing. No file is read.
+    /// Parses the settings. `lookup` returns an empty text for a key that is set to nothing. No store is read.
     pub fn parse(lookup: &dyn Fn(&str) -> Option<String>) -> Result<TlsSettings, TlsConfigError> {
         let values = TlsProperties(lookup);
         reject_misplaced_pem(values)?;
         reject_java_code(values)?;
-        let mut warnings = Vec::new();
+        let jvm = Jvm::of_process().map_err(TlsConfigError)?;
+        let protocol = &values.text(VERSION).unwrap_or_default();
+        let mut warnings = JvmPolicy::warnings(jvm, protocol);
+        let (checks_host_names, key_manager) = (
+            checks_host_names(values),
+            values.text("ssl.keymanager.algorithm"),
+        );
         let suites = suites(values, &mut warnings)?;
         if let Some(name) = values.text(RANDOM) {
             warnings.push(format!(
@@ -124,7 +147,16 @@ impl TlsSettings {
             key_store: KeyOrTrustStoreSettings::key_store(values)?,
             trust_store: KeyOrTrustStoreSettings::trust_store(values)?,
             client_auth: client_auth(values)?,
-            checks_host_names: checks_host_names(values)?,
+            checks_host_names: checks_host_names != Ok(false),
+            client_error: checks_host_names.err(),
+            named_suites: values.list(SUITES),
+            server_policy: JvmPolicy::of(jvm, TlsPeerRole::Client, protocol)
+                .map_err(TlsConfigError)?,
+            client_policy: JvmPolicy::of(jvm, TlsPeerRole::Server, protocol)
+                .map_err(TlsConfigError)?,
+            jvm_trust_store: KeyOrTrustStoreSettings::of_jvm(jvm, "javax.net.ssl.trustStore"),
+            crl_location: values.text(CRL_LOCATION).map(PathBuf::from),
+            chooses_key_by_host: key_manager.is_some_and(|it| !it.eq_ignore_ascii_case("SunX509")),
             server_suites: suites.iter().map(SupportedCipherSuite::suite).collect(),
             client_suites: client_suites(values, suites)?,
             principal_mapper,
@@ -132,6 +164,31 @@ impl TlsSettings {
             allows_san_changes: values.flag(ALLOW_SAN_CHANGES)?,
             warnings,
         })
+    }
+
+    /// The settings of an HTTPS client, for which the JVM has more options.
+    pub(crate) fn for_https(
+        lookup: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<TlsSettings, TlsConfigError> {
+        let jvm = Jvm::of_process().map_err(TlsConfigError)?;
+        // Without settings Kafka uses the JVM's default context.
+        let is_default = KEYS.iter().all(|key| lookup(key).is_none());
+        let of_jvm = |key: &str| match key {
+            VERSIONS => jvm
+                .given("https.protocols")
+                .or(jvm.given("jdk.tls.client.protocols").filter(|_| is_default)),
+            SUITES => jvm.given("https.cipherSuites"),
+            _ => None,
+        };
+        let mut settings = TlsSettings::parse(&|key| {
+            of_jvm(key)
+                .map(|it| it.value.clone())
+                .or_else(|| lookup(key))
+        })?;
+        if is_default {
+            settings.key_store = KeyOrTrustStoreSettings::of_jvm(jvm, "javax.net.ssl.keyStore");
+        }
+        Ok(settings)
     }
 }
 
@@ -205,7 +262,7 @@ fn checks_host_names(values: TlsProperties<'_>) -> Result<bool, TlsConfigError> 
     match values.exact(IDENTIFICATION).as_deref() {
         None => Ok(true),
         Some("") => Ok(false),
-        Some(name) if name.eq_ignore_ascii_case("https") => Ok(true),
+        Some(name) if ["https", "ldap", "ldaps"].contains(&&*name.to_lowercase()) => Ok(true),
         Some(other) => reject(format!(
             "{IDENTIFICATION}={other}: it must be https, or empty if host names are not checked"
         )),

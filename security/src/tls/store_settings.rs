@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::settings::TlsProperties;
 use super::{TlsConfigError, reject};
+use crate::jvm::Jvm;
 use crate::key_store::KeyStoreFormat;
 use crate::secret::Secret;
 
@@ -15,7 +16,7 @@ pub(super) const CERTIFICATES: &str = "ssl.truststore.certificates";
 /// Where a store is, and how it is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyOrTrustStoreSettings {
-    /// `ssl.keystore` or `ssl.truststore`.
+    /// `ssl.keystore`, `ssl.truststore`, or the JVM's option.
     pub(super) prefix: &'static str,
     pub(super) source: KeyOrTrustStoreSource,
     /// `ssl.key.password`.
@@ -91,6 +92,33 @@ impl KeyOrTrustStoreSettings {
         }))
     }
 
+    /// The store that an option of the JVM names.
+    pub(super) fn of_jvm(jvm: &Jvm, option: &'static str) -> Option<Self> {
+        let password = jvm.given(&format!("{option}Password"));
+        let file = KeyOrTrustStoreFileSettings {
+            path: jvm.given(option)?.value.clone().into(),
+            format: KeyStoreFormat::Java,
+            password: password.map(|it| Secret(it.value.clone())),
+        };
+        Some(KeyOrTrustStoreSettings {
+            prefix: option,
+            source: KeyOrTrustStoreSource::File(file),
+            key_password: None,
+        })
+    }
+
+    /// The setting of its password, for messages.
+    pub(super) fn password_key(&self) -> String {
+        match self.is_of_jvm() {
+            true => format!("-D{}Password", self.prefix),
+            false => format!("{}.password", self.prefix),
+        }
+    }
+
+    pub(super) fn is_of_jvm(&self) -> bool {
+        self.prefix.starts_with("javax.")
+    }
+
     /// The store's file; `None` if the settings have its content.
     pub fn path(&self) -> Option<&Path> {
         match &self.source {
@@ -110,6 +138,9 @@ impl KeyOrTrustStoreSettings {
     /// The setting that names the store, for messages.
     pub(super) fn described(&self) -> String {
         match &self.source {
+            KeyOrTrustStoreSource::File(file) if self.is_of_jvm() => {
+                format!("-D{}={}", self.prefix, file.path.display())
+            }
             KeyOrTrustStoreSource::File(file) => {
                 format!("{}.location={}", self.prefix, file.path.display())
             }
@@ -123,7 +154,7 @@ fn format(values: TlsProperties<'_>, prefix: &str) -> Result<KeyStoreFormat, Tls
     let kind = values.text(&format!("{prefix}.type"));
     let kind = kind.unwrap_or_else(|| "JKS".to_owned());
     match kind.to_uppercase().as_str() {
-        "JKS" | "PKCS12" => Ok(KeyStoreFormat::Java),
+        "JKS" | "PKCS12" | "JCEKS" | "CASEEXACTJKS" => Ok(KeyStoreFormat::Java),
         "PEM" if values.text(&format!("{prefix}.password")).is_some() => reject(format!(
             "{prefix}.password cannot be set with {prefix}.type=PEM. An encrypted key has {KEY_PASSWORD}"
         )),

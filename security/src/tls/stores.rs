@@ -8,6 +8,7 @@ use std::sync::Arc;
 use sha2::{Digest, Sha256};
 
 use super::certified_keys::ParsedTlsKeyStore;
+use super::revocation_file::RevocationFile;
 use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, KeyOrTrustStoreSource};
 use super::{KeyOrTrustStoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
 use crate::key_store::{
@@ -40,8 +41,9 @@ pub struct KeyAndTrustStoreDigests {
 pub(super) struct LoadedKeyAndTrustStores {
     pub settings: TlsSettings,
     pub identities: Arc<ParsedTlsKeyStore>,
-    /// The error is that of a trust store without its password, which counts only if the store is used.
+    /// The error is that of a trust store without its password, or of the JVM's. It counts only if the store is used.
     trusted: Result<Option<Arc<TrustedCertificates>>, TlsConfigError>,
+    pub revocation_file: Option<Arc<RevocationFile>>,
     pub digest: KeyAndTrustStoreDigests,
     pub warnings: Vec<String>,
 }
@@ -66,14 +68,25 @@ impl LoadedKeyAndTrustStores {
             settings: settings.clone(),
             identities: Arc::default(),
             trusted: Ok(None),
+            revocation_file: settings
+                .crl_location
+                .as_deref()
+                .map(RevocationFile::open)
+                .transpose()?,
             digest: KeyAndTrustStoreDigests::default(),
             warnings: settings.warnings.clone(),
         };
         if let Some(store) = &settings.key_store {
-            let content = read_key_store(store, &mut loaded.digest.key_store)?;
-            let identities =
-                ParsedTlsKeyStore::new(content, &store.described(), &mut loaded.warnings)?;
-            loaded.identities = Arc::new(identities);
+            let content = read_key_store(store, &mut loaded.digest.key_store);
+            match content
+                .and_then(|it| ParsedTlsKeyStore::new(it, &store.described(), &mut loaded.warnings))
+            {
+                // The option may be meant for something else, such as JMX.
+                Err(error) if store.is_of_jvm() => {
+                    tracing::warn!(%error, "no certificate is sent to the identity provider")
+                }
+                identities => loaded.identities = Arc::new(identities?),
+            }
         }
         if let Some(store) = &settings.trust_store {
             let Some(content) = read_trust_store(store, &mut loaded.digest.trust_store)? else {
@@ -95,6 +108,17 @@ impl LoadedKeyAndTrustStores {
                 ));
             }
             loaded.trusted = Ok(Some(Arc::new(trusted)));
+        } else if let Some(store) = &settings.jvm_trust_store {
+            match store
+                .path()
+                .is_some_and(|it| it.as_os_str() == "NONE" || !matches!(it.try_exists(), Ok(false)))
+            {
+                true => loaded.trusted = jvm_authorities(store).map(Arc::new).map(Some),
+                false => loaded.warnings.push(format!(
+                    "{} does not exist, and is ignored as in Java",
+                    store.described()
+                )),
+            }
         }
         Ok(loaded)
     }
@@ -107,6 +131,16 @@ impl LoadedKeyAndTrustStores {
             }
             (trusted, _) => Ok(trusted),
         }
+    }
+}
+
+fn jvm_authorities(store: &KeyOrTrustStoreSettings) -> Result<TrustedCertificates, TlsConfigError> {
+    match read_trust_store(store, &mut None)? {
+        None => Err(fault(store, &store.described(), KeyStoreError::Password)),
+        Some(content) if content.trusted.is_empty() => {
+            reject(format!("{} {NO_TRUSTED_CERTIFICATE}", store.described()))
+        }
+        Some(content) => Ok(TrustedCertificates::new(&content.trusted)),
     }
 }
 
@@ -154,8 +188,8 @@ fn read_key_store(
             });
             let key = key.map_err(|error| fault(store, KEY, error))?;
             Ok(KeyStore {
-                trusted: Vec::new(),
                 identities: vec![PrivateKeyEntry { chain, key }],
+                ..KeyStore::default()
             })
         }
     }
@@ -182,7 +216,7 @@ fn read_trust_store(
             let trusted = pem::certificates(&certificates.0);
             Ok(Some(KeyStore {
                 trusted: trusted.map_err(|error| fault(store, CERTIFICATES, error))?,
-                identities: Vec::new(),
+                ..KeyStore::default()
             }))
         }
     }
@@ -210,15 +244,15 @@ fn exposed(secret: &Option<Secret>) -> Option<&str> {
 fn fault(store: &KeyOrTrustStoreSettings, setting: &str, error: KeyStoreError) -> TlsConfigError {
     let solution = match error {
         KeyStoreError::Password if !store.has_password() => {
-            let prefix = store.prefix;
+            let key = store.password_key();
             return TlsConfigError(format!(
-                "{setting}: it needs a password, and {prefix}.password is not set"
+                "{setting}: it needs a password, and {key} is not set"
             ));
         }
         KeyStoreError::KeyPassword if store.key_password.is_none() => {
             format!(": check {KEY_PASSWORD}, which is not set")
         }
-        KeyStoreError::Password => format!(": check {}.password", store.prefix),
+        KeyStoreError::Password => format!(": check {}", store.password_key()),
         KeyStoreError::KeyPassword => format!(": check {KEY_PASSWORD}"),
         KeyStoreError::Content(_) => String::new(),
     };
@@ -237,7 +271,7 @@ fn read_store_file(
     Ok(bytes)
 }
 
-fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+pub(super) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     // Opening a pipe would wait without end.
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));

@@ -11,11 +11,11 @@ use std::sync::Arc;
 use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::certificate::{Certificate, CertificateSignatureCheckResult};
+use super::certificate::Certificate;
+use super::peer_checks::PeerChecks;
+use super::signature::SignatureCheck;
 use super::{TlsPeerRole, certificate_policies, host_name, name_constraints, printable};
 
-/// How many certificates a peer may send, as in Java.
-const CHAIN_CERTIFICATES_MAX: usize = 10;
 /// How many signatures are checked in the search for one path.
 const SIGNATURES_MAX: usize = 24;
 /// The size of the list of authorities that a server sends. Java accepts handshake messages up to 32 KiB.
@@ -37,6 +37,7 @@ pub struct CertificateRejection(pub(super) String);
 /// The search for a path from a peer's certificate to a trusted one.
 struct CertificateChainSearch<'s> {
     trusted: &'s TrustedCertificates,
+    checks: &'s PeerChecks,
     /// The other certificates that the peer has sent, in any order.
     sent: &'s [Certificate],
     peer: TlsPeerRole,
@@ -70,22 +71,34 @@ impl TrustedCertificates {
     /// have this name or address.
     pub fn verify(
         &self,
+        chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        peer: TlsPeerRole,
+        host: Option<&str>,
+        now: UnixTime,
+    ) -> Result<(), CertificateRejection> {
+        self.verify_with(&PeerChecks::default(), chain, peer, host, now)
+    }
+
+    pub(super) fn verify_with(
+        &self,
+        checks: &PeerChecks,
         (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
         peer: TlsPeerRole,
         host: Option<&str>,
         now: UnixTime,
     ) -> Result<(), CertificateRejection> {
         let rejected = |reason: String| Err(CertificateRejection(reason));
-        if others.len() >= CHAIN_CERTIFICATES_MAX {
+        let certificates_max = checks.policy.chain_certificates_max();
+        if others.len() >= certificates_max {
             return rejected(format!(
-                "it sends more than {CHAIN_CERTIFICATES_MAX} certificates"
+                "it sends more than {certificates_max} certificates"
             ));
         }
         let others: Option<Vec<_>> = others.iter().map(|it| Certificate::parse(it)).collect();
         let (Some(own), Some(others)) = (Certificate::parse(own), others) else {
             return rejected("it sends a malformed certificate".to_owned());
         };
-        let checked = self.check(&own, &others, peer, now);
+        let checked = self.check(checks, &own, &others, peer, now);
         let checked = checked.and_then(|()| match host {
             Some(host) => host_name::check(&own, host),
             None => Ok(()),
@@ -109,9 +122,21 @@ impl TrustedCertificates {
         subjects.into_iter().map(|der| der.clone().into()).collect()
     }
 
+    /// The conditions of Java's disabled algorithms that apply to the certificates of such a peer.
+    fn usages(&self, peer: TlsPeerRole) -> Vec<&'static str> {
+        let role = match peer {
+            TlsPeerRole::Client => "TLSClient",
+            TlsPeerRole::Server => "TLSServer",
+        };
+        let mut usages = vec![role, "CertificateSignature"];
+        usages.extend(self.is_public.then_some("jdkCA"));
+        usages
+    }
+
     /// The error continues a sentence about the peer's certificate.
     fn check(
         &self,
+        checks: &PeerChecks,
         own: &Certificate,
         sent: &[Certificate],
         peer: TlsPeerRole,
@@ -123,10 +148,11 @@ impl TrustedCertificates {
             return Err(format!("has {kind}"));
         }
         if self.certificates.iter().any(|it| it.der == own.der) {
-            return Ok(());
+            return checks.check(&[own], 0, &self.usages(peer), now);
         }
         let mut search = CertificateChainSearch {
             trusted: self,
+            checks,
             sent,
             peer,
             now,
@@ -159,7 +185,7 @@ impl<'s> CertificateChainSearch<'s> {
         let has_name = |candidate: &&Certificate| candidate.subject.is_same(&last.issuer);
         for anchor in self.trusted.certificates.iter().filter(has_name) {
             if self.accepts(anchor, check_anchor(anchor)) {
-                let Err(cause) = self.check_constraints() else {
+                let Err(cause) = self.check_constraints(anchor) else {
                     return true;
                 };
                 // This is more specific than why another issuer was not accepted.
@@ -170,7 +196,7 @@ impl<'s> CertificateChainSearch<'s> {
         let mut candidates: Vec<&'s Certificate> = self.sent.iter().filter(has_name).collect();
         candidates.retain(|it| self.path.iter().all(|used| used.der != it.der));
         // Roots that are not trusted lead nowhere, and would only hide the reason.
-        if candidates.iter().all(|it| it.is_self_issued())
+        if candidates.iter().all(|it| it.is_root())
             && !self.trusted.certificates.iter().any(|it| has_name(&it))
         {
             candidates.clear();
@@ -192,15 +218,21 @@ impl<'s> CertificateChainSearch<'s> {
     }
 
     /// Checks what the authorities of a complete path demand of the certificates below them.
-    fn check_constraints(&mut self) -> Result<(), String> {
+    fn check_constraints(&mut self, anchor: &'s Certificate) -> Result<(), String> {
         let path = &self.path;
+        let whole = [&path[..], &[anchor]].concat();
         let about = |at: usize, cause: &str| match at {
             0 => cause.to_owned(),
-            _ => format!("depends on that of {}, which {cause}", path[at].name()),
+            _ => format!("depends on that of {}, which {cause}", whole[at].name()),
         };
         for at in 0..path.len() {
             name_constraints::check(path, at, self.peer, &mut self.name_comparisons_left)
                 .map_err(|cause| about(at, &cause))?;
+        }
+        let usages = self.trusted.usages(self.peer);
+        for at in 0..whole.len() {
+            let checked = self.checks.check(&whole, at, &usages, self.now);
+            checked.map_err(|cause| about(at, &cause))?;
         }
         certificate_policies::check(path).map_err(|(at, cause)| about(at, cause))
     }
@@ -222,16 +254,14 @@ impl<'s> CertificateChainSearch<'s> {
         let left = self.signatures_left.checked_sub(1);
         self.signatures_left = left.ok_or("is one of too many with this name")?;
         let last = self.path.last().expect("it has the peer's certificate");
-        let cause = match last.check_signature(&issuer.public_key) {
-            CertificateSignatureCheckResult::Valid => return Ok(()),
-            CertificateSignatureCheckResult::ValidWithSha1 if !self.trusted.is_public => {
+        let cause = match last.signature.check(&issuer.public_key) {
+            SignatureCheck::Valid => return Ok(()),
+            SignatureCheck::ValidWithSha1 if !self.trusted.is_public => {
                 return Ok(());
             }
-            CertificateSignatureCheckResult::ValidWithSha1 => "has signed with SHA-1",
-            CertificateSignatureCheckResult::UnsupportedAlgorithm => {
-                "has signed with an unsupported algorithm"
-            }
-            CertificateSignatureCheckResult::Invalid => {
+            SignatureCheck::ValidWithSha1 => "has signed with SHA-1",
+            SignatureCheck::UnsupportedAlgorithm => "has signed with an unsupported algorithm",
+            SignatureCheck::Invalid => {
                 "has not signed it: it is from another authority with the same name"
             }
         };
@@ -242,6 +272,15 @@ impl<'s> CertificateChainSearch<'s> {
         check_authority(issuer)?;
         issuer.check_dates(self.now)?;
         check_extensions(issuer)?;
+        // Otherwise a certificate would get the exemptions by writing both of its names in another way.
+        if let [_, .., last] = self.path[..]
+            && last.is_self_issued()
+            && !last.issuer.is_same_in_java(&issuer.subject)
+        {
+            return Err(
+                "has its name in another string type than the authority below it".to_owned(),
+            );
+        }
         let below = self.path[1..].iter().filter(|it| !it.is_self_issued());
         match issuer.extensions.authorities_below_max {
             Some(max) if below.count() > max as usize => {
@@ -254,7 +293,7 @@ impl<'s> CertificateChainSearch<'s> {
 
 /// As in Java, only name and key of a trusted authority count: not its dates or its constraints.
 fn check_anchor(anchor: &Certificate) -> Result<(), String> {
-    match !anchor.is_version_3 && anchor.is_self_issued() {
+    match !anchor.is_version_3 && anchor.is_root() {
         true => Ok(()),
         false => check_authority(anchor),
     }
@@ -278,7 +317,7 @@ fn check_extensions(certificate: &Certificate) -> Result<(), String> {
 }
 
 fn unknown_issuer(certificate: &Certificate) -> String {
-    match certificate.is_self_issued() {
+    match certificate.is_root() {
         true => "is self-signed, and not in the trust store".to_owned(),
         false => format!(
             "is issued by {}, which is not in the trust store",

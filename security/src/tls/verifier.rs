@@ -14,12 +14,14 @@ use rustls::{
 };
 
 use super::certificate::{ALGORITHMS, Certificate};
+use super::peer_checks::PeerChecks;
 use super::{TlsPeerRole, TrustedCertificates};
 
 /// Checks the certificate of a server, on the client.
 #[derive(Debug)]
 pub(super) struct TlsServerCertificateVerifier {
     pub trusted: Arc<TrustedCertificates>,
+    pub checks: PeerChecks,
     pub checks_host_names: bool,
 }
 
@@ -27,6 +29,7 @@ pub(super) struct TlsServerCertificateVerifier {
 #[derive(Debug)]
 pub(super) struct TlsClientCertificateVerifier {
     pub trusted: Arc<TrustedCertificates>,
+    pub checks: PeerChecks,
     pub subjects: Vec<DistinguishedName>,
     pub requires_certificate: bool,
 }
@@ -40,6 +43,7 @@ macro_rules! handshake_signature_methods {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
+            check_scheme(&self.checks, signature)?;
             verify_tls12(message, certificate, signature)
         }
 
@@ -49,11 +53,12 @@ macro_rules! handshake_signature_methods {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
+            check_scheme(&self.checks, signature)?;
             verify_tls13(message, certificate, signature)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            ALGORITHMS.supported_schemes()
+            self.checks.schemes.clone()
         }
     };
 }
@@ -68,8 +73,16 @@ impl ServerCertVerifier for TlsServerCertificateVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let host = self.checks_host_names.then(|| name.to_str());
-        let Self { trusted, .. } = self;
-        trusted.verify((own, others), TlsPeerRole::Server, host.as_deref(), now)?;
+        let Self {
+            trusted, checks, ..
+        } = self;
+        trusted.verify_with(
+            checks,
+            (own, others),
+            TlsPeerRole::Server,
+            host.as_deref(),
+            now,
+        )?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -91,12 +104,21 @@ impl ClientCertVerifier for TlsClientCertificateVerifier {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let Self { trusted, .. } = self;
-        trusted.verify((own, others), TlsPeerRole::Client, None, now)?;
+        let Self {
+            trusted, checks, ..
+        } = self;
+        trusted.verify_with(checks, (own, others), TlsPeerRole::Client, None, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
     handshake_signature_methods!();
+}
+
+fn check_scheme(checks: &PeerChecks, signature: &DigitallySignedStruct) -> Result<(), Error> {
+    match checks.schemes.contains(&signature.scheme) {
+        true => Ok(()),
+        false => Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into()),
+    }
 }
 
 fn verify_tls12(

@@ -84,6 +84,7 @@ const HIDDEN: &[&str] = &[
 /// Keys that can be set for a single listener (`listener.name.<listener>.`), besides `ssl.` and
 /// `sasl.`.
 const PER_LISTENER: &[&str] = &[
+    "chiplog.ssl.crl.location",
     "connections.max.reauth.ms",
     "max.connection.creation.rate",
     "max.connections",

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use security::properties_file::ConfigKeySourceLocations;
 use security::sasl::{JaasFile, SaslClientSettings, SaslServerSettings};
-use security::tls::TlsSettings;
+use security::tls::{CRL_LOCATION, TlsSettings};
 
 use super::kraft_controller::is_only_controller;
 use super::listeners::SecurityProtocol;
@@ -172,7 +172,9 @@ pub(super) fn warnings(
             return false;
         };
         let needs = match (key.name.split('.').next(), key.name) {
-            (Some("ssl"), _) | (_, "security.providers") => SecurityProtocol::has_tls,
+            (Some("ssl"), _) | (_, "security.providers" | CRL_LOCATION) => {
+                SecurityProtocol::has_tls
+            }
             (Some("sasl"), _) | (_, "connections.max.reauth.ms") => SecurityProtocol::has_sasl,
             (Some("delegation"), _) => |it: SecurityProtocol| it != SecurityProtocol::Plaintext,
             _ => return false,
@@ -181,7 +183,7 @@ pub(super) fn warnings(
             !name.starts_with(LISTENER_PREFIX) || name.starts_with(&prefix_of(&it.name))
         };
         let is_general = !name.starts_with(LISTENER_PREFIX) && *name != CLIENT_AUTH;
-        let applies_to_http = key.name.starts_with("ssl.")
+        let applies_to_http = (key.name.starts_with("ssl.") || key.name == CRL_LOCATION)
             && (is_general || name.starts_with(&prefix_of(http::HTTP_LISTENER_NAME)))
             && http::has_tls(values);
         let mut all = listeners.iter().chain(&of_controllers);

@@ -11,8 +11,9 @@ use super::listeners::SecurityProtocol;
 use super::{ConfigError, ValidatedConfigValues, keys, misspelled_keys, stored_passwords};
 
 /// The keys that limit who connects, as whom, for how long and with which rights.
-const RESTRICTING_KEYS: [&str; 14] = [
+const RESTRICTING_KEYS: [&str; 15] = [
     "authorizer.class.name",
+    security::tls::CRL_LOCATION,
     "connections.max.reauth.ms",
     "principal.builder.class",
     "sasl.enabled.mechanisms",
@@ -94,7 +95,7 @@ fn concerns(key: &str, listener: &ListenerSecuritySettings) -> bool {
         _ if key.starts_with("sasl.oauthbearer.") => {
             mechanisms.any(|it| it == SaslMechanism::OAuthBearer)
         }
-        Some("ssl") => listener.protocol.has_tls(),
+        Some("ssl" | "chiplog") => listener.protocol.has_tls(),
         Some("sasl" | "connections") => listener.protocol.has_sasl(),
         _ => true,
     }

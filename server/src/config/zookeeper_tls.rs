@@ -7,9 +7,11 @@ use rustls::SupportedCipherSuite;
 
 use super::load::reject;
 use super::{ConfigError, ValidatedConfigValues};
+use security::jvm::Jvm;
 use security::key_store::KeyStoreFormat;
 use security::secret::Secret;
 use security::tls::cipher_suites::{TlsCipherOrProtocolListSetting, select};
+use security::tls::{JvmPolicy, TlsPeerRole};
 
 /// How connections to ZooKeeper are encrypted.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,6 +25,8 @@ pub struct ZooKeeperTlsSettings {
     pub checks_names: bool,
     /// The cipher suites, and with them the versions of TLS.
     pub cipher_suites: Vec<SupportedCipherSuite>,
+    /// What the JVM's options allow.
+    pub policy: JvmPolicy,
 }
 
 /// A file with certificates or keys.
@@ -102,11 +106,14 @@ impl ZooKeeperTlsSettings {
                 TRUST_STORE.location
             ));
         };
+        let policy = policy(values).or_else(reject)?;
+        let suites = policy.suites(&cipher_suites(values)?, &values.words(SUITES));
         Ok(Some(Self {
             trust_store,
             key_store: KEY_STORE.file(values)?,
             checks_names,
-            cipher_suites: cipher_suites(values)?,
+            cipher_suites: suites.or_else(reject)?,
+            policy,
         }))
     }
 }
@@ -137,6 +144,38 @@ impl TlsStoreConfigKeys {
             format,
             password: values.text(self.password).map(Secret),
         }))
+    }
+}
+
+/// The JVM's restrictions. Those on certificates are errors, because the client library checks these itself.
+fn policy(values: &ValidatedConfigValues) -> Result<JvmPolicy, String> {
+    let jvm = Jvm::of_process()?;
+    for (option, key) in [
+        (VERSION, VERSION),
+        ("zookeeper.ssl.enabledProtocols", VERSIONS),
+        ("zookeeper.ssl.ciphersuites", SUITES),
+    ] {
+        if let Some(option) = jvm.given(option)
+            && !values.is_given(key)
+            && values.text(key).as_ref() != Some(&option.value)
+        {
+            return Err(option.unsupported(&format!("set {key}")));
+        }
+    }
+    let policy = JvmPolicy::of(
+        jvm,
+        TlsPeerRole::Server,
+        &values.text(VERSION).unwrap_or_default(),
+    )?;
+    let revocation = jvm
+        .enabled("zookeeper.ssl.crl")
+        .or(jvm.enabled("zookeeper.ssl.ocsp"));
+    match policy.beyond_webpki().or(revocation.map(|it| &*it.origin)) {
+        Some(rule) => Err(format!(
+            "{rule} cannot be applied to connections to ZooKeeper: remove it. Listeners check \
+             chiplog.ssl.crl.location without any option"
+        )),
+        None => Ok(policy),
     }
 }
 

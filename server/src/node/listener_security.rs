@@ -64,7 +64,8 @@ impl ListenerSecurity {
         Ok(loaded)
     }
 
-    /// The same login for KRaft controllers, with the stores of `settings`. Blocks.
+    /// The same login for KRaft controllers, with the stores of `settings`. A key store whose settings are
+    /// unchanged must remain valid. Blocks.
     pub fn with_client_stores(
         &self,
         settings: &ListenerSecuritySettings,
@@ -74,9 +75,14 @@ impl ListenerSecurity {
             .as_ref()
             .map(TlsClientContext::load)
             .transpose();
+        let tls_client = tls.map_err(|error| rejected(&self.name, error))?;
+        if let (Some(old), Some(new)) = (&self.tls_client, &tls_client) {
+            let checked = old.check_changed_files(new);
+            checked.map_err(|error| rejected(&self.name, error))?;
+        }
         Ok(ListenerSecurity {
             settings: settings.clone(),
-            tls_client: tls.map_err(|error| rejected(&self.name, error))?,
+            tls_client,
             ..self.clone()
         })
     }

@@ -218,6 +218,22 @@ fn clients_log_in_with_the_tokens_of_a_provider() {
 }
 
 #[test]
+fn the_authority_of_a_provider_may_be_in_the_trust_store_of_the_jvm() {
+    let listener = SaslListener::new();
+    let store = certificates::path("trust.p12");
+    let options =
+        format!("-Djavax.net.ssl.trustStore={store} -Djavax.net.ssl.trustStorePassword=changeit");
+    let login = jaas(&format!(r#"clientId="app" clientSecret="{CLIENT_SECRET}""#));
+    let setup = listener.add_to(Setup::new(), Target::selected());
+    let setup = with_provider(setup, &start_provider("broker"))
+        .set(&format!("{PREFIX}.sasl.jaas.config"), &login);
+    let _node = Node::start_with(setup.variable("KAFKA_OPTS", &options));
+    let message = first_message("", TOKENS.lines().next().unwrap());
+    let response = authenticate(&mut listener.begin("OAUTHBEARER"), &message);
+    assert_eq!((response.error, response.bytes.len()), (0, 0));
+}
+
+#[test]
 fn unsigned_tokens_are_accepted_with_a_warning() {
     let listener = SaslListener::new();
     let options = r#"unsecuredValidatorRequiredScope="a b""#;

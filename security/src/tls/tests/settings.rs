@@ -81,11 +81,6 @@ fn invalid_values_and_combinations_are_refused() {
             "one of these is needed: TLS_AES_256",
         ),
         (
-            "ssl.endpoint.identification.algorithm",
-            "ldaps",
-            "it must be https, or empty",
-        ),
-        (
             "ssl.principal.mapping.rules",
             "DEFAULT,RULE:(a/b/",
             "rules: rule 2, at 'RULE:(a/b/'",
@@ -243,4 +238,17 @@ fn a_private_key_in_place_of_a_path_is_not_shown() {
         assert!(error.starts_with(&format!("{key} has PEM text")), "{error}");
         assert!(!error.contains(base64("plain", 2)));
     }
+}
+
+#[test]
+fn an_unknown_identification_algorithm_stops_only_clients() {
+    let with = |name| {
+        TestSettings::stores("plain", "root").set("ssl.endpoint.identification.algorithm", name)
+    };
+    with("none").server().unwrap();
+    assert_fails(with("none").client(), "it must be https, or empty");
+    assert_fails(
+        connect_with(&with("LDAPS"), &with(""), "other.example"),
+        "is not for",
+    );
 }

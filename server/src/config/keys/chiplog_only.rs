@@ -26,6 +26,8 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "The cluster id that a standalone node takes at its first start; a random one if not set. A KRaft broker in a container is formatted with it."),
     row("chiplog.logging.format", Text, Some("text"), OneOf(&["text", "json"]), READ_ONLY,
         "The form of log lines: Kafka's `text`, or one `json` object on each line."),
+    row("chiplog.ssl.crl.location", Text, None, Any, READ_ONLY,
+        "A file with certificate revocation lists, which is reloaded when it changes."),
     row("chiplog.controller.enable", Boolean, Some("true"), Any, READ_ONLY,
         "Whether this broker of a ZooKeeper cluster may be elected as its controller. At least one broker must."),
     row("chiplog.http.listener", Text, None, Any, READ_ONLY,

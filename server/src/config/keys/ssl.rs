@@ -39,7 +39,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("ssl.provider", Text, None, Any, PER_BROKER,
         "A Java security provider. With any but SunJSSE a TLS listener does not start."),
     row("ssl.keymanager.algorithm", Text, Some("SunX509"), Any, PER_BROKER,
-        "A Java key manager. With any but the JDK's own a TLS listener does not start."),
+        "With PKIX the host name that a client asks for chooses among several keys. With any key manager but the JDK's own a TLS listener does not start."),
     row("ssl.trustmanager.algorithm", Text, Some("PKIX"), Any, PER_BROKER,
         "A Java trust manager. With any but the JDK's own a TLS listener does not start."),
     row("ssl.endpoint.identification.algorithm", Text, Some("https"), Any, PER_BROKER,

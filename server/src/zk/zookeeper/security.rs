@@ -8,6 +8,7 @@ mod znode_acls;
 
 use std::path::Path;
 
+use security::jvm::Jvm;
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
 
 use self::login::{KafkaJvmOptions, ZkSaslCredentials};
@@ -48,7 +49,12 @@ impl ZkClientSecurity {
                      server.properties"
                     .to_owned());
             }
-            None => None,
+            None => match Jvm::of_process()?.enabled("zookeeper.client.secure") {
+                Some(option) => {
+                    return Err(option.unsupported("set zookeeper.ssl.client.enable=true"));
+                }
+                None => None,
+            },
         };
         let is_known = login.is_some() || tls.as_ref().is_some_and(ZkTlsContext::has_certificate);
         if settings.protects_znodes && !is_known {

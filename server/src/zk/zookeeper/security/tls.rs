@@ -111,6 +111,7 @@ fn read_identity(file: &TlsStoreFile) -> Result<PrivateKeyEntry, String> {
 fn provider(settings: &ZooKeeperTlsSettings) -> Result<Arc<CryptoProvider>, String> {
     let provider = CryptoProvider {
         cipher_suites: settings.cipher_suites.clone(),
+        kx_groups: settings.policy.groups()?,
         ..aws_lc_rs::default_provider()
     };
     // If there is one already, it is that of another node in this process.
