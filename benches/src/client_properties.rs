@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
+use security::config_providers;
 use security::connector::{ClientSecurityConnector, is_security_key};
 use security::properties_file::PropertiesFile;
 
@@ -20,7 +21,14 @@ pub fn connector(path: Option<&Path>) -> Result<ClientSecurityConnector> {
     let bytes = fs::read(path).context(format!("reading {name}"))?;
     let file = PropertiesFile::parse(&bytes, is_security_key).map_err(unusable)?;
     let origins = file.origins(path);
-    let properties = file.values;
+    let mut properties = file.values;
+    let warn = |warning: String| {
+        // If standard error is closed, there is no way to warn.
+        let _ = writeln!(io::stderr(), "WARN {name}: {warning}");
+    };
+    for unresolved in config_providers::resolve(&mut properties) {
+        warn(unresolved.to_string());
+    }
     let connector = ClientSecurityConnector::from_properties(&|key| properties.get(key).cloned());
     let connector = connector.map_err(|error| {
         let located = origins.locate(&error.to_string(), "");
@@ -28,12 +36,9 @@ pub fn connector(path: Option<&Path>) -> Result<ClientSecurityConnector> {
     })?;
     let unused = properties.keys().filter(|key| !is_security_key(key));
     let unused = unused.map(|key| format!("{key} has no effect: options describe the load"));
-    for warning in unused
+    unused
         .chain(file.warnings)
         .chain(connector.warnings().iter().cloned())
-    {
-        // If standard error is closed, there is no way to warn.
-        let _ = writeln!(io::stderr(), "WARN {name}: {warning}");
-    }
+        .for_each(warn);
     Ok(connector)
 }

@@ -13,6 +13,7 @@ mod transport;
 use std::io;
 use std::net::TcpStream;
 
+use crate::config_providers::is_provider_key;
 use crate::sasl::{JaasFile, SaslClientSettings, SaslMechanismAndCredentials};
 use crate::tls::{self, TlsClientContext, TlsSettings};
 
@@ -150,6 +151,7 @@ pub fn is_security_key(key: &str) -> bool {
             .strip_prefix("sasl.")
             .is_some_and(|it| SASL_KEYS.contains(&it))
         || [SECURITY_PROTOCOL, "security.providers", tls::CRL_LOCATION].contains(&key)
+        || is_provider_key(key)
 }
 
 /// The host of `host:port`, without the brackets of an IPv6 address.

@@ -2,6 +2,7 @@
 //!
 //! Must not know the node's runtime, its metadata or its logs.
 
+pub mod config_providers;
 pub mod connector;
 pub mod delegation_token;
 mod der_element;

@@ -8,6 +8,8 @@ use std::path::Path;
 
 use text::properties::{self, PropertiesFileEntry};
 
+use crate::config_providers::is_provider_key;
+
 /// The endings of the keys whose values are decoded as by Java.
 const SHARED_WITH_JAVA: [&str; 5] = [
     "sasl.jaas.config",
@@ -61,7 +63,8 @@ impl PropertiesFile {
         let mut file = PropertiesFile::default();
         let mut previous: Option<(&PropertiesFileEntry, Option<&str>)> = None;
         for line in &lines {
-            let cause = secret_in_key(line, previous).filter(|_| !is_known(&line.key));
+            let cause = secret_in_key(line, previous)
+                .filter(|_| !is_known(&line.key) && !is_provider_key(&line.key));
             let continues_pem = previous.is_some_and(|(_, cause)| cause == Some(PEM_CAUSE));
             match cause {
                 None => {

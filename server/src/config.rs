@@ -1,6 +1,6 @@
 //! The configuration of the node: Kafka's `server.properties`, read once at startup.
 //!
-//! `file` reads it, and `combine_sources` adds overrides and defaults.
+//! `file` reads it, `combine_sources` adds overrides and defaults, and `providers` resolves references.
 //! `keys` is the table of its keys, `listeners` parses addresses, and `load` creates the
 //! typed [`ServerConfig`], with `connections`, `coordinators` and `metadata_log` for parts of it.
 //! `listener_security` has the TLS and SASL settings of each listener, and `http` those of the HTTP port.
@@ -37,6 +37,7 @@ mod metric_reporters;
 pub mod metrics_collection;
 mod misspelled_keys;
 mod node_storage;
+mod providers;
 mod quota_windows;
 pub(crate) mod replication;
 pub(crate) mod request_versions;

@@ -4,6 +4,7 @@ mod acls;
 mod authorization;
 mod certificates;
 mod clients;
+mod config_providers;
 mod quotas;
 mod sasl;
 mod setting_origins;

@@ -66,7 +66,8 @@ impl ToolConnectionOptions {
     ) -> ToolResult<ToolClusterClient> {
         let (properties, origins) =
             input_file::properties_with_origins(self.command_config.as_deref())?;
-        let values = ValidatedConfigValues::new(properties, known_properties::common)?;
+        let values =
+            ValidatedConfigValues::new(input_file::resolved(properties), known_properties::common)?;
         let mut settings = settings_beside(is_foreign_key, &values, &origins, client_id)?;
         if let Some(limit) = limit {
             (settings.api_timeout, settings.election_timeout) = (limit, limit);

@@ -141,7 +141,8 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
     let bootstrap = bootstrap.or(options.broker_list.as_ref());
     let bootstrap = required(bootstrap, "bootstrap-server")?;
     let (properties, origins) = producer_properties(options)?;
-    let values = ValidatedConfigValues::new(properties, known_properties::producer)?;
+    let values =
+        ValidatedConfigValues::new(input_file::resolved(properties), known_properties::producer)?;
     let sending = sending(topic, options, &values)?;
     let mut reader = input_file::separators(options.reader_config.as_deref())?;
     reader.extend(key_values(&options.property));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use security::config_providers;
 use security::properties_file::{ConfigKeySourceLocations, PropertiesFile};
 
 use crate::tool_error::{ToolError, ToolResult};
@@ -32,6 +33,15 @@ pub fn properties_with_origins(
         note!("WARN {}: {warning}", path.display());
     }
     Ok((file.values, origins))
+}
+
+/// Resolves the references to config providers in a client's properties. One without a value is only a warning,
+/// since the tool may not need its key.
+pub fn resolved(mut properties: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    for unresolved in config_providers::resolve(&mut properties) {
+        note!("WARN {unresolved}");
+    }
+    properties
 }
 
 /// Reads a properties file with separators. Trailing blanks are part of a separator, so this warns

@@ -7,9 +7,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use security::config_providers::is_provider_key;
+
 use super::file::{self, ServerProperties};
 use super::load::{has_other_brokers, joins};
-use super::{ConfigError, ServerConfig, authorizer, http, keys, kraft, zk_mode_hints};
+use super::{ConfigError, ServerConfig, authorizer, http, keys, kraft, providers, zk_mode_hints};
 
 /// The settings of a node without a file, besides [`zk_mode_hints::DEFAULTS`].
 const LOCAL: &[(&str, &str)] = &[
@@ -42,7 +44,7 @@ impl ConfigOverrideWithOrigin {
 
 /// Whether `server.properties` may have this key without a warning that it is unknown.
 pub fn is_known_key(name: &str) -> bool {
-    keys::find(name).is_some() || authorizer::is_authorizer_key(name)
+    keys::find(name).is_some() || authorizer::is_authorizer_key(name) || is_provider_key(name)
 }
 
 impl ServerConfig {
@@ -86,6 +88,7 @@ impl ServerConfig {
             origins.set_by_option(&setting.origin, [&setting.key].into_iter());
             given.insert(setting.key, setting.value);
         }
+        let unresolved = providers::resolve(&mut given, providers::has_effect)?;
         name_node_both_ways(&mut given);
         let mut ignored = kraft::remove_zookeeper_keys(&mut given);
         ignored.extend(super::kraft_controller::keep_standalone(&mut given));
@@ -98,6 +101,7 @@ impl ServerConfig {
         if let Some(zookeeper) = &config.zookeeper {
             zookeeper.check_broker_id()?;
         }
+        config.warnings.extend(unresolved);
         config.warnings.extend(ignored);
         config.warnings.extend(properties.warnings);
         config.origins = origins;

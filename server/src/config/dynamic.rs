@@ -17,7 +17,8 @@ use protocol::ids::BrokerId;
 
 use super::listeners::parse_protocol_map;
 use super::{
-    ConfigError, ListenerEndpoint, ServerConfig, authorizer, keys, listener_security, warnings,
+    ConfigError, ListenerEndpoint, ServerConfig, authorizer, keys, listener_security, providers,
+    warnings,
 };
 
 /// The TLS settings that can only be changed for a single listener.
@@ -225,6 +226,7 @@ impl ServerConfig {
             }
             given.insert(name, text);
         }
+        providers::check_dynamic(self.values.given(), &given)?;
         Self::from_given(given)
     }
 }

@@ -660,7 +660,7 @@ mod tests {
             (&[("log.dirs", "a,a")], "names a directory twice"),
             (
                 &[("config.providers", "env"), ("log.dirs", "${env:DATA}")],
-                "log.dirs has its value from config.providers",
+                "log.dirs: ${env:DATA} has no value",
             ),
             (
                 &[("chiplog.lost.log.dirs", "/b")],

@@ -9,7 +9,16 @@ use protocol::ids::BrokerId;
 
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::load::{self, reject};
-use super::{ConfigError, ServerConfig, ValidatedConfigValues, file, keys, kraft};
+use super::{ConfigError, ServerConfig, ValidatedConfigValues, file, keys, kraft, providers};
+
+/// The keys whose references need a value. Secrets may be available only to the running node.
+const NEEDED_KEYS: [&str; 5] = [
+    "broker.id",
+    "log.dir",
+    "log.dirs",
+    "metadata.log.dir",
+    "node.id",
+];
 
 /// A node's id, roles and directories.
 pub struct NodeStorageSettings {
@@ -31,7 +40,9 @@ pub struct KraftControllerAdvertisedListener {
 impl NodeStorageSettings {
     /// Reads a file, and checks the value of each known key.
     pub fn read(path: &Path) -> Result<NodeStorageSettings, ConfigError> {
-        let values = ValidatedConfigValues::new(file::read(path)?.given, keys::find)?;
+        let mut given = file::read(path)?.given;
+        providers::resolve(&mut given, |key| NEEDED_KEYS.contains(&key))?;
+        let values = ValidatedConfigValues::new(given, keys::find)?;
         let log_dirs = load::log_dirs(&values)?;
         Ok(NodeStorageSettings { values, log_dirs })
     }

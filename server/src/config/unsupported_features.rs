@@ -10,7 +10,6 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
         None if kraft::is_in_kraft_mode(values.given()) => {}
         None => check_stands_alone(values)?,
     }
-    check_values_are_written_out(values)?;
     if values.flag("remote.log.storage.system.enable") {
         return reject("remote.log.storage.system.enable: tiered storage is not supported");
     }
@@ -23,18 +22,6 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
         }
     }
     Ok(())
-}
-
-/// Rejects `${provider:name}` if config providers are set, since it would be used literally.
-fn check_values_are_written_out(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
-    let mut given = values.given().iter();
-    match given.find(|(_, value)| value.contains("${")) {
-        Some((key, _)) if values.is_given("config.providers") => reject(format!(
-            "{key} has its value from config.providers, whose Java classes cannot be loaded: write \
-             the value itself, or give it with --override"
-        )),
-        _ => Ok(()),
-    }
 }
 
 /// Rejects the voters of a larger cluster on a node without roles. It would start a cluster of its own in

@@ -16,9 +16,7 @@ pub(super) fn all(
     log_dirs: &[PathBuf],
     inter_broker: &str,
 ) -> Vec<String> {
-    let unknown = values
-        .unknown()
-        .filter(|name| !authorizer::is_authorizer_key(name));
+    let unknown = values.unknown().filter(|name| !super::is_known_key(name));
     let mut warnings: Vec<String> = unknown.map(unknown_key).collect();
     warnings.extend(authorizer::warnings(values));
     warnings.extend(stored_passwords::warning(values));

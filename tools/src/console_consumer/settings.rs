@@ -71,10 +71,14 @@ impl ConsoleConsumerSettings {
                 "Options group and partition cannot be specified together.",
             ));
         }
+        properties.extend(group.clone().map(|group| ("group.id".to_owned(), group)));
         if let Some(level) = &options.isolation_level {
             properties.insert("isolation.level".to_owned(), level.clone());
         }
-        let values = ValidatedConfigValues::new(properties, known_properties::consumer)?;
+        let values = ValidatedConfigValues::new(
+            input_file::resolved(properties),
+            known_properties::consumer,
+        )?;
         let isolation = match values.text("isolation.level").as_deref() {
             Some("read_committed") => ClientIsolationLevel::ReadCommitted,
             _ => ClientIsolationLevel::ReadUncommitted,
@@ -82,7 +86,7 @@ impl ConsoleConsumerSettings {
         let reset = values.text("auto.offset.reset");
         let reset = reset.filter(|_| values.is_given("auto.offset.reset"));
         let settings = ConsoleConsumerSettings {
-            group,
+            group: group.map(|_| values.text("group.id").unwrap_or_default()),
             instance_id: values.text("group.instance.id"),
             begin: begin(options)?,
             reset: reset_to(reset.as_deref(), options.from_beginning)?,

@@ -1,9 +1,11 @@
 //! Decides the settings of a node in a container. Variables take precedence over a mounted
 //! `server.properties`, and that over the defaults of the image.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use security::config_providers;
 use security::properties_file::PropertiesFile;
 use server::config::http::HTTP_LISTENER_KEY;
 use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_in_kraft_mode, is_known_key};
@@ -33,7 +35,8 @@ pub struct ContainerNodeSettings {
     /// A JAAS file that KAFKA_OPTS does not name yet.
     pub jaas: Option<ContainerJaasSource>,
     pub warnings: Vec<String>,
-    in_file: BTreeMap<String, String>,
+    /// The values of the file and the overrides, with what config providers give for their references.
+    effective: BTreeMap<String, String>,
     overrides: BTreeMap<String, ConfigOverrideWithOrigin>,
 }
 
@@ -58,6 +61,7 @@ impl ContainerNodeSettings {
         for setting in variables.take_known_settings()? {
             settings.add(setting)?;
         }
+        let referenced = settings.resolve_references();
         settings.choose_log_directory(root, is_bitnami)?;
         settings.choose_listeners();
         if settings.given(HTTP_LISTENER_KEY).is_none() {
@@ -74,6 +78,9 @@ impl ContainerNodeSettings {
         tls::apply(&mut variables, root, &mut settings)?;
         let jvm_options = JvmOptions::parse(&jvm_options);
         logins::apply(&mut variables, root, &jvm_options, &mut settings)?;
+        for name in referenced {
+            variables.take(&name);
+        }
         for setting in variables.into_unknown_settings()? {
             settings.add(setting)?;
         }
@@ -84,6 +91,7 @@ impl ContainerNodeSettings {
     pub fn set(&mut self, key: &str, value: &str, origin: &str) {
         let setting = ConfigOverrideWithOrigin::new(key, value, origin);
         self.overrides.insert(key.to_owned(), setting);
+        self.effective.insert(key.to_owned(), value.to_owned());
     }
 
     /// Sets a key that neither its own variable nor the file sets.
@@ -148,9 +156,7 @@ impl ContainerNodeSettings {
 
     /// Whether the node joins a KRaft cluster.
     fn is_in_kraft_mode(&self) -> bool {
-        let mut given = self.in_file.clone();
-        let overrides = self.overrides.values();
-        given.extend(overrides.map(|it| (it.key.clone(), it.value.clone())));
+        let mut given = self.effective.clone();
         // The node completes its id in the same way.
         let id = given.get("broker.id").cloned();
         let id = id.unwrap_or_else(|| "0".to_owned());
@@ -183,7 +189,7 @@ impl ContainerNodeSettings {
         let parsed = parsed.map_err(|cause| format!("cannot read {}: {cause}", file.display()))?;
         Ok(Self {
             file: Some(file),
-            in_file: parsed.values,
+            effective: parsed.values,
             ..Self::default()
         })
     }
@@ -197,8 +203,19 @@ impl ContainerNodeSettings {
                 other.origin, setting.origin, setting.key
             ));
         }
-        self.overrides.insert(setting.key.clone(), setting);
+        self.set(&setting.key, &setting.value, &setting.origin);
         Ok(())
+    }
+
+    /// Returns the variables that were read: they are no settings, whatever their names. The node reports the
+    /// references that have no value.
+    fn resolve_references(&mut self) -> Vec<String> {
+        let names = RefCell::new(Vec::new());
+        config_providers::resolve_with(&mut self.effective, &|name| {
+            names.borrow_mut().push(name.to_owned());
+            std::env::var(name).ok()
+        });
+        names.into_inner()
     }
 
     /// A directory with data is preferred, so that a new variable does not lead to an empty one.
@@ -252,8 +269,7 @@ impl ContainerNodeSettings {
     }
 
     fn given(&self, key: &str) -> Option<&str> {
-        let overridden = self.overrides.get(key).map(|setting| &setting.value);
-        overridden.or(self.in_file.get(key)).map(String::as_str)
+        self.effective.get(key).map(String::as_str)
     }
 }
 

@@ -38,7 +38,7 @@ impl HttpHealthProbeClient {
                 "--url {url} is not an address such as {DEFAULT_URL}"
             ))
         })?;
-        let properties = input_file::properties(properties)?;
+        let properties = input_file::resolved(input_file::properties(properties)?);
         let load =
             || TlsClientContext::load(&TlsSettings::parse(&|it| properties.get(it).cloned())?);
         let tls = (parsed.scheme == "https").then(load).transpose();
