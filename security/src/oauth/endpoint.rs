@@ -88,9 +88,9 @@ impl HttpUrl {
         }
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        if authority.contains('@') {
-            return Err("a user name in the URL is not supported");
-        }
+        // Java ignores a user, and an empty port.
+        let authority = authority.rsplit('@').next().unwrap_or_default();
+        let authority = authority.strip_suffix(':').unwrap_or(authority);
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !authority.ends_with(']') => {
                 (host, port.parse().map_err(|_| "the port is not valid")?)
@@ -111,13 +111,21 @@ impl HttpUrl {
         })
     }
 
-    /// The target of a redirection. As in Java, it must have the same scheme.
+    /// The target of a redirection (RFC 3986, section 5.2). As in Java, it must have the same scheme.
     pub fn redirected(&self, location: &str) -> Result<HttpUrl, &'static str> {
         let (scheme, authority) = (self.scheme(), &self.authority);
-        let url = HttpUrl::parse(&match location {
-            _ if location.starts_with("//") => format!("{scheme}:{location}"),
-            _ if location.starts_with('/') => format!("{scheme}://{authority}{location}"),
-            _ => location.to_owned(),
+        let (path, rest) = location.split_at(location.find(['?', '#']).unwrap_or(location.len()));
+        let own = self.target.split('?').next().unwrap_or_default();
+        let here = |path: &str| format!("{scheme}://{authority}{}{rest}", without_dots(path));
+        let url = HttpUrl::parse(&match path {
+            "" => here(own),
+            _ if path.starts_with("//") => format!("{scheme}:{location}"),
+            _ if path.starts_with('/') => here(path),
+            _ if path.split('/').next().is_some_and(|it| it.contains(':')) => location.to_owned(),
+            _ => here(&format!(
+                "{}/{path}",
+                own.rsplit_once('/').unwrap_or_default().0
+            )),
         })?;
         match url.is_https == self.is_https {
             true => Ok(url),
@@ -154,6 +162,22 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>, OAuthProviderRequestError> {
         )),
         Err(error) => Err(OAuthProviderRequestError::permanent(error.to_string())),
     }
+}
+
+/// Resolves the segments `.` and `..` of a path that begins with a slash.
+fn without_dots(path: &str) -> String {
+    let mut segments = Vec::new();
+    for segment in path.split('/').skip(1) {
+        match segment {
+            "." => {}
+            ".." => segments.truncate(segments.len().saturating_sub(1)),
+            name => segments.push(name),
+        }
+    }
+    if path.ends_with("/.") || path.ends_with("/..") {
+        segments.push("");
+    }
+    format!("/{}", segments.join("/"))
 }
 
 fn without_scheme<'a>(url: &'a str, scheme: &str) -> Option<&'a str> {
@@ -208,7 +232,6 @@ mod tests {
     fn invalid_urls_are_rejected_without_their_text() {
         for text in [
             "ftp://a.test/secret",
-            "http://user:secret@a.test/",
             "http://a.test:secret/",
             "http:///secret",
             "http://a.test/secret\r\nHost: b",
@@ -217,7 +240,7 @@ mod tests {
             let error = endpoint(text).unwrap_err();
             assert!(error.starts_with("key: ") && !error.contains("secret"));
         }
-        let shown = endpoint("http://a.test/keys?secret").unwrap();
+        let shown = endpoint("http://user:secret@a.test:/keys?secret").unwrap();
         assert!(!format!("{shown} {shown:?}").contains("secret"));
     }
 
@@ -228,6 +251,22 @@ mod tests {
         assert_eq!(redirected("/y").unwrap(), "https://a.test:1/y");
         assert_eq!(redirected("//b.test/y").unwrap(), "https://b.test/y");
         assert!(redirected("http://a.test/y").is_err() && redirected("file:/y").is_err());
+    }
+
+    #[test]
+    fn relative_redirections_are_resolved() {
+        let url = HttpUrl::parse("http://a.test/b/c/d?e/f").unwrap();
+        for (location, target) in [
+            ("g", "/b/c/g"),
+            ("./g:h/", "/b/c/g:h/"),
+            ("../g?x=http://y/../z#f", "/b/g?x=http://y/../z"),
+            ("../../../g", "/g"),
+            ("..", "/b/"),
+            ("?x", "/b/c/d?x"),
+        ] {
+            let moved = url.redirected(location).unwrap();
+            assert_eq!((&*moved.host, &*moved.target), ("a.test", target));
+        }
     }
 
     #[test]

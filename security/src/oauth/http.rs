@@ -11,7 +11,7 @@ use crate::tls::{self, TlsClientContext, TlsPeerRole, TlsSettings};
 
 /// The size of a response besides its body: status, headers and the sizes of chunks.
 const FRAMING_BYTES_MAX: usize = 256 * 1024;
-const REDIRECTIONS_MAX: usize = 5;
+const REDIRECTIONS_MAX: usize = 20;
 /// The time for a connection, and for a response, unless a setting has another one.
 pub const TIMEOUT_MS: u64 = 20_000;
 
@@ -59,7 +59,7 @@ impl HttpClient {
             let response = self.exchange(&url, "GET", "\r\n")?;
             match (response.status, &response.location) {
                 (200, _) => return Ok(response.body),
-                (301..=303 | 307 | 308, Some(location)) => {
+                (300..=303 | 307 | 308, Some(location)) => {
                     url = url.redirected(location).map_err(|cause| {
                         OAuthProviderRequestError::permanent(format!(
                             "its redirection is not followed: {cause}"
@@ -74,7 +74,7 @@ impl HttpClient {
         ))
     }
 
-    /// Posts a form. Credentials are never sent to the target of a redirection.
+    /// Posts a form. It has credentials, and so follows only redirections to the same host and port.
     pub fn post_form(
         &self,
         authorization: &str,
@@ -85,7 +85,23 @@ impl HttpClient {
              Content-Length: {}\r\n\r\n{form}",
             form.len()
         );
-        self.exchange(&self.url, "POST", &rest)
+        let mut url = self.url.clone();
+        for _ in 0..=REDIRECTIONS_MAX {
+            let response = self.exchange(&url, "POST", &rest)?;
+            let moved = response
+                .location
+                .as_ref()
+                .and_then(|it| url.redirected(it).ok());
+            match (response.status, moved) {
+                (307 | 308, Some(moved)) if (&moved.host, moved.port) == (&url.host, url.port) => {
+                    url = moved
+                }
+                _ => return Ok(response),
+            }
+        }
+        Err(OAuthProviderRequestError::permanent(
+            "it redirects too often",
+        ))
     }
 
     /// `rest` has further headers, the empty line and the body.

@@ -1,7 +1,7 @@
 //! Keeps the keys of an identity provider up to date, on a thread of its own.
 //!
 //! They are fetched at an interval, and early when a token names an unknown key. After a failure
-//! the last keys stay in use.
+//! the last keys stay in use. A valid set without keys is no failure: the provider has withdrawn them.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -86,6 +86,9 @@ impl AutoRefreshedJwks {
             let (endpoint, reason) = (&settings.endpoint, error.reason);
             format!("{URL_KEY}: cannot get the keys from {endpoint}: {reason}")
         })?;
+        if keys.is_empty() {
+            warn_of_no_keys(settings);
+        }
         let newest = Arc::new(Mutex::new(Arc::new(keys)));
         let (fetch_early, owner) = sync_channel(1);
         let thread = JwksRefreshThread {
@@ -142,7 +145,14 @@ impl JwksRefreshThread {
             .run(&self.owner, || fetch_keys(&self.fetch))
         {
             Ok(keys) => {
-                *self.newest.lock().expect("lock poisoned") = Arc::new(keys);
+                let is_empty = keys.is_empty();
+                let before = std::mem::replace(
+                    &mut *self.newest.lock().expect("lock poisoned"),
+                    Arc::new(keys),
+                );
+                if is_empty && !before.is_empty() {
+                    warn_of_no_keys(settings);
+                }
                 tracing::debug!(endpoint = %settings.endpoint, "fetched the keys for OAUTHBEARER");
                 settings.interval
             }
@@ -156,6 +166,14 @@ impl JwksRefreshThread {
             }
         }
     }
+}
+
+fn warn_of_no_keys(settings: &JwksEndpointSettings) {
+    tracing::warn!(
+        endpoint = %settings.endpoint,
+        "the provider has no key for signatures (RSA of at least 2048 bits, EC, Ed25519); all logins with OAUTHBEARER \
+         fail until it has one"
+    );
 }
 
 fn fetch_keys(fetch: &KeySetRetriever) -> Result<JsonWebKeySet, OAuthProviderRequestError> {

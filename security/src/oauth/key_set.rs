@@ -14,8 +14,12 @@ use super::jwt::{JsonObject, Jwt, decode_base64};
 /// The number of keys that are tried for a token without a key id.
 const CANDIDATES_MAX: usize = 4;
 const RSA_MODULUS_BYTES_MIN: usize = 256;
+/// The beginnings of the names of algorithms that encrypt.
+const ENCRYPTION: [&str; 6] = ["RSA-OAEP", "RSA1_5", "ECDH", "A1", "A2", "dir"];
+/// The hashes of a key's certificate, by which a token without a key id may name it.
+const THUMBPRINTS: [&str; 2] = ["x5t", "x5t#S256"];
 
-/// The keys that verify signatures; at least one.
+/// The keys that verify signatures. A provider that has withdrawn all of them has none.
 pub struct JsonWebKeySet(Vec<JwtVerificationKey>);
 
 /// Why a signature is not accepted.
@@ -30,7 +34,8 @@ pub enum JwtSignatureError {
 
 struct JwtVerificationKey {
     id: Option<String>,
-    /// The only algorithm that the key may be used with.
+    thumbprints: [Option<String>; 2],
+    /// As in Kafka, it only chooses among keys: providers write `RSA`, or sign with another hash.
     algorithm: Option<String>,
     material: JwtKeyMaterial,
 }
@@ -51,29 +56,28 @@ enum JwtSignatureAlgorithm {
 impl JsonWebKeySet {
     /// Skips the keys for encryption, and those of unknown types.
     pub fn parse(json: &[u8]) -> Result<JsonWebKeySet, String> {
-        let set = serde_json::from_slice::<Value>(json);
+        let set = serde_json::from_str::<Value>(&String::from_utf8_lossy(json));
         let set = set.map_err(|error| format!("it is not JSON: {error}"))?;
         let keys = set.get("keys").and_then(Value::as_array);
         let keys = keys.ok_or("it is not a JSON Web Key Set: it has no list \"keys\"")?;
         let keys = keys.iter().filter_map(Value::as_object);
-        let keys: Vec<_> = keys.filter_map(JwtVerificationKey::parse).collect();
-        match keys.is_empty() {
-            true => {
-                Err("it has no key for signatures (RSA of at least 2048 bits, EC, Ed25519)".into())
-            }
-            false => Ok(JsonWebKeySet(keys)),
-        }
+        Ok(JsonWebKeySet(
+            keys.filter_map(JwtVerificationKey::parse).collect(),
+        ))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     pub fn verify(&self, token: &Jwt<'_>) -> Result<(), JwtSignatureError> {
         let name = token.header_text("alg").unwrap_or_default();
         let algorithm = JwtSignatureAlgorithm::of(name).ok_or(JwtSignatureError::Algorithm)?;
-        let id = token.header_text("kid");
-        let named = self.0.iter().filter(|key| {
-            (id.is_none() || key.id.as_deref() == id)
-                && key.algorithm.as_deref().is_none_or(|only| only == name)
-        });
-        let results = named.filter_map(|key| algorithm.verify(&key.material, token));
+        let mut named = Vec::from_iter(self.0.iter().filter(|key| key.may_have_signed(token)));
+        named.sort_by_key(|key| !key.is_meant_for(name));
+        let results = named
+            .iter()
+            .filter_map(|key| algorithm.verify(&key.material, token));
         let mut error = JwtSignatureError::UnknownKey;
         for is_valid in results.take(CANDIDATES_MAX) {
             if is_valid {
@@ -88,7 +92,7 @@ impl JsonWebKeySet {
 impl JwtVerificationKey {
     fn parse(key: &JsonObject) -> Option<JwtVerificationKey> {
         let text = |name: &str| key.get(name).and_then(Value::as_str);
-        let bytes = |name: &str| decode_base64(text(name)?);
+        let bytes = |name: &str| decode_base64(&String::from_iter(text(name)?.split_whitespace()));
         // Some providers write Java's sign byte, or omit the leading zeroes of a coordinate.
         let number = |name: &str| -> Option<Vec<u8>> {
             let digits = bytes(name)?.into_iter();
@@ -100,7 +104,9 @@ impl JwtVerificationKey {
         };
         let operations = key.get("key_ops").and_then(Value::as_array);
         let may_verify = operations.is_none_or(|all| all.iter().any(|it| it == "verify"));
-        if !may_verify || text("use").is_some_and(|purpose| purpose != "sig") {
+        let encrypts =
+            text("alg").is_some_and(|name| ENCRYPTION.iter().any(|it| name.starts_with(it)));
+        if !may_verify || encrypts || text("use").is_some_and(|purpose| purpose != "sig") {
             return None;
         }
         let material = match (text("kty")?, text("crv")) {
@@ -126,9 +132,27 @@ impl JwtVerificationKey {
         };
         Some(JwtVerificationKey {
             id: text("kid").map(str::to_owned),
+            thumbprints: THUMBPRINTS.map(|name| text(name).map(str::to_owned)),
             algorithm: text("alg").map(str::to_owned),
             material,
         })
+    }
+
+    fn is_meant_for(&self, algorithm: &str) -> bool {
+        self.algorithm.as_deref().is_none_or(|own| own == algorithm)
+    }
+
+    fn may_have_signed(&self, token: &Jwt<'_>) -> bool {
+        if let Some(id) = token.header_text("kid") {
+            return self.id.as_deref() == Some(id);
+        }
+        THUMBPRINTS
+            .iter()
+            .zip(&self.thumbprints)
+            .all(|(name, own)| {
+                let both = own.as_deref().zip(token.header_text(name));
+                both.is_none_or(|(own, named)| decode_base64(own) == decode_base64(named))
+            })
     }
 }
 

@@ -64,7 +64,6 @@ impl OAuthSettingLookupFn<'_> {
         self.text(key).unwrap_or_else(|| default.to_owned())
     }
 
-    /// A number of a type without sign.
     pub fn number<T: FromStr>(self, key: &str, default: T) -> Result<T, String> {
         let Some(text) = self.text(key) else {
             return Ok(default);

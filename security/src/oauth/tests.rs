@@ -194,7 +194,7 @@ fn a_key_is_only_used_for_its_own_algorithms() {
     let rs256 = SAMPLE_TOKENS.lines().next().unwrap();
     let original = keys["keys"][0].clone();
     for (name, value) in [
-        ("alg", json!("PS256")),
+        ("alg", json!("RSA-OAEP")),
         ("use", json!("enc")),
         ("key_ops", json!(["encrypt"])),
         ("kid", json!("other")),
@@ -334,7 +334,11 @@ fn unsupported_settings_are_errors() {
     assert_error(without_url, "jwks.endpoint.url must be set");
     assert_error(validator_of("{", &[]), "not JSON");
     let short = r#"{"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}"#;
-    assert_error(validator_of(short, &[]), "no key for signatures");
+    assert!(
+        key_set::JsonWebKeySet::parse(short.as_bytes())
+            .unwrap()
+            .is_empty()
+    );
     assert_error(source(&[], &[]), "unsecuredLoginStringClaim_sub");
     let own_end = source(&[], &[("unsecuredLoginNumberClaim_exp", "1")]);
     assert_error(own_end, "Claim_exp is not valid");
@@ -419,17 +423,15 @@ fn client_credentials_get_a_token_that_is_renewed() {
 fn rejected_credentials_are_not_sent_again_or_shown() {
     let provider = IdentityProvider::start();
     let options = [("clientId", "a"), ("clientSecret", "hunter2")];
+    let other = IdentityProvider::start();
+    let moved = format!("307 Moved\r\nLocation: {}", other.url);
     for (head, body, expected) in [
         (
             "401 No",
             r#"{"error": "invalid_client", "x": "hunter2"}"#,
             "401: \"invalid_client\"",
         ),
-        (
-            "307 Moved\r\nLocation: /other",
-            "hunter2",
-            "HTTP status 307",
-        ),
+        (&*moved, "hunter2", "HTTP status 307"),
         (
             "200 OK",
             r#"{"access_token": "hunter2"}"#,

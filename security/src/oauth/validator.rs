@@ -173,7 +173,7 @@ impl JwtClaimValidationRules {
             .split(',')
             .map(str::trim)
             .filter(|it| !it.is_empty());
-        let skew_seconds: u32 = settings.number("sasl.oauthbearer.clock.skew.seconds", 30)?;
+        let skew_seconds: i32 = settings.number("sasl.oauthbearer.clock.skew.seconds", 30)?;
         Ok(JwtClaimValidationRules {
             subject_claim: settings.text_or("sasl.oauthbearer.sub.claim.name", "sub"),
             clock_skew_ms: i64::from(skew_seconds) * 1000,

@@ -10,6 +10,7 @@ use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool, ToolOutput};
 use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::state::{SOON, reach};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tempfile::NamedTempFile;
@@ -23,6 +24,8 @@ const TOKENS: &str = include_str!("../../../security/samples/oauth/tokens.txt");
 /// `{"alg":"none"}` and the claims of the signed tokens.
 const UNSIGNED: &str =
     "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbm4iLCJpYXQiOjEwMDAsImV4cCI6NDAwMDAwMDAwMH0.";
+/// `{"alg":"HS256","x5t":"fAAA"}` and the same claims. The key is 44 times `f` in Base64.
+const BY_THUMBPRINT: &str = "eyJhbGciOiJIUzI1NiIsIng1dCI6ImZBQUEifQ.eyJzdWIiOiJhbm4iLCJpYXQiOjEwMDAsImV4cCI6NDAwMDAwMDAwMH0.e6r2J2vYb2APUjabtl-M3Tss9ZzCouBQJG70NbzYebM";
 
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
 const PREFIX: &str = "listener.name.in.oauthbearer";
@@ -66,7 +69,14 @@ fn respond(mut stream: BufReader<impl Read + Write>) -> std::io::Result<()> {
         .lines()
         .find_map(|line| line.strip_prefix("Content-Length: "));
     stream.read_exact(&mut vec![0; length.map_or(0, |it| it.parse().unwrap())])?;
-    let (status, body) = match head.split(' ').nth(1) {
+    let path = head.split(' ').nth(1);
+    // Each `/old` at the beginning of a path is one relative redirection.
+    let moved = path
+        .filter(|it| it.starts_with("/old/"))
+        .and_then(|it| it.rsplit('/').next());
+    let location = moved.map_or(String::new(), |name| format!("Location: ../{name}\r\n"));
+    let (status, body) = match path {
+        _ if moved.is_some() => (307, String::new()),
         Some("/keys") => (200, KEYS.to_owned()),
         Some("/token") if head.contains(AUTHORIZATION) => (
             200,
@@ -76,7 +86,7 @@ fn respond(mut stream: BufReader<impl Read + Write>) -> std::io::Result<()> {
     };
     let length = body.len();
     let response = format!(
-        "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
+        "HTTP/1.1 {status} -\r\n{location}Connection: close\r\nContent-Length: {length}\r\n\r\n{body}"
     );
     stream.get_mut().write_all(response.as_bytes())?;
     stream.get_mut().flush()
@@ -298,6 +308,113 @@ fn keys_that_cannot_be_trusted_or_would_be_ignored_stop_the_start() {
             "{output}"
         );
     }
+}
+
+fn accepts(listener: SaslListener, token: &str) -> bool {
+    let response = authenticate(
+        &mut listener.begin("OAUTHBEARER"),
+        &first_message("", token),
+    );
+    response.error == 0 && response.bytes.is_empty()
+}
+
+/// The settings of a node that keeps reading the keys from a file.
+fn with_key_file(listener: SaslListener, file: &NamedTempFile) -> Setup {
+    let setup = listener.add_to(Setup::new(), Target::Chiplog);
+    with_provider(setup, &start_provider("broker"))
+        .set(
+            "sasl.oauthbearer.jwks.endpoint.url",
+            &format!("file:{}", file.path().display()),
+        )
+        .set("sasl.oauthbearer.jwks.endpoint.refresh.ms", "20")
+}
+
+#[test]
+fn the_last_signing_key_can_be_withdrawn() {
+    let (listener, file) = (SaslListener::new(), NamedTempFile::new().unwrap());
+    fs::write(&file, KEYS).unwrap();
+    let mut node = Node::start_with(with_key_file(listener, &file));
+    let token = TOKENS.lines().next().unwrap();
+    let only_for_encryption = KEYS.replace("\"kty\"", r#""key_ops":["encrypt"],"kty""#);
+    for (keys, is_accepted) in [
+        (&*only_for_encryption, false),
+        (KEYS, true),
+        (r#"{"keys":[]}"#, false),
+    ] {
+        fs::write(&file, keys).unwrap();
+        reach("the new keys apply", SOON, || {
+            (accepts(listener, token) == is_accepted).then_some(())
+        });
+    }
+    node.wait_for_line(&["WARN", "no key for signatures"]);
+    node.stop();
+    node.start_again();
+    assert!(!accepts(listener, token));
+}
+
+#[test]
+fn keys_are_read_as_leniently_as_by_kafka() {
+    let rs256 = TOKENS.lines().next().unwrap();
+    let keys: serde_json::Value = serde_json::from_str(KEYS).unwrap();
+    let (first, rest) = keys["keys"][0]["n"].as_str().unwrap().split_at(64);
+    let rsa =
+        |more: &str| format!(r#"{{"kty":"RSA","kid":"k0","e":"AQAB","n":"{first}{rest}",{more}}}"#);
+    let shared = |letter: char| {
+        format!(
+            r#"{{"kty":"oct","x5t":"{letter}AAA","k":"{}"}}"#,
+            letter.to_string().repeat(44)
+        )
+    };
+    let cases = [
+        ("another hash", rsa(r#""alg":"RS512""#), rs256, "30"),
+        ("no algorithm's name", rsa(r#""alg":"RSA""#), rs256, "30"),
+        ("ISO-8859-1", rsa(r#""issuer":"Zürich""#), rs256, "30"),
+        (
+            "a line break",
+            rsa(r#""use":"sig""#).replace(first, &format!(r"{first}\r\n")),
+            rs256,
+            "30",
+        ),
+        ("a negative skew", rsa(r#""use":"sig""#), rs256, "-5"),
+        (
+            "a thumbprint",
+            Vec::from_iter(('a'..='f').map(shared)).join(","),
+            BY_THUMBPRINT,
+            "30",
+        ),
+    ];
+    let refused = cases.iter().filter(|(_, keys, token, skew)| {
+        let (listener, file) = (SaslListener::new(), NamedTempFile::new().unwrap());
+        let set = format!(r#"{{"keys":[{keys}]}}"#);
+        fs::write(&file, Vec::from_iter(set.chars().map(|it| it as u8))).unwrap();
+        let setup = with_key_file(listener, &file).set("sasl.oauthbearer.clock.skew.seconds", skew);
+        !Node::try_start_with(setup).is_ok_and(|_node| accepts(listener, token))
+    });
+    assert_eq!(Vec::from_iter(refused.map(|case| case.0)), [""; 0]);
+}
+
+fn log_in_through(url: &str) {
+    let listener = SaslListener::new();
+    let setup = listener.add_to(Setup::new(), Target::selected());
+    let _node = Node::start_with(with_provider(setup, url));
+    let token_url = format!("{url}/token");
+    for output in list_topics(
+        listener,
+        &client_credentials(CLIENT_SECRET),
+        Some(&token_url),
+    ) {
+        output.succeeded();
+    }
+}
+
+#[test]
+fn relative_redirections_lead_to_keys_and_tokens() {
+    log_in_through(&(start_provider("broker") + &"/old".repeat(7)));
+}
+
+#[test]
+fn a_user_in_a_url_is_ignored() {
+    log_in_through(&start_provider("broker").replace("//", "//user:word@"));
 }
 
 /// Two brokers log in to each other with the provider's tokens, and replicate in both directions.
