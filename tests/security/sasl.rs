@@ -2,6 +2,7 @@
 
 mod exchange;
 mod hostile_counts;
+mod jaas_files;
 mod real_clients;
 mod start;
 

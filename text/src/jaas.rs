@@ -78,13 +78,17 @@ fn login_module(words: &mut JaasTokenizer<'_>) -> Result<JaasLoginModuleEntry, S
     let curly_quotes = words.curly_quote_line.take().map(|line| {
         format!("line {line}: a value is in curly quotes: replace them with straight ones (\")")
     });
+    let open_quote = words
+        .open_quote_line
+        .take()
+        .map(|line| format!("line {line}: a text in quotes has no end"));
     match parsed {
         Ok((class, options)) => Ok(JaasLoginModuleEntry {
             class,
             options,
             curly_quotes,
         }),
-        Err(fault) => Err(curly_quotes.unwrap_or(fault)),
+        Err(fault) => Err(curly_quotes.or(open_quote).unwrap_or(fault)),
     }
 }
 
@@ -144,6 +148,8 @@ struct JaasTokenizer<'t> {
     read_line: usize,
     /// The first line of the present module on which a word begins with a curly quote.
     curly_quote_line: Option<usize>,
+    /// The same for a text in quotes that ends with its line, which Java accepts.
+    open_quote_line: Option<usize>,
 }
 
 impl<'t> JaasTokenizer<'t> {
@@ -155,6 +161,7 @@ impl<'t> JaasTokenizer<'t> {
             line: 1,
             read_line: 1,
             curly_quote_line: None,
+            open_quote_line: None,
         };
         words.advance()?;
         Ok(words)
@@ -245,6 +252,10 @@ impl<'t> JaasTokenizer<'t> {
                 Some(letter) if letter == quote => return Ok(JaasToken::Word(text)),
                 Some('\\') => text.extend(self.read_escaped()),
                 Some(letter) => text.push(letter),
+                None if self.rest.peek().is_some() => {
+                    self.open_quote_line.get_or_insert(self.read_line);
+                    return Ok(JaasToken::Word(text));
+                }
                 None => {
                     let line = self.read_line;
                     return Err(format!("line {line}: a text in quotes has no end"));
@@ -255,7 +266,8 @@ impl<'t> JaasTokenizer<'t> {
 
     /// The character after a backslash, or the one with an octal number.
     fn read_escaped(&mut self) -> Option<char> {
-        let letter = self.rest.next_if(|letter| *letter != '\n')?;
+        let letter = self.rest.next()?;
+        self.read_line += usize::from(letter == '\n');
         Some(match letter {
             '0'..='7' => {
                 let digits_max = if letter <= '3' { 3 } else { 2 };

@@ -41,7 +41,12 @@ impl JvmOptions {
             && let Some((name, after)) = after.split_once('}')
         {
             let missing = || format!("${{{name}}} has no value: add -D{name}=... to KAFKA_OPTS");
-            let value = self.get(name).ok_or_else(missing)?;
+            let value = match name {
+                "/" | "file.separator" => "/",
+                // `${{name}}` stays as it is.
+                _ if name.starts_with('{') => &rest[before.len()..rest.len() - after.len()],
+                _ => self.get(name).ok_or_else(missing)?,
+            };
             replaced.extend([before, value]);
             rest = after;
         }

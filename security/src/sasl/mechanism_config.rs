@@ -28,6 +28,12 @@ const LOGINS: &[&str] = &[
     "oauthbearer.internals.OAuthBearerRefreshingLogin",
 ];
 const LOGIN_HANDLERS: &[&str] = &["authenticator.AbstractLogin$DefaultLoginCallbackHandler"];
+/// The modules of mechanisms that cannot be enabled. Beside one of Kafka's they decide no login.
+const UNUSED_MODULES: [&str; 3] = [
+    "com.ibm.security.auth.module.Krb5LoginModule",
+    "com.sun.security.auth.module.Krb5LoginModule",
+    "org.apache.zookeeper.server.auth.DigestLoginModule",
+];
 
 /// A value with the key that has it.
 pub(super) struct SaslSettingKeyAndValue {
@@ -231,7 +237,9 @@ fn check_modules(entry: &JaasEntry) -> Result<(), SaslSettingsError> {
     }
     let known = SaslMechanism::ALL.map(SaslMechanism::login_module);
     let mut classes = entry.modules.iter().map(|module| module.class.as_str());
-    match classes.find(|class| !known.contains(class)) {
+    let has_known = classes.clone().any(|class| known.contains(&class));
+    let is_unused = |class: &&str| has_known && UNUSED_MODULES.contains(class);
+    match classes.find(|class| !known.contains(class) && !is_unused(class)) {
         None => Ok(()),
         Some(class) if class.ends_with(".Krb5LoginModule") => {
             Err(entry.invalid(format!("{class}: Kerberos is not supported")))

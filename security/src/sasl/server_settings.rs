@@ -6,7 +6,7 @@ use protocol::scram_formatter::ScramMechanism;
 
 use super::error::SaslSettingsError;
 use super::jaas_file::JaasFile;
-use super::mechanism::{KERBEROS, PLAIN_MODULE, SaslMechanism};
+use super::mechanism::{KERBEROS, SaslMechanism};
 use super::mechanism_config::{
     JAAS_CONFIG, LOGIN_CLASS, LOGIN_HANDLER, PACKAGE, PropertyLookup, SERVER_HANDLER,
     SaslMechanismPropertyLookup, SaslPropertyLookup, SaslSettingKeyAndValue,
@@ -94,13 +94,10 @@ impl EnabledSaslMechanismSettings {
                 let handlers = ["plain.internals.PlainServerCallbackHandler"];
                 config.check_class(SERVER_HANDLER, &handlers)?;
                 let entry = config.required_jaas_entry()?;
-                if entry.module(PLAIN_MODULE).is_none() {
-                    return Err(config.missing_module(&entry));
-                }
                 let users = SaslPlainUserPasswords::of(&entry.modules);
                 if users.is_empty() {
                     warnings.push(format!(
-                        "{} has no option user_NAME=\"PASSWORD\": no user can log in with PLAIN",
+                        "{} has no PlainLoginModule with an option user_NAME=\"PASSWORD\": no user can log in with PLAIN",
                         entry.origin
                     ));
                 }

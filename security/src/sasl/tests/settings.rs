@@ -62,11 +62,6 @@ fn errors_name_key_and_cause_and_no_secret() {
         ),
         (
             "",
-            "KafkaServer { $SCRAM; };",
-            "section KafkaServer: PLAIN needs a",
-        ),
-        (
-            "",
             "KafkaServer { $PLAIN; a.Krb5LoginModule required; };",
             "Kerberos is not",
         ),
