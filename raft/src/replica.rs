@@ -315,6 +315,12 @@ impl RaftReplica {
         })
     }
 
+    /// Whether this node has all records that a leader has called committed since the node's start.
+    pub fn has_caught_up(&self) -> bool {
+        let of_leader = self.fetcher.leader_high_watermark();
+        self.established_epoch().is_some() || of_leader.is_some_and(|end| end <= self.committed())
+    }
+
     /// Whether it leads, or the leader has served its last fetch.
     pub fn is_in_contact(&self) -> bool {
         match &self.role {

@@ -30,5 +30,7 @@ pub use cluster::api_versions::{
     names_valid_software, response as api_versions_response,
     unsupported as api_versions_unsupported,
 };
-pub use controller::{check_acls_are_loaded, own_api as controller_api};
+pub use controller::{
+    NOT_CAUGHT_UP, check_acls_are_loaded, forms_quorum, own_api as controller_api,
+};
 pub use enabled_apis::is_enabled;

@@ -18,6 +18,7 @@ mod own_quorum;
 mod replication;
 mod same_decisions;
 mod single_broker;
+mod stale_rights;
 mod unclean_starts;
 mod voter_commands;
 mod voter_errors;

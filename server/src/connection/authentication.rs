@@ -4,6 +4,7 @@
 //! failure and logs it. Invariant: after a failure no frame of the connection is read.
 
 mod credentials;
+mod stale_login;
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -17,6 +18,7 @@ use security::sasl::{
     SaslServerSession, SharedSaslListenerMechanisms,
 };
 
+use self::stale_login::StaleLogin;
 use crate::clock;
 use crate::connection::ClientConnection;
 use crate::handle;
@@ -31,6 +33,7 @@ pub struct SaslAuthenticator {
     session: SaslServerSession,
     /// A rejected token is followed by the failure of the login, and both are one failed login.
     has_failed: bool,
+    stale: Option<StaleLogin>,
 }
 
 /// What the connection does with a frame.
@@ -50,6 +53,7 @@ impl SaslAuthenticator {
         SaslAuthenticator {
             session: SaslServerSession::new(server),
             has_failed: false,
+            stale: None,
         }
     }
 
@@ -67,7 +71,17 @@ impl SaslAuthenticator {
             responses.reserve().fill(Ok(EncodedResponse::new(response)));
         };
         let reason = match self.session.on_frame(frame, &ShardSaslContext(shard)) {
-            SaslServerFrameAction::Serve => return SaslFrameServeDecision::Serve,
+            SaslServerFrameAction::Serve => match self
+                .stale
+                .take()
+                .map_or(Ok(None), |it| it.check(shard, frame))
+            {
+                Ok(stale) => {
+                    self.stale = stale;
+                    return SaslFrameServeDecision::Serve;
+                }
+                Err(reason) => reason.to_owned(),
+            },
             SaslServerFrameAction::Respond(response) => {
                 respond(response);
                 return SaslFrameServeDecision::Handled;
@@ -79,6 +93,7 @@ impl SaslAuthenticator {
                 return SaslFrameServeDecision::Handled;
             }
             SaslServerFrameAction::LookUp(query) => {
+                self.stale = StaleLogin::of(shard, &query);
                 let credential = credentials::find(shard, &query).await;
                 respond(self.session.on_credential(credential));
                 return SaslFrameServeDecision::Handled;

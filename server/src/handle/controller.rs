@@ -16,7 +16,12 @@ use super::enabled_apis::is_forwarded;
 use super::error_responses;
 use super::forward::KraftControllerForwarding;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
+use crate::kraft::voter::KraftVoterHandle;
 use crate::shard::Shard;
+
+/// Why a controller closes a connection after its start.
+pub const NOT_CAUGHT_UP: &str = "this controller has not caught up with a leader since its start, so its ACLs and users \
+                                 may be old. Use another controller, or start a majority of the voters";
 
 /// Returns the row of an API that a controller serves with a handler of its own.
 pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
@@ -70,23 +75,56 @@ pub fn own_api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
     })
 }
 
-/// Until a new controller has the cluster's metadata it knows no ACLs, and serves only super users. The error closes the
-/// connection, since a denial would end a Kafka controller.
+/// Until a controller has caught up, its ACLs and users are missing or may be old. It then serves only super users, and
+/// describes neither. Its stored ACLs decide only about the requests without which it cannot catch up.
+///
+/// The error closes the connection, since a denial would end a Kafka controller.
 pub fn check_acls_are_loaded(
     shard: &Shard,
     key: ApiKey,
     principal: &KafkaPrincipal,
-) -> Result<(), String> {
+) -> Result<(), &'static str> {
     let needs_acls =
         (shard.config.authorizer.as_ref()).is_some_and(|it| !it.is_super_user(principal));
-    let is_open = matches!(
+    if needs_acls && !is_open(key) && shard.image().feature(METADATA_VERSION).is_none() {
+        return Err(
+            "this controller has no ACLs yet, and serves only super.users. They must include the other controllers",
+        );
+    }
+    let describes_access = matches!(
         key,
-        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
+        ApiKey::DescribeAcls
+            | ApiKey::DescribeDelegationToken
+            | ApiKey::DescribeUserScramCredentials
     );
-    match needs_acls && !is_open && shard.image().feature(METADATA_VERSION).is_none() {
-        true => Err("this controller has no ACLs yet, and serves only super.users. They must include the other controllers".to_owned()),
+    match (needs_acls || describes_access)
+        && !forms_quorum(key)
+        && KraftVoterHandle::is_stale(shard)
+    {
+        true => Err(NOT_CAUGHT_UP),
         false => Ok(()),
     }
+}
+
+/// Whether voters need an API to elect a leader and to copy its log.
+pub fn forms_quorum(key: ApiKey) -> bool {
+    is_open(key)
+        || matches!(
+            key,
+            ApiKey::Vote
+                | ApiKey::BeginQuorumEpoch
+                | ApiKey::EndQuorumEpoch
+                | ApiKey::Fetch
+                | ApiKey::FetchSnapshot
+                | ApiKey::UpdateRaftVoter
+        )
+}
+
+fn is_open(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate
+    )
 }
 
 /// Whether a controller serves an API. There is no Metadata, and nothing about records or groups.

@@ -284,6 +284,9 @@ impl KraftVoterTask {
             self.store_checkpoint(KraftVoterCheckpoint::Complete)
                 .await?;
         }
+        if self.raft.has_caught_up() {
+            self.handle.on_caught_up();
+        }
         status.set_log_end(self.raft.log_end().offset);
         status.set_led_epoch(self.raft.established_epoch());
         report::state(&status.node, &self.raft);

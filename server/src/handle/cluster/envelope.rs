@@ -17,6 +17,7 @@ use ring::net::BytesOrFileSliceToSend;
 
 use crate::handle::{apis, enabled_apis, error_responses, forward};
 use crate::inter_broker::forwarding::envelope::deserialize_principal;
+use crate::kraft::voter::KraftVoterHandle;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metrics::requests::HandlerMetricLabelAndRemoteTime;
 use crate::quota::connection_throttle::{ConnectionThrottle, RequestAttributesForQuotas};
@@ -64,7 +65,7 @@ async fn serve(
     outer: &ApiRequest,
     envelope: &EnvelopeRequest<'_>,
 ) -> Result<Bytes, ErrorCode> {
-    if !shard.node.is_controller() {
+    if !shard.node.is_controller() || KraftVoterHandle::is_stale(shard) {
         return Err(ErrorCode::NotController);
     }
     let request = inner_request(shard, outer, envelope)?;

@@ -50,6 +50,8 @@ pub struct KraftVoterHandle {
     arrived: LocalNotify,
     committed: RefCell<CommittedMetadataImage>,
     is_in_transaction: Cell<bool>,
+    /// The offset of `committed` when it was first as new as a leader's.
+    caught_up_at: Cell<Option<Offset>>,
 }
 
 impl KraftVoterHandle {
@@ -64,12 +66,26 @@ impl KraftVoterHandle {
                 offset: Offset(-1),
             }),
             is_in_transaction: Cell::new(false),
+            caught_up_at: Cell::new(None),
         }
     }
 
     /// That of the controller's shard. Panics on any other.
     pub fn of(shard: &Shard) -> &Rc<KraftVoterHandle> {
         shard.metadata_service::<Rc<KraftVoterHandle>>()
+    }
+
+    /// Whether the shard is that of a controller whose image may lack changes from before its start. A broker accepts
+    /// no connection in that state.
+    pub fn is_stale(shard: &Shard) -> bool {
+        if !shard.node.is_kraft_controller() {
+            return false;
+        }
+        let voter = Self::of(shard);
+        voter.caught_up_at.get().is_none_or(|offset| {
+            shard.metadata_offset.get() < offset
+                && !Arc::ptr_eq(&shard.image(), &voter.committed().image)
+        })
     }
 
     /// Serves a request of another node.
@@ -109,6 +125,12 @@ impl KraftVoterHandle {
     /// Whether the committed records end inside a metadata transaction.
     pub fn is_in_transaction(&self) -> bool {
         self.is_in_transaction.get()
+    }
+
+    pub(super) fn on_caught_up(&self) {
+        let offset = self.committed.borrow().offset;
+        self.caught_up_at
+            .set(self.caught_up_at.get().or(Some(offset)));
     }
 
     pub(super) fn on_progress(&self, progress: &KraftMetadataProgress) {

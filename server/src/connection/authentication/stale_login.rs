@@ -1,0 +1,54 @@
+//! Limits a login with a credential that a controller had before it caught up: the user may have been removed.
+//!
+//! Voters may log in with SCRAM, so the login succeeds. It serves only to form the quorum until it is confirmed.
+
+use protocol::api::ApiKey;
+use security::sasl::ScramCredentialQuery;
+
+use crate::handle::{NOT_CAUGHT_UP, forms_quorum};
+use crate::kraft::voter::KraftVoterHandle;
+use crate::shard::Shard;
+
+pub struct StaleLogin {
+    query: ScramCredentialQuery,
+    stored_key: Option<Vec<u8>>,
+}
+
+impl StaleLogin {
+    /// `None` if the shard's credentials are current.
+    pub fn of(shard: &Shard, query: &ScramCredentialQuery) -> Option<StaleLogin> {
+        KraftVoterHandle::is_stale(shard).then(|| StaleLogin {
+            query: query.clone(),
+            stored_key: stored_key(shard, query),
+        })
+    }
+
+    /// Returns `None` once the login is confirmed. An error closes the connection.
+    pub fn check(self, shard: &Shard, frame: &[u8]) -> Result<Option<StaleLogin>, &'static str> {
+        if KraftVoterHandle::is_stale(shard) {
+            let api = frame
+                .first_chunk()
+                .and_then(|code| ApiKey::from_code(i16::from_be_bytes(*code)));
+            return api
+                .is_some_and(forms_quorum)
+                .then_some(Some(self))
+                .ok_or(NOT_CAUGHT_UP);
+        }
+        match self.query.is_token || stored_key(shard, &self.query) != self.stored_key {
+            true => Err(
+                "the client logged in before this controller had caught up, and must log in again",
+            ),
+            false => Ok(None),
+        }
+    }
+}
+
+fn stored_key(shard: &Shard, query: &ScramCredentialQuery) -> Option<Vec<u8>> {
+    let image = shard.image();
+    Some(
+        image
+            .scram_credential(&query.name, query.mechanism)?
+            .stored_key
+            .to_vec(),
+    )
+}
