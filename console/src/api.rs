@@ -135,7 +135,12 @@ pub fn respond(
         console,
         request,
         caller: &caller,
-        cluster: WebConsoleClusterAccessContext::new(&listener, &console.tls, client),
+        cluster: WebConsoleClusterAccessContext::new(
+            &listener,
+            &console.tls,
+            client,
+            origin.address,
+        ),
     };
     let add_warnings = |body: &mut Value| body["warnings"] = call.cluster.take_warnings().into();
     let result = match handler {

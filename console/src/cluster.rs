@@ -3,6 +3,7 @@
 //! Nothing waits for a leader or is retried: the page calls again. What some brokers cannot provide is left
 //! out, with a warning for the page.
 
+mod browser_address;
 pub mod configs;
 mod connections;
 pub mod groups;
@@ -13,6 +14,7 @@ mod reassignments;
 mod snapshot_cache;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -40,6 +42,8 @@ pub struct WebConsoleClusterAccessContext<'a> {
     pub listener: &'a WebConsoleKafkaListener,
     tls: Option<TlsClientContext>,
     client: &'a WebConsoleSessionKafkaClient,
+    /// The address for which ACLs decide; `None` without an authorizer.
+    browser: Option<IpAddr>,
     deadline: Instant,
     warnings: Mutex<Vec<String>>,
 }
@@ -49,11 +53,13 @@ impl<'a> WebConsoleClusterAccessContext<'a> {
         listener: &'a WebConsoleKafkaListener,
         tls: &WebConsoleTlsContextCache,
         client: &'a WebConsoleSessionKafkaClient,
+        browser: IpAddr,
     ) -> Self {
         WebConsoleClusterAccessContext {
             listener,
             tls: listener.tls.as_ref().map(|server| tls.client_of(server)),
             client,
+            browser: listener.tickets.is_some().then_some(browser),
             deadline: Instant::now() + CALL_TIMEOUT,
             warnings: Mutex::default(),
         }

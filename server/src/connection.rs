@@ -12,6 +12,7 @@
 
 mod authentication;
 mod client_software;
+mod console_address;
 pub(crate) mod dispatch;
 mod drain;
 mod pending_logins;
@@ -57,6 +58,8 @@ pub struct ClientConnection {
     /// The number of its listener.
     pub listener: usize,
     pub peer: SocketAddr,
+    /// The address that its requests have: `peer`, or that of a console's browser.
+    client: Cell<SocketAddr>,
     principal: RefCell<KafkaPrincipal>,
     transport: PlaintextOrTlsSocket,
     responses: Rc<ResponseQueue>,
@@ -89,6 +92,7 @@ pub struct MovedConnection {
     pub to: ShardId,
     listener: usize,
     peer: SocketAddr,
+    client: SocketAddr,
     principal: KafkaPrincipal,
     software: ClientSoftware,
     transport: PlaintextOrTlsSocket,
@@ -107,6 +111,7 @@ impl MovedConnection {
     pub fn arrive(self) -> Rc<ClientConnection> {
         let counted = OpenConnectionCountGuard::arrived(self.listener, &self.software);
         let connection = ClientConnection::over(self.transport, self.listener, self.peer, counted);
+        connection.client.set(self.client);
         connection.principal.replace(self.principal);
         connection.reader_state.set(Some(self.reader_state));
         connection
@@ -128,6 +133,7 @@ impl ClientConnection {
         Rc::new(ClientConnection {
             listener,
             peer,
+            client: Cell::new(peer),
             principal: RefCell::new(KafkaPrincipal::anonymous()),
             transport,
             responses: Rc::default(),
@@ -162,6 +168,7 @@ impl ClientConnection {
                 to,
                 listener: self.listener,
                 peer: self.peer,
+                client: self.client.get(),
                 principal: self.principal(),
                 software: counted?.leave(),
                 transport: self.transport.hand_over(),

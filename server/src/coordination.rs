@@ -6,7 +6,7 @@
 //! with the leadership of their partitions. The decisions are made in the `coordinator` crate.
 
 pub(crate) mod append_markers;
-mod broker_connections;
+pub(crate) mod broker_connections;
 mod driver;
 mod encode_batch;
 pub mod groups;
@@ -118,11 +118,11 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriversByPartition<C> {
 pub struct ShardCoordinators {
     groups: CoordinatorDriversByPartition<GroupCoordinator>,
     transactions: CoordinatorDriversByPartition<Transactions>,
-    peers: CoordinatorToBrokerConnections,
+    pub peers: CoordinatorToBrokerConnections,
 }
 
 impl ShardCoordinators {
-    fn of(shard: &Shard) -> &ShardCoordinators {
+    pub fn of(shard: &Shard) -> &ShardCoordinators {
         shard.service()
     }
 }

@@ -42,6 +42,7 @@ use crate::directories::load_progress::LogLoadCounters;
 pub use crate::directories::load_progress::StartupLogLoadProgress;
 pub use crate::metrics::{NodeTrafficTotals, TopicTrafficTotals};
 use crate::node::SharedNodeState;
+pub use crate::node::console_tickets::{ConsoleTicket, ConsoleTickets};
 use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
 pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};

@@ -2,6 +2,7 @@
 //! limits.
 
 pub(crate) mod connection_limits;
+pub(crate) mod console_tickets;
 pub(crate) mod event_counters;
 pub(crate) mod integer_hash_map;
 pub(crate) mod kraft_controller_status;
@@ -85,6 +86,7 @@ pub struct SharedNodeState {
     pub follower_throttle: Mutex<ReplicationThrottle>,
     pub connection_limits: Arc<ConnectionLimiter>,
     pub moved_producers: MovedProducerCountsByShard,
+    pub console_tickets: console_tickets::ConsoleTickets,
     pub address_rates: Arc<PerIpConnectionRateLimiter>,
     /// What users and client ids have used of their quotas.
     pub quota_buckets: Arc<QuotaBucketRegistry>,
@@ -140,6 +142,7 @@ impl SharedNodeState {
             address_rates: PerIpConnectionRateLimiter::new(config.quota_windows, image),
             moved_producers: MovedProducerCountsByShard::new(shards),
             quota_buckets: Arc::default(),
+            console_tickets: Default::default(),
             events: NodeReplicaEventCounters::default(),
             config: Arc::new(config),
         }

@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::state::SOON;
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
 
 const LISTENER: &str = "chiplog.http.listener";
 
@@ -18,6 +19,8 @@ pub fn with_http_port(setup: Setup) -> Setup {
 #[derive(Clone, Copy, Debug)]
 pub struct HttpTestClient {
     pub address: SocketAddr,
+    /// The client's own address, unless the system chooses it.
+    pub from: Option<Ipv4Addr>,
 }
 
 /// A complete response.
@@ -38,6 +41,7 @@ impl HttpTestClient {
         let port = port.expect("the node was set up by `with_http_port`");
         HttpTestClient {
             address: (Ipv4Addr::LOCALHOST, port).into(),
+            from: None,
         }
     }
 
@@ -87,7 +91,20 @@ impl HttpTestClient {
 
     /// Opens a connection whose reads and writes end after [`SOON`].
     pub fn connect(&self) -> io::Result<TcpStream> {
-        let stream = TcpStream::connect(self.address)?;
+        let stream = match self.from {
+            None => TcpStream::connect(self.address)?,
+            Some(from) => {
+                let socket = net::socket_with(
+                    AddressFamily::INET,
+                    SocketType::STREAM,
+                    SocketFlags::CLOEXEC,
+                    None,
+                )?;
+                net::bind(&socket, &SocketAddr::from((from, 0)))?;
+                net::connect(&socket, &self.address)?;
+                socket.into()
+            }
+        };
         stream.set_read_timeout(Some(SOON))?;
         stream.set_write_timeout(Some(SOON))?;
         Ok(stream)

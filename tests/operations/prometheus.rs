@@ -119,7 +119,11 @@ impl PrometheusTestServer {
     /// With HTTP/1.0 the body is not sent in chunks.
     fn get(&self, path: &str) -> io::Result<String> {
         let address = self.address;
-        let mut stream = HttpTestClient { address }.connect()?;
+        let mut stream = HttpTestClient {
+            address,
+            from: None,
+        }
+        .connect()?;
         stream.write_all(format!("GET /api/v1/{path} HTTP/1.0\r\n\r\n").as_bytes())?;
         let mut response = String::new();
         stream.read_to_string(&mut response)?;

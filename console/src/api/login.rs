@@ -1,5 +1,6 @@
 //! Begins, describes and ends a session. A login succeeds if this node's listener accepts its credentials.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -97,7 +98,7 @@ fn log_in(
     let listener = listener_of(console, caller.settings)?;
     let (user, candidates) = form.into_credentials(&listener)?;
     let (address, now) = (caller.origin.address, Instant::now());
-    let attempt = || first_accepted(console, &listener, &user, candidates);
+    let attempt = || first_accepted(console, &listener, address, &user, candidates);
     let client = console.login_attempts.run(address, now, attempt)?;
     let session = console
         .sessions
@@ -112,12 +113,14 @@ fn log_in(
 fn first_accepted(
     console: &WebConsole,
     listener: &WebConsoleKafkaListener,
+    browser: IpAddr,
     user: &str,
     candidates: Vec<SaslMechanismAndCredentials>,
 ) -> WebConsoleApiResult<WebConsoleSessionKafkaClient> {
     for credentials in candidates {
         let client = WebConsoleSessionKafkaClient::new(Some(credentials));
-        let result = WebConsoleClusterAccessContext::new(listener, &console.tls, &client).log_in();
+        let result =
+            WebConsoleClusterAccessContext::new(listener, &console.tls, &client, browser).log_in();
         match result {
             Ok(()) => return Ok(client),
             Err(ToolClientError::Authentication {

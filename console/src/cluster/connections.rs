@@ -1,8 +1,9 @@
 //! A user's connections to the brokers, which calls take turns to use.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use client::{
@@ -11,6 +12,7 @@ use client::{
 };
 use protocol::error::ErrorCode;
 use security::connector::{ClientSecurityConnector, ClientSideAuthenticationError, is_closed};
+use security::principal::KafkaPrincipal;
 use security::sasl::SaslMechanismAndCredentials;
 use security::tls::{TlsClientContext, TlsServerContext};
 
@@ -32,6 +34,8 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 pub struct WebConsoleSessionKafkaClient {
     /// `None` on a listener without SASL.
     credentials: Option<SaslMechanismAndCredentials>,
+    /// Who this node takes the user for. With an authorizer the login sets it.
+    pub(super) principal: OnceLock<KafkaPrincipal>,
     /// Whether this node has refused the credentials.
     is_login_rejected: AtomicBool,
     /// By `host:port`.
@@ -41,9 +45,18 @@ pub struct WebConsoleSessionKafkaClient {
 
 #[derive(Default)]
 struct WebConsoleSessionConnectionsToBroker {
-    /// Each with the time at which it was opened.
-    idle: Vec<(Instant, ToolBrokerConnection)>,
+    /// The one that was used last is at the end.
+    idle: Vec<PooledConnection>,
     failure: Option<(Instant, ToolClientError)>,
+}
+
+struct PooledConnection {
+    connection: ToolBrokerConnection,
+    opened_at: Instant,
+    /// The only address whose calls it serves.
+    browser: Option<IpAddr>,
+    /// Whether the broker applies its ACLs to that address.
+    has_address: bool,
 }
 
 /// The client's side of TLS for the listener's current stores.
@@ -54,6 +67,7 @@ impl WebConsoleSessionKafkaClient {
     pub fn new(credentials: Option<SaslMechanismAndCredentials>) -> WebConsoleSessionKafkaClient {
         WebConsoleSessionKafkaClient {
             credentials,
+            principal: OnceLock::new(),
             is_login_rejected: AtomicBool::new(false),
             pools: Mutex::default(),
             snapshots: WebConsoleSessionResultCaches::default(),
@@ -92,7 +106,8 @@ impl WebConsoleSessionKafkaClient {
 impl WebConsoleSessionConnectionsToBroker {
     fn release_expired(&mut self, now: Instant) {
         let age = |since: &Instant| now.duration_since(*since);
-        self.idle.retain(|it| age(&it.0) < CONNECTION_AGE_MAX);
+        self.idle
+            .retain(|it| age(&it.opened_at) < CONNECTION_AGE_MAX);
         self.failure.take_if(|it| age(&it.0) >= FAILURE_KEPT_FOR);
     }
 }
@@ -118,7 +133,10 @@ impl WebConsoleClusterAccessContext<'_> {
             .client
             .with_pool(&address, |pool| match &pool.failure {
                 Some((_, error)) => Err(error.clone()),
-                None => Ok(pool.idle.pop()),
+                None => {
+                    let own = pool.idle.iter().rposition(|it| it.browser == self.browser);
+                    Ok(own.map(|at| pool.idle.remove(at)))
+                }
             })?;
         let result = match idle.map(|idle| self.exchange(&address, idle, request)) {
             // The broker may have closed an idle connection, or may have been restarted.
@@ -162,16 +180,19 @@ impl WebConsoleClusterAccessContext<'_> {
         address: &str,
         request: &E,
     ) -> ClientResult<E::Response> {
-        let connection = (Instant::now(), self.open(broker, address)?);
-        self.exchange(address, connection, request)
+        self.exchange(address, self.open(broker, address)?, request)
     }
 
     fn exchange<E: ToolClientRequest>(
         &self,
         address: &str,
-        (opened_at, mut connection): (Instant, ToolBrokerConnection),
+        mut pooled: PooledConnection,
         request: &E,
     ) -> ClientResult<E::Response> {
+        if !pooled.has_address {
+            self.check_any_address_will_do(address)?;
+        }
+        let connection = &mut pooled.connection;
         let timeouts = ToolResponseTimeouts {
             timeout: self.limited(SILENCE_MAX + connection.throttle_time_left())?,
             grace: Duration::ZERO,
@@ -179,15 +200,16 @@ impl WebConsoleClusterAccessContext<'_> {
         let result = connection.send_within(timeouts, request, E::OLDEST);
         if result.is_ok() {
             self.client.with_pool(address, |pool| {
-                if pool.idle.len() < IDLE_CONNECTIONS_TO_BROKER_MAX {
-                    pool.idle.push((opened_at, connection));
+                if pool.idle.len() == IDLE_CONNECTIONS_TO_BROKER_MAX {
+                    pool.idle.remove(0);
                 }
+                pool.idle.push(pooled);
             });
         }
         result
     }
 
-    fn open(&self, broker: i32, address: &str) -> ClientResult<ToolBrokerConnection> {
+    fn open(&self, broker: i32, address: &str) -> ClientResult<PooledConnection> {
         let timeout = self.limited(SILENCE_MAX)?;
         let credentials = self.client.credentials.clone();
         let settings = ToolClientSettings {
@@ -217,7 +239,16 @@ impl WebConsoleClusterAccessContext<'_> {
         }
         let mut connection = opened?;
         connection.limit_responses(RESPONSE_BYTES_MAX);
-        Ok(connection)
+        let timeouts = ToolResponseTimeouts {
+            timeout: self.limited(SILENCE_MAX)?,
+            grace: Duration::ZERO,
+        };
+        Ok(PooledConnection {
+            has_address: self.present_address(broker, &mut connection, timeouts)?,
+            connection,
+            opened_at: Instant::now(),
+            browser: self.browser,
+        })
     }
 
     fn address_of(&self, broker: i32) -> ClientResult<String> {

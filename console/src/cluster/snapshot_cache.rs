@@ -1,8 +1,9 @@
 //! Keeps what is known about the whole cluster for a moment, since a page makes several calls, and a search
 //! one for each key that is typed.
 //!
-//! Invariant: a snapshot is given only to the session whose requests it was made from.
+//! Invariant: a snapshot is given only to the session whose requests it was made from, at the same address.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,7 @@ pub struct WebConsoleClusterResultCache<T>(Mutex<Option<WebConsoleCachedClusterR
 
 struct WebConsoleCachedClusterResult<T> {
     completed_at: Instant,
+    browser: Option<IpAddr>,
     value: Arc<T>,
     warnings: Vec<String>,
 }
@@ -58,7 +60,7 @@ impl<T> WebConsoleClusterResultCache<T> {
         load: impl FnOnce(&WebConsoleClusterAccessContext<'_>) -> WebConsoleApiResult<T>,
     ) -> WebConsoleApiResult<Arc<T>> {
         let mut cached = self.0.lock().expect("lock poisoned");
-        let recent = cached.take();
+        let recent = cached.take().filter(|it| it.browser == call.browser);
         let snapshot = match recent.filter(|it| it.completed_at.elapsed() < SNAPSHOT_AGE_MAX) {
             Some(recent) => recent,
             None => {
@@ -71,6 +73,7 @@ impl<T> WebConsoleClusterResultCache<T> {
                     value: Arc::new(load(&loading)?),
                     warnings: loading.take_warnings(),
                     completed_at: Instant::now(),
+                    browser: call.browser,
                 }
             }
         };

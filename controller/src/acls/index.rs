@@ -140,6 +140,32 @@ impl AclIndex {
         self.ids_of(binding).next().is_some()
     }
 
+    /// Whether the client may have a right at another address that it lacks at its own.
+    pub fn restricts_address(&self, subject: AclSubject<'_>) -> bool {
+        let own = subject.address.to_canonical();
+        self.iter().any(|(_, acl)| {
+            let AclBinding { pattern, entry } = &**acl;
+            let is_of_client =
+                [subject.principal, WILDCARD_PRINCIPAL].contains(&entry.principal.as_str());
+            match entry.address().filter(|_| is_of_client) {
+                None => false,
+                Some(host) if entry.permission_type == AclPermissionType::Deny => host == own,
+                Some(_) => {
+                    let mut is_allowed_here = false;
+                    if let Some(acls) =
+                        self.pattern(pattern.resource_type, &pattern.name, pattern.pattern_type)
+                    {
+                        acls.for_subject(subject, |it| {
+                            is_allowed_here |= it.entry.permission_type == AclPermissionType::Allow
+                                && it.entry.covers(entry.operation);
+                        });
+                    }
+                    !is_allowed_here
+                }
+            }
+        })
+    }
+
     /// The ACLs that were created or deleted since an earlier index.
     pub fn differences<'a>(
         &'a self,

@@ -15,8 +15,8 @@ use protocol::messages::header::RequestHeader;
 use protocol::wire::WireDecoder;
 use ring::event::{OneshotSender, first_of};
 
-use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
+use crate::connection::{ClientConnection, console_address};
 use crate::handle::{self, ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering};
 use crate::logging::text::QuotedTextForLogging;
 use crate::metrics::requests::{
@@ -116,7 +116,14 @@ pub fn begin(
     let quotas = request.quotas.clone();
     let times = times.start(request.api, request.api_version);
     let has_no_response = |it: &RequestOutcome| it.as_ref().is_ok_and(|it| it.pieces.is_empty());
-    let handler = api.start(shard.clone(), request);
+    let handler = match console_address::has_ticket(shard, &request) {
+        false => api.start(shard.clone(), request),
+        true => Box::pin(console_address::handle(
+            shard.clone(),
+            connection.clone(),
+            request,
+        )),
+    };
     let handler = quotas.measure(&shard.quotas, handler, has_no_response);
     if may_wait_long {
         let connection = connection.clone();
@@ -224,7 +231,7 @@ fn parse(
         api: key,
         api_version: version,
         correlation_id,
-        peer: connection.peer,
+        peer: connection.client.get(),
         principal,
         listener: connection.listener,
         frame,

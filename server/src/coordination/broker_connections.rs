@@ -70,7 +70,8 @@ impl CoordinatorToBrokerConnections {
         response
     }
 
-    async fn try_send_request(
+    /// Like [`Self::send_request`], without a line in the log.
+    pub async fn try_send_request(
         &self,
         shard: &Shard,
         broker: BrokerId,

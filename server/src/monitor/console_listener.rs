@@ -6,11 +6,14 @@
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
+use controller::acls::AclIndex;
+use security::principal::KafkaPrincipal;
 use security::sasl::SaslMechanism;
 use security::tls::{SslClientAuth, TlsServerContext};
 
-use super::NodeHealthAndMetricsSource;
+use super::{ConsoleTickets, NodeHealthAndMetricsSource};
 use crate::config::listener_security::ListenerSecuritySettings;
 use crate::config::{ListenerEndpoint, ServerConfig};
 
@@ -31,6 +34,17 @@ pub struct WebConsoleKafkaListener {
     pub mechanisms: Vec<SaslMechanism>,
     /// The listener's stores, if it has TLS.
     pub tls: Option<TlsServerContext>,
+    /// `None` without an authorizer, when the addresses of browsers do not matter.
+    pub tickets: Option<ConsoleTickets>,
+    acls: AclIndex,
+    config: Arc<ServerConfig>,
+}
+
+impl WebConsoleKafkaListener {
+    /// The ACLs of the cluster, unless they do not apply to this user.
+    pub fn acls_for(&self, user: &KafkaPrincipal) -> Option<&AclIndex> {
+        (!self.config.authorizer.as_ref()?.is_super_user(user)).then_some(&self.acls)
+    }
 }
 
 /// Who controls the cluster of a node.
@@ -108,6 +122,11 @@ impl NodeHealthAndMetricsSource {
             brokers,
             mechanisms: mechanisms_of(settings),
             tls: security.tls.clone(),
+            tickets: config
+                .has_authorizer()
+                .then(|| node.console_tickets.clone()),
+            acls: image.acls().clone(),
+            config: node.config.clone(),
         })
     }
 

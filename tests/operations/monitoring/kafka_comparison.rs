@@ -82,7 +82,11 @@ mod long {
         }
         let scrape = |id: i32| {
             let address = ([127, 0, 0, 1], ports[&id]).into();
-            let response = HttpTestClient { address }.get("/metrics");
+            let response = HttpTestClient {
+                address,
+                from: None,
+            }
+            .get("/metrics");
             MetricsPage::parse(response.text_with_status(200))
         };
         reach_in_steps(POLL, "the controller has counted all topics", SOON, || {
