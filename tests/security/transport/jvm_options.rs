@@ -40,7 +40,7 @@ fn options_limit_handshakes() {
 fn security_properties_disable_algorithms() {
     let pki = Pki::new(
         "issue sha384 a ca -sha384; issue sha512 a ca -sha512
-        echo 'jdk.tls.disabledAlgorithms=TLSv1.2, ECDH, AES_128_GCM, x25519, RSA keySize < 3072' > security
+        echo 'jdk.tls.disabledAlgorithms=TLSv1.2, ECDH, TLS_AES_128_GCM_SHA256, x25519, RSA keySize < 3072' > security
         echo 'jdk.certpath.disabledAlgorithms=SHA512 usage TLSClient & denyAfter 2020-01-01, SHA384 jdkCA' >> security",
     );
     let clients = [

@@ -192,7 +192,7 @@ fn kafka_words(place: &NodeLocation<'_>) -> Vec<String> {
     let identity = log_directory(place.directory).join("meta.properties");
     let format = format!(
         "{{ test -e {} || {java} kafka.tools.StorageTool format --cluster-id \
-         {KAFKA_CLUSTER_ID} --config {properties}; }} && exec {java} kafka.Kafka {properties}",
+         {KAFKA_CLUSTER_ID} --config {properties}; }} && exec {java} $KAFKA_OPTS kafka.Kafka {properties}",
         identity.display()
     );
     vec!["sh".into(), "-c".into(), format]
