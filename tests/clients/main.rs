@@ -11,6 +11,7 @@ mod java_4_3;
 mod kafkajs;
 mod program;
 mod python;
+mod releases;
 mod scenarios;
 mod secured;
 mod streams;

@@ -76,7 +76,8 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
 ];
 
 /// The secured tests need the controllers to have the brokers' authorizer and token key, as only combined nodes do.
-const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::"];
+/// The test of older releases uses no cluster.
+const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::", "--skip=releases::"];
 const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
 const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
 

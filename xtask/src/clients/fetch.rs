@@ -26,51 +26,32 @@ const JAVA_PROGRAMS: [&str; 7] = [
 
 /// kafka-python, aiokafka and confluent-kafka.
 pub fn python() -> Result<(), XtaskError> {
-    require_program("python3", "--version", "the Debian package python3")?;
-    let requirements = source("python/requirements.txt");
-    once("python", &[&requirements], |place| {
-        succeed(
-            pip("install")
-                .arg("--target")
-                .arg(place.join("site"))
-                .arg("--requirement")
-                .arg(&requirements),
-        )
-    })
+    pip_install("python", &source("python/requirements.txt"), &[])
 }
 
 /// kafkajs.
 pub fn node() -> Result<(), XtaskError> {
-    require_program("npm", "--version", "the Debian packages nodejs and npm")?;
-    let package = source("node/package.json");
-    once("node", &[&package], |place| {
-        let copy = place.join("package.json");
-        fs::copy(&package, &copy).map_err(XtaskError::at(&copy))?;
-        succeed(
-            Command::new("npm")
-                .args(["install", "--no-audit", "--no-fund", "--loglevel=error"])
-                .arg("--prefix")
-                .arg(place),
-        )
-    })
+    npm_install("node", &source("node/package.json"))
 }
 
 /// franz-go, and the test program that uses it.
 pub fn go() -> Result<(), XtaskError> {
-    require_program("go", "version", "Go 1.26 or newer")?;
-    let place = target_directory().join("clients/go");
-    // Go detects changes itself.
-    succeed(
-        Command::new("go")
-            .args(["build", "-C"])
-            .arg(source("go"))
-            .arg("-o")
-            .arg(place.join("franz-go"))
-            .arg(".")
-            .env("GOMODCACHE", place.join("modules"))
-            .env("GOCACHE", place.join("cache"))
-            .env("GOFLAGS", "-modcacherw -buildvcs=false"),
-    )
+    go_build("go/franz-go", &source("go"), ".")
+}
+
+/// Older releases of sarama, kafka-go, kafka-python, kafkajs and librdkafka.
+pub fn releases() -> Result<(), XtaskError> {
+    // Only the C library in the wheel is used, so the wheel may be for another Python.
+    let any_wheel = ["--only-binary=:all:", "--python-version=3.8"];
+    for year in ["releases/2020", "releases/2023"] {
+        let kind = |name| format!("{year}/{name}");
+        let file = |name| source(year).join(name);
+        pip_install(&kind("python"), &file("requirements.txt"), &[])?;
+        pip_install(&kind("librdkafka"), &file("librdkafka.txt"), &any_wheel)?;
+        npm_install(&kind("node"), &file("package.json"))?;
+        go_build(&kind("go/produce"), &source(year), "../produce.go")?;
+    }
+    Ok(())
 }
 
 /// The Java client 4.3, and the programs of the end-to-end tests compiled for it.
@@ -131,6 +112,52 @@ fn resolve_and_compile(kind: &str, pom: &Path, sources: &[PathBuf]) -> Result<()
                 .args(sources),
         )
     })
+}
+
+fn pip_install(kind: &str, requirements: &Path, options: &[&str]) -> Result<(), XtaskError> {
+    require_program("python3", "--version", "the Debian package python3")?;
+    once(kind, &[requirements], |place| {
+        succeed(
+            pip("install")
+                .args(options)
+                .arg("--target")
+                .arg(place.join("site"))
+                .arg("--requirement")
+                .arg(requirements),
+        )
+    })
+}
+
+fn npm_install(kind: &str, package: &Path) -> Result<(), XtaskError> {
+    require_program("npm", "--version", "the Debian packages nodejs and npm")?;
+    once(kind, &[package], |place| {
+        let copy = place.join("package.json");
+        fs::copy(package, &copy).map_err(XtaskError::at(&copy))?;
+        succeed(
+            Command::new("npm")
+                .args(["install", "--no-audit", "--no-fund", "--loglevel=error"])
+                .arg("--prefix")
+                .arg(place),
+        )
+    })
+}
+
+/// Builds `sources` with the versions of `module`, as `program` in target/clients.
+fn go_build(program: &str, module: &Path, sources: &str) -> Result<(), XtaskError> {
+    require_program("go", "version", "Go 1.26 or newer")?;
+    let clients = target_directory().join("clients");
+    // Go detects changes itself.
+    succeed(
+        Command::new("go")
+            .args(["build", "-C"])
+            .arg(module)
+            .arg("-o")
+            .arg(clients.join(program))
+            .arg(sources)
+            .env("GOMODCACHE", clients.join("go/modules"))
+            .env("GOCACHE", clients.join("go/cache"))
+            .env("GOFLAGS", "-modcacherw -buildvcs=false"),
+    )
 }
 
 fn pip(verb: &str) -> Command {
