@@ -10,9 +10,9 @@ use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
 use fancy_regex::Regex;
-use text::jvm_options::JvmOptions;
 
 use crate::java_pattern::CompiledJavaRegex;
+use crate::jvm::Jvm;
 
 /// The key that lists the names of the providers.
 pub const PROVIDERS_KEY: &str = "config.providers";
@@ -102,11 +102,11 @@ impl Provider<'_> {
     fn value(&self, path: &str, key: &str) -> Result<String, String> {
         let (class_key, class) = self.setting("class");
         let class = class.ok_or_else(|| format!("{class_key} is not set"))?;
-        let options = JvmOptions::parse(&(self.variable)("KAFKA_OPTS").unwrap_or_default());
-        let allowed = options.get(ALLOWED_CLASSES);
+        let jvm = Jvm::read(self.variable, &|path| std::fs::read(path))?;
+        let allowed = jvm.option(ALLOWED_CLASSES).map(|it| it.value.as_str());
         if allowed.is_some_and(|list| !items(list).any(|it| it == class)) {
             return Err(format!(
-                "{class} is not among {ALLOWED_CLASSES} in KAFKA_OPTS"
+                "{class} is not among {ALLOWED_CLASSES} in the JVM's options"
             ));
         }
         match class {
