@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use controller::image::{LeaderRecoveryState, PartitionEpoch, PartitionImage};
 use controller::zookeeper::BrokerLogDataLossStatuses;
@@ -79,6 +80,8 @@ pub struct ZkBrokerStatus {
     has_kraft_controller: AtomicBool,
     /// The conditions of the logs, until a controller knows them.
     unreported: Mutex<BrokerLogDataLossStatuses>,
+    /// When the process first registered.
+    pub joined_at: Instant,
     pub controller_statistics: Box<ZkControllerStatistics>,
 }
 
@@ -95,6 +98,7 @@ impl ZkBrokerStatus {
             migration: None,
             has_kraft_controller: AtomicBool::new(false),
             unreported: Mutex::default(),
+            joined_at: Instant::now(),
             controller_statistics: Box::default(),
         }
     }

@@ -10,7 +10,7 @@ use protocol::messages::describe_cluster::{
 
 use crate::authorizer::RequestAuthorizer;
 use crate::handle::authorized_operations;
-use crate::handle::topics::reachable_brokers::controller_for_clients;
+use crate::handle::topics::reachable_brokers::{await_first_controller, controller_for_clients};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -36,6 +36,7 @@ pub async fn handle(
         };
         return request.respond(&response, DescribeClusterResponse::encode);
     }
+    await_first_controller(&shard).await;
     let image = shard.image();
     let brokers = shard.node.brokers_for(&image, request.listener);
     let controller = controller_for_clients(&shard, &brokers);

@@ -25,7 +25,9 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::topics::reachable_brokers::{BrokersReachableByClients, controller_for_clients};
+use crate::handle::topics::reachable_brokers::{
+    BrokersReachableByClients, await_first_controller, controller_for_clients,
+};
 use crate::inter_broker::forwarding::auto_topic_creation;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
@@ -63,6 +65,7 @@ pub async fn handle(
     let body = request.body(MetadataRequest::decode)?;
     let version = request.version();
     let requested = requested(&body, version).map_err(ConnectionCloseReason)?;
+    await_first_controller(&shard).await;
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
     let (mut rejected, mut creation) = (HashMap::new(), RequestAuthorizer::UNRESTRICTED);
     if let MetadataRequestTopicSelection::ByName(topics) = requested

@@ -1,6 +1,7 @@
 //! Which leaders and replicas clients of a listener can reach, for responses that describe partitions.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use controller::image::{MetadataImage, PartitionImage};
 use protocol::error::ErrorCode;
@@ -10,6 +11,32 @@ use crate::entropy::random_u64;
 use crate::node::AdvertisedBrokerAddress;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;
+
+/// For this long after its registration in ZooKeeper, a broker expects to learn of a controller.
+const FIRST_CONTROLLER_WITHIN: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Waits until a broker that has just joined a ZooKeeper cluster can name the controller and its address. After a
+/// response with brokers and without a controller, librdkafka does not ask again before its admin calls time out.
+///
+/// The listeners cannot stay closed instead, since the controller announces itself through one of them.
+pub async fn await_first_controller(shard: &Shard) {
+    let Some(member) = shard.node.zk_broker() else {
+        return;
+    };
+    let is_known = || {
+        member.kraft_control().is_some()
+            || member
+                .controller()
+                .is_some_and(|id| shard.image().broker(id).is_some())
+    };
+    while !is_known()
+        && member.joined_at.elapsed() < FIRST_CONTROLLER_WITHIN
+        && !shard.is_stopping()
+    {
+        ring::timer::sleep(CHECK_INTERVAL).await;
+    }
+}
 
 /// The controller in Metadata and DescribeCluster. Clients cannot reach a KRaft controller, so as in Kafka they get
 /// a random one of `brokers`, which forwards their requests.
