@@ -10,7 +10,7 @@ use crate::config_source::BrokerConfigSources;
 use crate::decision::ApiError;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::record::{MetadataRecord, config_record};
-use crate::{topic_config, topic_name};
+use crate::{tiered, topic_config, topic_name};
 
 /// The change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +44,7 @@ pub fn alter_topic(
     let none = ConfigOverrides::new();
     topic_config::validate(&after, |row| sources.effective_value(row, &none))
         .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
+    tiered::check_change(image, topic, &after)?;
     if image.topic(topic).is_none() {
         let text = format!("The topic '{topic}' does not exist.");
         return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text));

@@ -27,6 +27,12 @@ const METADATA_VERSION_SET_MIN: i16 = 4;
 /// The levels of metadata.version that changed the format of records, up to the highest known one.
 const METADATA_CHANGES: [i16; 11] = [1, 3, 5, 6, 7, 8, 11, 13, 14, 15, 17];
 
+/// The highest level of a feature that the node serves; 0 for a feature that it does not know.
+pub fn level_max(feature: &str) -> i16 {
+    let known = SUPPORTED.iter().find(|(name, ..)| *name == feature);
+    known.map_or(0, |(.., max)| *max)
+}
+
 /// The allowed direction of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FeatureUpgradeType {

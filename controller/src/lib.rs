@@ -40,6 +40,7 @@ pub mod record_codec;
 pub mod replica_directories;
 pub mod scram;
 pub mod standalone_bootstrap;
+pub mod tiered;
 pub mod topic_config;
 pub mod topic_name;
 pub mod topics;

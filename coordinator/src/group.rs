@@ -20,6 +20,7 @@ mod join;
 mod large_commit;
 pub mod logged_events;
 mod member;
+mod newer_groups;
 mod offsets;
 mod partition_map;
 mod pending_write;
@@ -52,6 +53,7 @@ use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
 use deadlines::{DeadlineQueue, GroupTimerDeadline};
 use heartbeat_and_leave::on_session_alarm;
 use large_commit::LargeOffsetCommits;
+use newer_groups::NewerGroups;
 use pending_write::PendingGroupWrite;
 use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
 use request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
@@ -62,6 +64,7 @@ pub use state::GroupState;
 pub struct GroupCoordinator {
     settings: GroupCoordinatorSettings,
     groups: GroupsById,
+    newer_groups: NewerGroups,
     /// For each producer, the groups in which it has offsets in an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<Rc<str>>>,
     writes: InFlightGroupWrites,
@@ -82,6 +85,7 @@ impl GroupCoordinator {
         Self {
             settings,
             groups: BTreeMap::new(),
+            newer_groups: NewerGroups::default(),
             transactions: BTreeMap::new(),
             writes: InFlightGroupWrites::default(),
             alarms: DeadlineQueue::default(),
@@ -198,6 +202,9 @@ impl CoordinatorStateMachine for GroupCoordinator {
         request: GroupCoordinatorRequest,
         out: &mut GroupActions,
     ) {
+        if self.refuse_for_newer_group(now, token, &request, out) {
+            return;
+        }
         let response = match request {
             GroupCoordinatorRequest::Join(join) => return self.join(now, token, *join, out),
             GroupCoordinatorRequest::Sync(request) => return self.sync(now, token, *request, out),

@@ -15,6 +15,7 @@ pub(crate) mod meta_properties;
 mod modification_times;
 pub(crate) mod partition_files;
 pub(crate) mod partition_name;
+pub mod preview;
 mod remove_metadata_log;
 pub(crate) mod replica_checkpoint;
 pub(crate) mod run_checkpoint;

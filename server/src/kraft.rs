@@ -13,6 +13,7 @@ mod heartbeats;
 pub(crate) mod lifecycle;
 mod lifecycle_connection;
 pub(crate) mod observer;
+pub(crate) mod preview;
 pub(crate) mod publish_images;
 pub(crate) mod quorum_store;
 pub(crate) mod registration;

@@ -14,6 +14,7 @@ pub(crate) mod services;
 mod take_role;
 pub(crate) mod task_lock;
 pub(crate) mod task_queue;
+pub(crate) mod tiered_replicas;
 pub(crate) mod unwritable_partitions;
 
 use std::any::type_name;

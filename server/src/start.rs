@@ -22,6 +22,7 @@ mod restored_directories;
 mod shard_service_list;
 mod shard_threads;
 mod standalone;
+mod unsupported;
 mod zk_broker;
 mod zk_migration;
 
@@ -93,6 +94,7 @@ fn start_and_run(
     let prepared = match (config.zookeeper.clone(), config.kraft.clone()) {
         (None, None) => standalone::prepare(config, credentials, monitor)?,
         (None, Some(settings)) => {
+            unsupported::check_kraft(&config, &settings, interface)?;
             if let Some(own) = settings.controller.as_ref().filter(|it| !it.is_combined) {
                 return kraft_controller::run_alone(&config, (&settings, own), interface, monitor);
             }

@@ -3,6 +3,7 @@
 
 mod controller;
 mod coordinators;
+mod first_client;
 mod kraft;
 mod metadata;
 mod old_data;
@@ -18,6 +19,7 @@ mod settings;
 mod throttles;
 mod tool_outages;
 mod tools;
+mod unsupported;
 mod wrong_zookeeper;
 mod zookeeper_client;
 

@@ -31,6 +31,8 @@ pub enum RebalanceEvent {
     },
     /// The generation has no members.
     Empty,
+    /// A request was refused, because the group has a protocol of Kafka 4.
+    Unsupported,
 }
 
 /// What a member did or failed to do.

@@ -28,6 +28,9 @@ impl GroupCoordinator {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), CoordinatorReplayError> {
+        if self.newer_groups.replay(key, value) {
+            return Ok(());
+        }
         match GroupRecordKey::decode(key)? {
             GroupRecordKey::Offset(key) => {
                 let committed = value.map(record::decode_offset).transpose()?;
@@ -51,6 +54,8 @@ impl GroupCoordinator {
                         ClassicGroup::of_record(&value, members(&value, version))
                     }
                 };
+                // As in Kafka, this record replaces a group of any kind.
+                self.newer_groups.remove(&key.group);
                 let known = self.groups.entry((&*key.group).into()).or_default();
                 group.offsets = std::mem::take(&mut known.offsets);
                 *known = group;

@@ -42,20 +42,17 @@ pub struct LogDirectoryContentsSummary {
 impl LogDirectoryContentsSummary {
     /// Inspects a path; `None` if it does not exist.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
-        let entries = match disk::list(path) {
+        let names = match names_in(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             listed => listed?,
         };
         let mut partitions = Vec::new();
-        for entry in entries {
-            let Ok(name) = entry.file_name().into_string() else {
-                continue;
-            };
+        for name in names {
             let parsed = TopicPartition::from_directory_name(&name);
             let holds_records = parsed.is_some_and(|(partition, kind)| {
                 kind != PartitionDirectoryKind::Deleted && &*partition.topic != METADATA_TOPIC
             });
-            if holds_records && disk::is_directory(&entry.path())? {
+            if holds_records && disk::is_directory(&path.join(&name))? {
                 partitions.push(name);
             }
         }
@@ -87,6 +84,14 @@ impl LogDirectoryContentsSummary {
 /// Path of the file with the owner, `meta.properties`.
 pub fn identity_file(directory: &Path) -> PathBuf {
     directory.join(meta_properties::FILE)
+}
+
+/// The names in a directory, without those that are not UTF-8.
+pub(super) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
+    let entries = disk::list(directory)?.into_iter();
+    Ok(entries
+        .flat_map(|it| it.file_name().into_string())
+        .collect())
 }
 
 fn metadata_log_files(path: &Path) -> io::Result<MetadataLogPresenceOnDisk> {

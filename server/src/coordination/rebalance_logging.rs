@@ -22,6 +22,11 @@ pub fn log(report: &GroupRebalanceLogMessage) {
         RebalanceEvent::Replaced(cause) => ("a group continues without a rebalance", Some(cause)),
         RebalanceEvent::Stable { .. } => ("a group is stable after its rebalance", None),
         RebalanceEvent::Empty => ("a group is empty after its rebalance", None),
+        RebalanceEvent::Unsupported => (
+            "refused to join or delete a consumer, share or streams group of Kafka 4: use another group.id, or \
+             delete the group while Kafka is its coordinator",
+            None,
+        ),
     };
     let subject = (&report.group, what, cause.map(|it| discriminant(&it.kind)));
     let Some(more) = LINES.due(subject) else {
@@ -40,6 +45,7 @@ pub fn log(report: &GroupRebalanceLogMessage) {
         (None, RebalanceEvent::Stable { members }) => {
             tracing::info!(%group, generation, members, "{what}{more}")
         }
+        (None, RebalanceEvent::Unsupported) => tracing::warn!(%group, "{what}{more}"),
         (None, _) => tracing::info!(%group, generation, "{what}{more}"),
     }
 }

@@ -278,7 +278,7 @@ pub(super) fn supported_features(migrating_zk_level: Option<i16>) -> [(&'static 
 
 /// Describes each finalized level that the broker does not claim. A feature that it does not name counts
 /// as claimed at level 0.
-pub(super) fn unsupported_features(
+pub(crate) fn unsupported_features(
     migrating_zk_level: Option<i16>,
     finalized: &[(String, i16)],
 ) -> Vec<String> {

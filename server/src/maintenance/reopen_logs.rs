@@ -55,6 +55,9 @@ async fn reopen(shard: &Rc<Shard>, key: TopicIdAndPartitionIndex) -> Result<(), 
     if !shard.owns(&key) || !shard.node.offline.contains(&key) || shard.partition(&key).is_some() {
         return Ok(());
     }
+    if shard.node.offline.is_refused(&key) {
+        return Ok(());
+    }
     if shard.is_image_pending.get() {
         return Ok(()); // It would keep the role of the former image.
     }

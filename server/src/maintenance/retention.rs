@@ -35,6 +35,9 @@ pub async fn enforce_forever(shard: Rc<Shard>) {
 fn by_disk(shard: &Shard) -> Vec<(MountedFileSystem, Vec<Rc<Partition>>)> {
     let mut disks: Vec<(MountedFileSystem, Vec<_>)> = Vec::new();
     for partition in shard.partitions_of_known_topics() {
+        if shard.node.offline.is_refused(&partition.key) {
+            continue;
+        }
         let Ok(disk) = partition.log().map(|log| log.disk()) else {
             continue;
         };

@@ -23,9 +23,9 @@ use crate::config::ServerConfig;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::assign_directories::{directory_due_for_controller, unreported_directory};
 use crate::partition::TopicIdAndPartitionIndex;
-use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason;
+use crate::shard::{Shard, tiered_replicas};
 
 /// Deletes the partitions of topics whose names other topics have in the next image.
 pub struct DeleteReplacedTopicsShardRequest(pub Arc<[Arc<TopicImage>]>);
@@ -59,8 +59,16 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AssignedDirectory>>) {
         if !shard.node.metadata_mode.roles_come_from_image() {
             configure_partitions(shard, &self.image, &self.partitions);
-            done.put(Vec::new());
-            return;
+            let refused = tiered_replicas::update(shard, &self.image, &self.partitions);
+            if refused.is_empty() {
+                return done.put(Vec::new());
+            }
+            let shard = shard.clone();
+            return ring::spawn(async move {
+                let _lock = shard.log_creation.lock().await;
+                tiered_replicas::end_roles(&shard, &self.image, refused).await;
+                done.put(Vec::new());
+            });
         }
         let shard = shard.clone();
         ring::spawn(async move {
@@ -70,6 +78,8 @@ impl ShardRequest for PrepareMetadataImageShardRequest {
             }
             shard.is_image_pending.set(true);
             configure_partitions(&shard, &self.image, &self.partitions);
+            let refused = tiered_replicas::update(&shard, &self.image, &self.partitions);
+            tiered_replicas::end_roles(&shard, &self.image, refused).await;
             // Before new logs, for which a fail-over must not wait.
             let mut assigned = change_roles(&shard, &self.image, &self.partitions).await;
             for (topic, partitions) in self.partitions.iter() {
@@ -159,8 +169,8 @@ async fn change_roles(
     image: &MetadataImage,
     partitions: &BTreeMap<Uuid, Vec<PartitionIndex>>,
 ) -> Vec<AssignedDirectory> {
-    let open =
-        keys_in(partitions).filter_map(|key| Some((shard.partition(&key)?, key.state_in(image)?)));
+    let served = keys_in(partitions).filter(|key| !shard.node.offline.is_refused(key));
+    let open = served.filter_map(|key| Some((shard.partition(&key)?, key.state_in(image)?)));
     let is_replica = |state: &PartitionImage| state.replicas.contains(&shard.node.broker_id);
     let roles: Vec<_> = open.filter(|(_, state)| is_replica(state)).collect();
     shard.take_roles(&roles).await;

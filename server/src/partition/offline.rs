@@ -3,7 +3,7 @@
 //!
 //! Shared by all shards. Usually empty; the check is one atomic load.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
@@ -15,19 +15,45 @@ use crate::partition::TopicIdAndPartitionIndex;
 #[derive(Default)]
 pub struct OfflinePartitions {
     changes: AtomicU64,
-    keys: Mutex<HashSet<TopicIdAndPartitionIndex>>,
+    keys: Mutex<HashMap<TopicIdAndPartitionIndex, Cause>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    /// The log is retried.
+    Unavailable,
+    /// The node cannot serve the topic, whatever the state of the log.
+    Refused,
 }
 
 impl OfflinePartitions {
     pub fn add(&self, key: TopicIdAndPartitionIndex) {
         let mut keys = self.lock();
-        let is_new = keys.insert(key);
+        let is_new = !keys.contains_key(&key);
+        keys.entry(key).or_insert(Cause::Unavailable);
         self.changes.fetch_add(is_new.into(), Ordering::Release);
     }
 
-    /// Removes a partition whose log is available again.
+    /// Keeps a partition offline until [`Self::end_refusal`].
+    pub fn refuse(&self, key: TopicIdAndPartitionIndex) {
+        let is_new = self.lock().insert(key, Cause::Refused).is_none();
+        self.changes.fetch_add(is_new.into(), Ordering::Release);
+    }
+
+    /// The partition stays offline, and comes back as after a failure of its log.
+    pub fn end_refusal(&self, key: &TopicIdAndPartitionIndex) {
+        if let Some(cause) = self.lock().get_mut(key) {
+            *cause = Cause::Unavailable;
+        }
+    }
+
+    pub fn is_refused(&self, key: &TopicIdAndPartitionIndex) -> bool {
+        self.changes() > 0 && self.lock().get(key) == Some(&Cause::Refused)
+    }
+
+    /// Removes a partition whose log is available again, unless it is refused.
     pub fn remove(&self, key: &TopicIdAndPartitionIndex) {
-        let was_offline = self.lock().remove(key);
+        let was_offline = !self.is_refused(key) && self.lock().remove(key).is_some();
         self.changes
             .fetch_add(was_offline.into(), Ordering::Release);
     }
@@ -41,21 +67,21 @@ impl OfflinePartitions {
         if self.changes() == 0 {
             return Vec::new();
         }
-        self.lock().iter().copied().collect()
+        self.lock().keys().copied().collect()
     }
 
     /// Removes the partitions of a deleted topic.
     pub fn remove_topic(&self, topic_id: Uuid) {
         if self.changes() > 0 {
-            self.lock().retain(|key| key.topic_id != topic_id);
+            self.lock().retain(|key, _| key.topic_id != topic_id);
         }
     }
 
     pub fn contains(&self, key: &TopicIdAndPartitionIndex) -> bool {
-        self.changes() > 0 && self.lock().contains(key)
+        self.changes() > 0 && self.lock().contains_key(key)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashSet<TopicIdAndPartitionIndex>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<TopicIdAndPartitionIndex, Cause>> {
         self.keys.lock().expect("lock poisoned")
     }
 }

@@ -92,7 +92,10 @@ impl Shard {
             ReplicaRoleKind::None.changes_to(partition.role_kind()),
         );
         // In ZooKeeper mode a log with records is opened without a role.
-        if self.node.kraft_broker().is_some() && !self.may_follow(&partition, metadata) {
+        if self.node.kraft_broker().is_some()
+            && !self.node.offline.is_refused(&partition.key)
+            && !self.may_follow(&partition, metadata)
+        {
             self.stop_following(&partition);
         }
         partition

@@ -42,6 +42,9 @@ pub enum BrokerStartOrRunError {
     /// A password in ZooKeeper that a listener needs cannot be decrypted.
     #[error(transparent)]
     StoredPassword(crate::config::ConfigError),
+    /// The node cannot serve its data.
+    #[error("{0}. No file was changed")]
+    Unsupported(#[from] super::unsupported::Unsupported),
     /// A log directory cannot be used.
     #[error(transparent)]
     Directories(#[from] LogDirectoriesError),

@@ -23,7 +23,7 @@ use ring::signal::TerminationSignal;
 use super::load_logs::{self, is_kept_by_kraft_broker};
 use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, compare_replicas, kraft_controller,
-    load_listener_security, restored_directories,
+    load_listener_security, restored_directories, unsupported,
 };
 use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::directories::KraftLogDirOpener;
@@ -138,6 +138,12 @@ pub fn prepare(
             };
         }
     };
+    // The quorum may have had no leader at the first check.
+    if let Err(reason) = unsupported::check(&image, config.node_id) {
+        abandon(&thread, &kraft, opener);
+        let reason = format!("{reason}. No partition's log was changed");
+        return Err(BrokerStartOrRunError::Kraft(reason));
+    }
     kraft.status.set_installed_offset(offset);
     config.report_ignored(&image);
     let log_copy = kraft.log_copy.clone();

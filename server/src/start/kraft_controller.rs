@@ -189,7 +189,7 @@ fn spawn_thread(
     start.recv().expect("the thread reports its start")
 }
 
-fn new_runtime(
+pub(super) fn new_runtime(
     interface: ring::KernelIoInterfaceKind,
     buffer_bytes: usize,
 ) -> Result<ring::Runtime, BrokerStartOrRunError> {

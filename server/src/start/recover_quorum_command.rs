@@ -81,6 +81,7 @@ impl<'a> KraftQuorumRecovery<'a> {
                 "these are not the settings of a node of a KRaft cluster: a standalone node has no quorum to recover",
             ));
         };
+        super::unsupported::check_local_features(config).map_err(error)?;
         let opener = KraftLogDirOpener::begin(config).map_err(error)?;
         let log = opener.open_metadata_log(Arc::new(config.metadata_log.log_config()));
         let (cluster, me) = (opener.cluster_id(), config.node_id);

@@ -40,6 +40,9 @@ pub enum RecoverZooKeeperCommandError {
     /// The configured kernel interface is not available.
     #[error(transparent)]
     Ring(#[from] ring::UringSetupError),
+    /// The node cannot serve its data.
+    #[error("{0}. No file was changed")]
+    Unsupported(#[from] super::unsupported::Unsupported),
     /// A log directory cannot be used.
     #[error(transparent)]
     Directories(#[from] LogDirectoriesError),
@@ -61,6 +64,7 @@ pub fn recover_zookeeper(
     if !brokers.contains(&me) {
         return Err(NotListed(me));
     }
+    super::unsupported::check_logs(config)?;
     opening.lock()?;
     raise_file_limit();
     let joining =

@@ -9,7 +9,9 @@ use engine::TopicPartition;
 use protocol::ids::{BrokerEpoch, Uuid};
 
 use super::load_logs::{self, ShardAssignedLog, is_replica};
-use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security};
+use super::{
+    BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, unsupported,
+};
 use crate::config::ServerConfig;
 use crate::directories::StandaloneLogDirOpener;
 use crate::entropy::random_uuid;
@@ -28,6 +30,7 @@ pub fn prepare(
     monitor: &NodeHealthAndMetricsSource,
 ) -> Result<BrokerStateBeforeShardsStart, BrokerStartOrRunError> {
     let listeners = accept::bind(&config)?;
+    unsupported::check_standalone(&config)?;
     let opening = StandaloneLogDirOpener::begin(&config)?;
     let mut store = store::open(&config, &opening)?;
     let directories = opening.finish(&config, &store.image())?;

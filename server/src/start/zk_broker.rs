@@ -3,8 +3,8 @@
 //!
 //! 1. `zk/join_cluster` connects, and `directories/open_zk` reads the ids in the directories. Nothing is written,
 //!    to ZooKeeper or to the directories, before they are known to belong together.
-//! 2. The cluster's znodes and the broker's id are created if they are missing, and the directories opened.
-//! 3. The metadata is read, and the listeners are bound: ZooKeeper may have others than the file.
+//! 2. The cluster's znodes are created if they are missing. The metadata is read, and checked by `unsupported`.
+//! 3. The directories are opened, and the listeners are bound: ZooKeeper may have others than the file.
 //! 4. `zk/lost_topic_ids` restores the ids of topics from the logs, and `load_logs` loads them.
 //! 5. If the broker ran alone meanwhile, `reconcile_standalone_logs` handles what it wrote.
 //! 6. `log_loss_check` finds the logs that may have lost records, and the broker registers with that result.
@@ -17,13 +17,13 @@ use controller::MetadataImage;
 use controller::image::AdvertisedEndpoint;
 use controller::zookeeper::{BrokerLogDataLossStatuses, ZkBrokerRegistration};
 use engine::TopicPartition;
-use protocol::ids::Uuid;
+use protocol::ids::{BrokerId, Uuid};
 
 use super::load_logs::{self, is_kept_by_zk_broker};
 use super::reconcile_standalone_logs::BrokerRejoiningAfterStandalone;
 use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, log_loss_check,
-    zk_migration,
+    unsupported, zk_migration,
 };
 use crate::clock;
 use crate::config::{ServerConfig, ZooKeeperSettings};
@@ -53,17 +53,22 @@ pub fn prepare(
     if opener.has_quorum_copy() && settings.migration.is_none() {
         session.reject_kraft_controller()?;
     }
-    opener.lock()?;
-    if session.cluster_id().is_none() {
-        // A start that cannot listen creates no cluster.
+    let is_new_cluster = session.cluster_id().is_none();
+    if is_new_cluster {
+        // A start that cannot lock or listen creates no cluster.
+        opener.lock()?;
         drop(accept::bind(config)?);
     }
     let cluster_id = session.create_znodes()?;
+    let live = session.read_metadata()?;
+    if !is_new_cluster {
+        unsupported::check(&live.newest(), opener.broker_id().unwrap_or(BrokerId::NONE))?;
+        opener.lock()?;
+    }
     let id = session.broker_id(opener.broker_id())?;
     let config = config.with_broker_id(id);
     let own_metadata = opener.standalone_metadata_log(&cluster_id);
     let directories = opener.finish(&cluster_id, id)?;
-    let live = session.read_metadata()?;
     let passwords = config.check_stored_passwords(&live.newest());
     passwords.map_err(BrokerStartOrRunError::StoredPassword)?;
     session.read_delegation_tokens(&config, &live)?;

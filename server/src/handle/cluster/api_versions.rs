@@ -40,7 +40,12 @@ pub fn response(
         };
     }
     let (image, zk_broker) = (shard.image(), shard.node.zk_broker());
-    let finalized = image.features().map(|(name, level)| FinalizedFeatureKey {
+    // Clients use what is announced, and an earlier release may have taken over a directory of Kafka 4.
+    let served = image.features().filter_map(|(name, level)| {
+        let max = controller::features::level_max(name);
+        (max > 0).then_some((name, level.min(max)))
+    });
+    let finalized = served.map(|(name, level)| FinalizedFeatureKey {
         name: Cow::Owned(name.to_owned()),
         max_version_level: level,
         min_version_level: level,

@@ -76,7 +76,10 @@ fn can_take_role(shard: &Shard, partition: &Partition, state: &PartitionImage) -
     let has_given_up = state.leader == Some(shard.node.broker_id)
         && state.leader_epoch <= partition.leader_epoch()
         && partition.leader().is_err();
-    !has_given_up && !partition.is_offline() && !partition.waits_for_disk()
+    !has_given_up
+        && !shard.node.offline.is_refused(&partition.key)
+        && !partition.is_offline()
+        && !partition.waits_for_disk()
 }
 
 async fn bring_online(shard: &Rc<Shard>, key: TopicIdAndPartitionIndex) {

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::image::{self, MetadataImage};
+use controller::tiered;
 use controller::zk_broker::{
     ControlRequestEpochs, ReceivedLeaderAndIsrPartition, ReceivedLeaderAndIsrTopic,
     assigned_records, substitute_id, wire_topic_id,
@@ -18,9 +19,9 @@ use super::{ControlRequestQueue, replica};
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::{Partition, TopicIdAndPartitionIndex};
-use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
+use crate::shard::{Shard, tiered_replicas};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 impl ControlRequestQueue {
@@ -158,6 +159,11 @@ impl ShardRequest for ApplyLeaderAndIsrShardRequest {
                     is_replica: assigned.state.replicas.contains(&shard.node.broker_id),
                     is_leader: assigned.state.leader == Some(shard.node.broker_id),
                 };
+                if assignment.is_replica && tiered::is_tiered(&self.image, &topic.name) {
+                    let _lock = shard.log_creation.lock().await;
+                    tiered_replicas::refuse(&shard, &topic.name, role.key);
+                    tiered_replicas::end_roles(&shard, &self.image, vec![role.key]).await;
+                }
                 let decision = match self.is_kraft_controller {
                     true => replica(&shard, &role.key).on_kraft_assignment(&assignment),
                     false => replica(&shard, &role.key).on_assignment(&assignment),
@@ -212,7 +218,7 @@ impl ApplyLeaderAndIsrShardRequest {
         absence: fn(Uuid) -> MissingLogReason,
     ) -> Result<(), ErrorCode> {
         let _lock = shard.log_creation.lock().await;
-        if shard.is_stopping() {
+        if shard.is_stopping() || shard.node.offline.is_refused(&role.key) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let (node, key, topic) = (&shard.node, role.key, &self.topics[role.at_topic]);

@@ -9,8 +9,8 @@ use protocol::error::ErrorCode;
 
 use super::{ControlRequestQueue, replica};
 use crate::partition::TopicIdAndPartitionIndex;
-use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::{Shard, tiered_replicas};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 impl ControlRequestQueue {
@@ -81,6 +81,9 @@ async fn stop(
     stopped: &PartitionToStop,
     key: &TopicIdAndPartitionIndex,
 ) -> Result<(), ErrorCode> {
+    if stopped.is_deleted {
+        tiered_replicas::forget(shard, key);
+    }
     replica(shard, key).on_stop(stopped.epoch)?;
     if stopped.is_deleted {
         return shard.delete_partition(key).await;

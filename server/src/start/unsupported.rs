@@ -1,0 +1,147 @@
+//! Refuses a start with data that the node cannot serve: features beyond those of Kafka 3.9, and replicas of
+//! tiered topics. All modes apply [`check`], and differ in where they read the metadata.
+//!
+//! Invariant: nothing here creates or changes a file, so it comes before the directories are locked. What is assigned
+//! to a running broker is refused in `shard/tiered_replicas`.
+
+use std::path::PathBuf;
+
+use controller::image::METADATA_VERSION;
+use controller::{MetadataImage, features, tiered};
+use engine::MetaProperties;
+use engine::directory::preview;
+use protocol::ids::BrokerId;
+
+use super::kraft_controller::new_runtime;
+use super::lost_logs::NAMED_MAX;
+use crate::config::{KraftBrokerSettings, ServerConfig};
+use crate::kraft::preview::{LeaderSearch, MetadataPreview};
+use crate::kraft::registration::unsupported_features;
+use crate::metadata::kraft::bootstrap;
+use crate::node::kraft_status::KraftBrokerStatus;
+use crate::node::listener_security::ListenerSecurity;
+
+/// The limit of the buffers for a controller's responses.
+const BUFFER_BYTES_MAX: usize = 32 << 20;
+
+/// What the node cannot serve.
+#[derive(Debug, thiserror::Error)]
+pub enum Unsupported {
+    #[error(
+        "the cluster's features are beyond those of Kafka 3.9: {}. Run Kafka on this node. If metadata.version is at \
+         most 22, lower the features there with `kafka-features.sh downgrade`; otherwise copy the topics to a cluster \
+         that is formatted with --release-version 3.9. See docs/migrate-from-kafka.md",
+        .0.join("; ")
+    )]
+    Features(Vec<String>),
+    #[error(
+        "tiered storage is not supported, and this node has replicas of topics with remote.storage.enable=true: {} ({} \
+         in all). {}",
+        .0[..NAMED_MAX.min(.0.len())].join(", "), .0.len(), tiered::WAY_OUT
+    )]
+    Tiered(Vec<String>),
+}
+
+/// Checks the metadata for the node with this id. A node that is only a controller has no replicas.
+pub fn check(image: &MetadataImage, me: BrokerId) -> Result<(), Unsupported> {
+    check_features(image)?;
+    refuse_tiered(tiered::topics_on(image, me))
+}
+
+/// Checks the logs of a broker whose topics have their settings in a ZooKeeper that is not available.
+pub fn check_logs(config: &ServerConfig) -> Result<(), Unsupported> {
+    refuse_tiered(preview::tiered_topics(&config.log_dirs))
+}
+
+/// Checks the features in the local metadata log alone.
+pub fn check_local_features(config: &ServerConfig) -> Result<(), Unsupported> {
+    read_local(config).map_or(Ok(()), |local| check_features(local.image()))
+}
+
+pub fn check_standalone(config: &ServerConfig) -> Result<(), Unsupported> {
+    let Some(local) = read_local(config) else {
+        return check_logs(config);
+    };
+    match check_features(local.image()) {
+        // An update must not lock a node out of the data that it has served.
+        Err(reason) if local.has_ignored_features => tracing::warn!(
+            "starting only because an earlier release of chiplog has used this directory: {reason}"
+        ),
+        checked => checked?,
+    }
+    refuse_tiered(tiered::topics_on(local.image(), config.node_id))
+}
+
+/// The leader's metadata decides, since a cause may have come or gone while the node was stopped. Without a leader
+/// the local log does.
+pub fn check_kraft(
+    config: &ServerConfig,
+    settings: &KraftBrokerSettings,
+    interface: ring::KernelIoInterfaceKind,
+) -> Result<(), Unsupported> {
+    // The features with which a broker was formatted have no effect.
+    let local = read_local(config).filter(|it| !it.is_new() || settings.controller.is_some());
+    let mut local = local.unwrap_or_else(MetadataPreview::empty);
+    if settings.controller.is_some() && local.image().feature(METADATA_VERSION).is_none() {
+        let log = directories(config)
+            .take(1)
+            .map(|it| preview::metadata_log(it));
+        let records = log.flat_map(|it| bootstrap::records(&it)).flatten();
+        records.for_each(|record| local.apply(&record));
+    }
+    let by_local = check(local.image(), config.node_id);
+    let search = match by_local {
+        Ok(()) => LeaderSearch::OneRound,
+        Err(_) => LeaderSearch::UntilTimeout,
+    };
+    // The next steps of the start report what fails here.
+    let fetch = || {
+        let cluster =
+            directories(config).find_map(|it| MetaProperties::read(it).ok()??.cluster_id)?;
+        let security = ListenerSecurity::load_for_controllers(settings).ok()?;
+        let status = KraftBrokerStatus::new(config.node_id, cluster, security);
+        let mut runtime = new_runtime(interface, BUFFER_BYTES_MAX).ok()?;
+        runtime.block_on(local.of_leader(&status, settings, search))
+    };
+    // The calling thread gets a runtime of its own later.
+    match std::thread::scope(|scope| scope.spawn(fetch).join()).expect("the thread does not panic")
+    {
+        Some(newest) => check(newest.image(), config.node_id),
+        None => by_local.inspect_err(|_| {
+            tracing::warn!(
+                "no leader of the quorum was found, so this node's own metadata decides"
+            );
+        }),
+    }
+}
+
+fn check_features(image: &MetadataImage) -> Result<(), Unsupported> {
+    let beyond = image
+        .features()
+        .filter(|(name, level)| *level > features::level_max(name));
+    let beyond: Vec<_> = beyond
+        .map(|(name, level)| (name.to_owned(), level))
+        .collect();
+    match beyond.is_empty() {
+        true => Ok(()),
+        false => Err(Unsupported::Features(unsupported_features(None, &beyond))),
+    }
+}
+
+fn refuse_tiered(mut topics: Vec<String>) -> Result<(), Unsupported> {
+    topics.sort();
+    topics.dedup();
+    match topics.is_empty() {
+        true => Ok(()),
+        false => Err(Unsupported::Tiered(topics)),
+    }
+}
+
+fn read_local(config: &ServerConfig) -> Option<MetadataPreview> {
+    directories(config).find_map(|it| MetadataPreview::read(it))
+}
+
+/// The first is the one for a new metadata log.
+fn directories(config: &ServerConfig) -> impl Iterator<Item = &PathBuf> {
+    config.metadata_log_dir.iter().chain(&config.log_dirs)
+}
