@@ -123,6 +123,14 @@ impl ShardRequest for InstallMetadataImageShardRequest {
                 for key in self.moved_away.iter().filter(|key| shard.owns(key)) {
                     remove_moved_replica(&shard, key).await;
                 }
+            } else {
+                // A controller with ZooKeeper deletes no replica that is offline.
+                for topic in self.deleted.iter() {
+                    for index in topic.partitions.keys() {
+                        let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+                        tiered_replicas::forget(&shard, &key);
+                    }
+                }
             }
             done.put(());
         });

@@ -6,6 +6,7 @@ use chiplog_tests::cluster::{Cluster, METADATA_LOG, MetadataService};
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::{Body, batch, produce_to};
 use chiplog_tests::records::{count_missing, write};
+use chiplog_tests::state::{SOON, reach};
 
 use super::{
     CONTROLLER, append_metadata, assert_refused, assert_unchanged, compact, contents,
@@ -146,11 +147,17 @@ fn only_a_zookeeper_broker_with_a_replica_is_refused() {
 fn a_kraft_broker_is_refused_for_what_only_the_controller_knows() {
     let mut cluster = with_topics(own_controller());
     cluster[2].stop();
+    let interval = "metadata.log.max.record.bytes.between.snapshots";
+    cluster.quorum_mut()[CONTROLLER].set(interval, "1");
     tier(&mut cluster);
     // The controller is active again.
     let create = "topics --create --topic later --replication-factor 1";
     cluster.run(1, create).succeeded();
     assert_refused(&mut cluster[2], REFUSAL);
+    // Without a copy of the log, the broker reads the snapshot.
+    reach("the controller has a snapshot", SOON, || {
+        cluster.quorum()[CONTROLLER].files("checkpoint").pop()
+    });
     fs::remove_dir_all(cluster[2].log_directory().join(METADATA_LOG)).unwrap();
     assert_refused(&mut cluster[2], REFUSAL);
 }
@@ -186,6 +193,13 @@ fn replicas_of_running_kraft_brokers_go_offline() {
 fn replicas_of_running_zookeeper_brokers_go_offline() {
     let mut cluster = with_topics(MetadataService::SharedZooKeeper);
     assert_replicas_go_offline(&mut cluster, tier);
+    cluster
+        .run(1, "topics --delete --topic history")
+        .succeeded();
+    // The controller that knows the replicas as offline does not delete them.
+    cluster.zookeeper.delete("/controller");
+    let log = cluster[2].log_directory().join("history-0");
+    reach("the log is deleted", SOON, || (!log.exists()).then_some(()));
 }
 
 mod long {
