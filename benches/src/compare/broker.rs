@@ -183,6 +183,22 @@ impl BenchBroker {
         Ok(())
     }
 
+    /// Writes a topic's files to the disk, and drops them from the page cache.
+    pub fn evict(&self, topic: &str) -> Result<()> {
+        let evict = || -> std::io::Result<()> {
+            let partitions = (0..).map(|index| data_of(&self.dir).join(format!("{topic}-{index}")));
+            for partition in partitions.take_while(|it| it.exists()) {
+                for entry in fs::read_dir(partition)? {
+                    let file = fs::File::open(entry?.path())?;
+                    file.sync_data()?;
+                    rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+                }
+            }
+            Ok(())
+        };
+        evict().context(format!("evicting {topic} from the page cache"))
+    }
+
     /// Stops the broker and deletes its data.
     pub fn remove(self) -> Result<()> {
         drop(self.process);

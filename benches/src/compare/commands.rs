@@ -14,7 +14,7 @@ use crate::options::{BrokerComparisonBenchOptions, ComparedLoadClientKind};
 use crate::plots::{self, HEADLINE_ROWS};
 use crate::scenario::BenchScenario::{
     self, Consume, FailOver, OpenLoop, ProduceMax, ReplicatedMax, ReplicatedPaced, Small,
-    SmallPaced, Startup,
+    SmallPaced, Startup, Steady, SteadyReplicated,
 };
 use crate::scenario_runner::{self, BrokerComparisonResults};
 use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
@@ -32,7 +32,17 @@ struct BenchmarkDocumentSection {
     scenarios: &'static [BenchScenario],
 }
 
-const SECTIONS: [BenchmarkDocumentSection; 3] = [
+const SECTIONS: [BenchmarkDocumentSection; 5] = [
+    BenchmarkDocumentSection {
+        marker: "bench-compare production",
+        heading: "Loads of production",
+        scenarios: BenchScenario::OF_PRODUCTION,
+    },
+    BenchmarkDocumentSection {
+        marker: "bench-compare replicated production",
+        heading: "Loads of production with three replicas",
+        scenarios: BenchScenario::OF_REPLICATED_PRODUCTION,
+    },
     BenchmarkDocumentSection {
         marker: markdown::MARKER,
         heading: "One node",
@@ -69,7 +79,8 @@ fn is_in_document(line: &BenchSummaryTableRow) -> bool {
         (ReplicatedPaced, "records/s"),
         (ReplicatedPaced, "broker CPU-s/GB"),
     ];
-    !NOT_IN_DOCUMENT.iter().any(|it| line.metric.contains(it))
+    let is_long = [Steady.name(), SteadyReplicated.name()].contains(&line.scenario);
+    (is_long || !NOT_IN_DOCUMENT.iter().any(|it| line.metric.contains(it)))
         && !repeated.iter().any(|(of, metric)| line.is(*of, metric))
 }
 

@@ -16,6 +16,7 @@ mod compared_server;
 mod fail_over;
 mod floor_process;
 mod frozen_disk;
+mod go_client;
 mod heartbeat_proxy;
 mod java_client;
 mod jvm_warm_up;

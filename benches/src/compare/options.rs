@@ -73,7 +73,13 @@ pub struct BrokerComparisonBenchOptions {
     /// Records per second in sustained runs; half of each broker's highest rate by default.
     #[arg(long, value_parser = value_parser!(u64).range(1..))]
     pub sustained_rate: Option<u64>,
-    /// GB that retention keeps in sustained runs.
+    /// Records per second in steady runs.
+    #[arg(long, default_value_t = 200_000, value_parser = value_parser!(u64).range(1..))]
+    pub steady_rate: u64,
+    /// Duration of each steady run in seconds.
+    #[arg(long, default_value_t = 60.0, value_parser = positive)]
+    pub steady_seconds: f64,
+    /// GB that retention keeps in sustained and steady runs.
     #[arg(long, default_value_t = 3.0, value_parser = positive)]
     pub retained_gb: f64,
     /// Number of shards of each broker in shards runs.
@@ -196,8 +202,13 @@ impl BrokerComparisonBenchOptions {
             let mut with_load = self.scenarios.iter().filter(|it| !it.has_no_load());
             if let Some(scenario) = with_load.find(|it| !it.has_java_load()) {
                 let name = scenario.name();
+                let client = if scenario.is_of_production() {
+                    "franz-go"
+                } else {
+                    "the generator"
+                };
                 return unusable(format!(
-                    "only the generator can send the load of {name}: leave out --client"
+                    "only {client} can send the load of {name}: leave out --client"
                 ));
             }
         }

@@ -51,9 +51,48 @@ pub enum BenchScenario {
     Counting,
     /// Scrapes of chiplog's metrics with many replicas, beside small-paced; not run by default.
     Scrape,
+    /// With franz-go: 200 MB/s for a minute, while segments of 256 MiB roll and retention deletes.
+    Steady,
+    /// With franz-go: 20,000 keyed records/s over 48 partitions, with a consumer at the tail.
+    Keyed,
+    /// With franz-go: keyed, compressed with lz4.
+    KeyedLz4,
+    /// With franz-go: keyed, compressed with zstd.
+    KeyedZstd,
+    /// With franz-go: a consumer of records that are not in the page cache.
+    ColdRead,
+    /// With franz-go: 64 clients with one record in flight each.
+    OneInFlight,
+    /// With franz-go: --rate records/s with a linger of 1 ms.
+    Paced,
+    /// With franz-go: large batches at the highest rate.
+    Bulk,
+    /// With franz-go: steady at a quarter of its rate, on three combined nodes.
+    SteadyReplicated,
+    /// With franz-go: keyed at a quarter of its rate, on three combined nodes.
+    KeyedReplicated,
 }
 
 impl BenchScenario {
+    /// The loads that franz-go sends to one node. Steady is last, since the disk is busy with its deletions for a while.
+    pub const OF_PRODUCTION: &[Self] = &[
+        Self::Keyed,
+        Self::KeyedLz4,
+        Self::KeyedZstd,
+        Self::OneInFlight,
+        Self::Paced,
+        Self::Bulk,
+        Self::ColdRead,
+        Self::Steady,
+    ];
+    /// Those that it sends to three.
+    pub const OF_REPLICATED_PRODUCTION: &[Self] = &[Self::KeyedReplicated, Self::SteadyReplicated];
+
+    /// Whether franz-go sends its load.
+    pub fn is_of_production(self) -> bool {
+        Self::OF_PRODUCTION.contains(&self) || Self::OF_REPLICATED_PRODUCTION.contains(&self)
+    }
+
     /// Whether it is a load for a cluster of several brokers.
     pub fn is_replicated(self) -> bool {
         matches!(
@@ -131,6 +170,16 @@ impl BenchScenario {
             Self::LoginBurst => "login-burst",
             Self::Counting => "counting",
             Self::Scrape => "scrape",
+            Self::Steady => "steady",
+            Self::Keyed => "keyed",
+            Self::KeyedLz4 => "keyed-lz4",
+            Self::KeyedZstd => "keyed-zstd",
+            Self::ColdRead => "cold-read",
+            Self::OneInFlight => "one-in-flight",
+            Self::Paced => "paced",
+            Self::Bulk => "bulk",
+            Self::SteadyReplicated => "steady-replicated",
+            Self::KeyedReplicated => "keyed-replicated",
         }
     }
 }

@@ -4,6 +4,7 @@ mod acls;
 mod alternating_slices;
 mod clusters;
 mod monitoring;
+mod production;
 mod security;
 mod shards;
 mod sustained;
@@ -124,6 +125,7 @@ impl BenchScenarioRunner<'_> {
         self.security()?;
         self.monitoring()?;
         self.single_nodes()?;
+        self.production()?;
         // Last, because the disk may be busy with its deletions for a while.
         if self.options.wants(Sustained) {
             self.sustained()?;
@@ -135,7 +137,10 @@ impl BenchScenarioRunner<'_> {
     fn single_nodes(&mut self) -> Result<()> {
         let with_own_brokers = [Startup, Sustained, Counting, Scrape];
         let shares_brokers = |it: BenchScenario| {
-            !with_own_brokers.contains(&it) && !it.has_clusters() && !it.is_of_security()
+            !with_own_brokers.contains(&it)
+                && !it.has_clusters()
+                && !it.is_of_security()
+                && !it.is_of_production()
         };
         if !self.options.wants_any(shares_brokers) {
             return Ok(());

@@ -26,7 +26,7 @@ use crate::scenario::BenchScenario::{OpenLoop, ProduceMax, Sustained};
 use crate::workloads::{self, NamedMetrics, PARTITIONS};
 
 /// With the defaults a broker would write for minutes before it deletes anything.
-const BROKER_SETTINGS: &str =
+pub(super) const BROKER_SETTINGS: &str =
     "log.retention.check.interval.ms=1000\nlog.initial.task.delay.ms=1000\n";
 /// The number of segments that retention keeps in each partition.
 const RETAINED_SEGMENTS: u64 = 4;
