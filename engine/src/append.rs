@@ -6,14 +6,17 @@
 //! their records first, if that is necessary, with `record_rules` and `up_conversion`; `assign_offsets_and_plan_write`
 //! sets offsets, leader epochs and times for all that is queued, and plans one write, with
 //! `write_buffers` and `roll`; `write` writes to the files; `finish` updates the log and returns the
-//! results. `flush` makes the result durable, `preallocate` allocates space ahead, and `blocking` does
-//! all steps at once.
+//! results. `flush` makes the result durable, and `blocking` does all steps at once.
+//!
+//! Work that needs the device is kept apart from the appends: ahead of them `preallocate`, `reserve_blocks` and
+//! `next_segment`, in proportion to the `write_rate`; behind them `write_back` and `flush`.
 
 pub(crate) mod assign_offsets_and_plan_write;
 pub(crate) mod blocking;
 pub(crate) mod check_batches_and_enqueue;
 pub(crate) mod finish;
 pub(crate) mod flush;
+pub(crate) mod next_segment;
 pub(crate) mod preallocate;
 pub(crate) mod record_rules;
 mod reserve_blocks;
@@ -21,7 +24,9 @@ pub(crate) mod roll;
 pub(crate) mod up_conversion;
 pub(crate) mod validate_and_convert;
 pub(crate) mod write;
+pub(crate) mod write_back;
 pub(crate) mod write_buffers;
+pub(crate) mod write_rate;
 
 use crate::producers::verification::VerificationGuard;
 use bytes::Bytes;

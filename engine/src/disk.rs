@@ -19,10 +19,11 @@ use crate::disk::error::{DiskError, path_of};
 use bytes::Bytes;
 use ring::MappedFile;
 use ring::buffer::PooledBuffer;
-use ring::file::FallocateMode;
+use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags};
 use std::fs::{DirEntry, File, Metadata, OpenOptions};
 use std::io;
-use std::os::fd::AsFd;
+use std::ops::Range;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::{FileExt, MetadataExt};
 #[cfg(test)]
 use std::panic::Location;
@@ -61,6 +62,27 @@ pub(crate) fn create(path: &Path) -> io::Result<File> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
     File::create(path).map_err(DiskError::at("create", path))
+}
+
+/// Creates a file on the file system of `directory` that has no name until [`link`].
+#[track_caller]
+pub(crate) fn create_unnamed(directory: &Path) -> io::Result<File> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::at("create a file in", directory))?;
+    let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
+    let created = rustix::fs::open(directory, flags, Mode::from(0o666));
+    let created = created.map(File::from).map_err(io::Error::from);
+    created.map_err(DiskError::at("create a file in", directory))
+}
+
+/// Gives an open file a name that does not exist yet.
+#[track_caller]
+pub(crate) fn link(file: impl AsFd, path: &Path) -> io::Result<()> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
+    let open = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
+    rustix::fs::linkat(CWD, open, CWD, path, AtFlags::SYMLINK_FOLLOW)
+        .map_err(|errno| DiskError::at("create", path)(errno.into()))
 }
 
 /// Reads a whole file.
@@ -294,19 +316,27 @@ pub(crate) fn set_length_in_ring(
 
 /// Reserves blocks for a range beyond a file's end.
 #[track_caller]
-pub(crate) fn reserve_in_ring(
+pub(crate) fn reserve(file: &ring::file::File, range: Range<u64>) -> io::Result<()> {
+    #[cfg(test)]
+    fault::before(Location::caller()).map_err(DiskError::of("reserve blocks for", file))?;
+    let bytes = range.end - range.start;
+    rustix::fs::fallocate(file, FallocateFlags::KEEP_SIZE, range.start, bytes)
+        .map_err(|errno| DiskError::of("reserve blocks for", file)(errno.into()))
+}
+
+/// Starts the writeback of a range, on the ring.
+#[track_caller]
+pub(crate) fn write_back_in_ring(
     file: &ring::file::File,
-    position: u64,
-    bytes: u64,
+    range: Range<u64>,
 ) -> impl Future<Output = io::Result<()>> {
     #[cfg(test)]
     let injected = fault::before(Location::caller());
     async move {
         #[cfg(test)]
-        injected.map_err(DiskError::of("reserve blocks for", file))?;
-        file.fallocate(FallocateMode::KeepSize, position, bytes)
-            .await
-            .map_err(DiskError::of("reserve blocks for", file))
+        injected.map_err(DiskError::of("write back", file))?;
+        let started = file.sync_range(range.start, (range.end - range.start) as u32);
+        started.await.map_err(DiskError::of("write back", file))
     }
 }
 

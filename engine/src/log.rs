@@ -10,6 +10,8 @@
 
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::check_batches_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
+use crate::append::next_segment::NextSegment;
+use crate::append::write_rate::WriteRate;
 use crate::append::{AppendError, AppendRequest};
 use crate::compact::CleanerCheckpointAndFailedFlag;
 use crate::config::LogConfig;
@@ -52,6 +54,8 @@ pub struct Log {
     pub(crate) in_flight: Option<InFlightLogWriteState>,
     /// The last write's buffers, for reuse.
     pub(crate) spare: InFlightLogWriteState,
+    pub(crate) write_rate: WriteRate,
+    pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,
     pub(crate) read_cursors: Arc<NextLogReadPositionCache>,
     pub(crate) compaction: CleanerCheckpointAndFailedFlag,

@@ -277,6 +277,7 @@ impl SegmentsPendingDeletion {
             renamed.extend(removal::mark_snapshot_deleted(&self.directory, *at)?);
         }
         tracing::debug!(partition = %self.partition, files = renamed.len(), "renamed expired segments to .deleted");
-        Ok(DelayedFileRemoval::of_files(renamed, self.delay_ms))
+        let bytes = self.segments.iter().map(|it| u64::from(it.end.0)).sum();
+        Ok(DelayedFileRemoval::of_files(renamed, self.delay_ms).paced(bytes))
     }
 }

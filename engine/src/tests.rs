@@ -21,7 +21,9 @@ mod read;
 mod recovery;
 mod retention;
 mod scenarios;
+mod space_ahead;
 mod standalone_tail;
+mod tail_cache;
 mod truncate;
 mod world;
 mod zeroes_ahead;
@@ -228,7 +230,9 @@ pub(crate) fn read_bytes(log: &Log, offset: Offset, bytes_max: u32) -> Vec<u8> {
 
 pub(crate) fn read(log: &Log, from: LogReadRange) -> Vec<u8> {
     let slice = run(log.read(from).unwrap().run()).unwrap();
-    run(slice.bytes()).unwrap().to_vec()
+    let bytes = run(slice.bytes()).unwrap().to_vec();
+    assert!(log.cached_copy(&slice).is_none_or(|copy| copy == bytes));
+    bytes
 }
 
 /// Base and last offsets of all batches, read from the log's start to its end.

@@ -27,7 +27,9 @@ pub enum DiskCallKind {
     Lookup,
     /// Opening and reading files. In any order.
     Read,
-    /// Writes to files that exist. In any order.
+    /// Reads that no request waits for yet. Few at a time, so that the queue of the device stays short.
+    ReadAhead,
+    /// What appends wait for: writes, and the new files of a roll. In any order.
     Write,
     /// Syncs and allocation. In any order: concurrent syncs share the device's flushes.
     Sync,
@@ -36,16 +38,20 @@ pub enum DiskCallKind {
 }
 
 /// Name and maximum number of the threads for each [`DiskCallKind`], in the order of its variants.
-const THREADS: [(&str, usize); 8] = [
+const THREADS: [(&str, usize); 9] = [
     ("file-changes", 1),
     ("slow-calls", 1),
     ("unhurried-calls", 1),
     ("index-lookups", 1),
     ("file-reads", 16),
+    ("read-ahead", 4),
     ("file-writes", 16),
     ("file-syncs", 16),
     ("file-closes", 4),
 ];
+
+/// The pace of removals. Freeing pages and discarding blocks takes a CPU and the device for a part of that time.
+const REMOVED_BYTES_PER_S: f64 = 256e6;
 
 /// One mounted file system.
 #[derive(Clone, Copy)]
@@ -58,6 +64,8 @@ struct FileSystemThreadsAndWriteState {
     created: Instant,
     /// With times since `created`.
     writes: FileSystemPendingWrites,
+    /// See [`MountedFileSystem::pace_removal`].
+    next_removal: Mutex<Instant>,
 }
 
 /// A write that counts for [`MountedFileSystem::stalled_for`] until it is dropped.
@@ -93,6 +101,7 @@ impl MountedFileSystem {
             helpers: THREADS
                 .map(|(name, threads_max)| BlockingCallThreadPool::new(name, threads_max)),
             created: Instant::now(),
+            next_removal: Mutex::new(Instant::now()),
             writes: FileSystemPendingWrites::new(),
         })));
         disks.push(disk);
@@ -127,6 +136,15 @@ impl MountedFileSystem {
         if serves_another || with_core_if_any(|_| ()).is_some() {
             self.start(DiskCallKind::Release, move || drop(resource));
         }
+    }
+
+    /// How long the removal of `bytes` should wait, so that those which are due together are spread over time. With
+    /// `wait_max`, removals keep up with any rate of writes.
+    pub fn pace_removal(self, bytes: u64, wait_max: Duration, now: Instant) -> Duration {
+        let mut next = self.0.next_removal.lock().expect("lock poisoned");
+        let wait = next.saturating_duration_since(now).min(wait_max);
+        *next = now + wait + Duration::from_secs_f64(bytes as f64 / REMOVED_BYTES_PER_S);
+        wait
     }
 
     /// Counts a write that begins at `now`, with all its steps.
@@ -227,6 +245,16 @@ mod tests {
                     assert_eq!(threads.recv().unwrap().unwrap(), expected);
                 }
             });
+    }
+
+    #[test]
+    fn removals_are_spread_over_a_limited_time() {
+        let (disk, now) = (unused(5), Instant::now());
+        let wait = |_| {
+            disk.pace_removal(256_000_000, Duration::from_secs(2), now)
+                .as_secs()
+        };
+        assert_eq!([(); 4].map(wait), [0, 1, 2, 2]);
     }
 
     #[test]

@@ -12,11 +12,13 @@ use crate::driver::{IoOperationFuture, Syscall};
 use crate::file_system;
 use crate::in_flight::IoOperationResources;
 use crate::page_cache;
+use crate::read_ahead::{READ_BYTES_MIN, Readers};
 use std::io;
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 pub use crate::file_system::{RingOrInlineWriteMode, prefer_inline_writes};
 
@@ -30,8 +32,16 @@ pub struct File {
     pub(crate) descriptor: SharedFd,
     pub(crate) write_path: RingOrInlineWriteMode,
     reads_lock: bool,
+    cache: Arc<CacheState>,
+}
+
+#[derive(Debug, Default)]
+struct CacheState {
     /// The page cache never contains the file's pages, not even after a read.
-    never_cached: Arc<AtomicBool>,
+    never_cached: AtomicBool,
+    /// It has contained some, so those that are missing after a read were evicted.
+    was_cached: AtomicBool,
+    readers: Mutex<Readers>,
 }
 
 /// What [`File::fallocate`] does with the file's length.
@@ -54,7 +64,7 @@ impl File {
             descriptor,
             write_path: access.write_path,
             reads_lock: access.reads_lock,
-            never_cached: Arc::default(),
+            cache: Arc::default(),
         }
     }
 
@@ -152,16 +162,52 @@ impl File {
     /// Loads the range into the page cache without blocking the thread. Returns false if the file
     /// is never cached (ZFS, DAX, FUSE without a cache); this is remembered.
     pub(crate) async fn ensure_cached(&self, position: u64, len: u64) -> io::Result<bool> {
-        if self.never_cached.load(Ordering::Relaxed) {
+        let cache = &*self.cache;
+        if cache.never_cached.load(Ordering::Relaxed) {
             return Ok(false);
         }
-        if self.is_cached(position, len) {
-            return Ok(true);
+        let mut is_cached = self.is_cached(position, len);
+        if !is_cached {
+            let descriptor = self.descriptor.clone();
+            let load = move || page_cache::load(&descriptor, position..position + len);
+            self.disk().offload(DiskCallKind::Read, load).await;
+            is_cached = self.is_cached(position, len);
         }
-        self.load_into_cache(position, len).await?;
-        let is_cached = self.is_cached(position, len);
-        self.never_cached.store(!is_cached, Ordering::Relaxed);
+        if !is_cached {
+            self.load_into_cache(position, len).await?;
+            is_cached = self.is_cached(position, len);
+        }
+        if !cache.was_cached.load(Ordering::Relaxed) {
+            cache.was_cached.store(is_cached, Ordering::Relaxed);
+            cache.never_cached.store(!is_cached, Ordering::Relaxed);
+        }
         Ok(is_cached)
+    }
+
+    /// Announces a read. If it is not cached, it and what follows it are loaded in the background (`read_ahead`).
+    pub fn read_ahead(&self, position: u64, len: u64) {
+        if len < READ_BYTES_MIN || self.cache.never_cached.load(Ordering::Relaxed) {
+            return;
+        }
+        // Nothing is missing beyond the end of the file.
+        let is_cached = |range: &Range<u64>| {
+            let has = |end: u64| {
+                page_cache::has_pages(
+                    &self.descriptor,
+                    range.start,
+                    end.saturating_sub(range.start),
+                )
+            };
+            has(range.end) || self.len().is_ok_and(|end| end < range.end && has(end))
+        };
+        let mut readers = self.cache.readers.lock().expect("lock poisoned");
+        if let Some(step) = readers.on_read(position..position + len, is_cached) {
+            let descriptor = self.descriptor.clone();
+            self.disk().start(DiskCallKind::ReadAhead, move || {
+                page_cache::evict(&descriptor, step.drop);
+                page_cache::load(&descriptor, step.load);
+            });
+        }
     }
 
     /// Waits until no write holds the lock that reads need on XFS. A write keeps it while it waits for

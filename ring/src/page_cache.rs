@@ -1,5 +1,5 @@
 //! Checks which parts of a file are in the page cache, since a `sendfile` of other parts would
-//! block.
+//! block, and loads and drops them.
 //!
 //! `cachestat(2)` (6.5 and newer) counts the cached pages of a range. On older kernels, single
 //! bytes are read without blocking. Neither works on overlayfs, which containers without a volume
@@ -12,6 +12,8 @@
 use crate::descriptor::SharedFd;
 use crate::file::position_for_call;
 use std::io;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -65,6 +67,39 @@ pub(crate) fn has_pages(descriptor: &SharedFd, position: u64, len: u64) -> bool 
         None => true,
         Some(stat) if stat.cached == 0 => is_cached_in_map(descriptor, position, len),
         Some(stat) => stat.cached >= pages_of(position, len),
+    }
+}
+
+/// Loads a range without copying it, and waits for that. `POSIX_FADV_WILLNEED` would use single pages in place of
+/// large folios, and five times the CPU time. Errors are left to the read that follows.
+pub(crate) fn load(descriptor: &SharedFd, range: Range<u64>) {
+    let Ok(sink) = std::fs::File::options().write(true).open("/dev/null") else {
+        return;
+    };
+    advise(descriptor, &range, libc::POSIX_FADV_SEQUENTIAL);
+    let (mut offset, len) = (range.start as libc::off_t, range.end - range.start);
+    // SAFETY: the offset lives through the call.
+    unsafe {
+        libc::sendfile(
+            sink.as_raw_fd(),
+            descriptor.raw(),
+            &mut offset,
+            len as usize,
+        )
+    };
+}
+
+/// Drops the clean pages of a range. Blocking.
+pub(crate) fn evict(descriptor: &SharedFd, range: Range<u64>) {
+    advise(descriptor, &range, libc::POSIX_FADV_DONTNEED);
+}
+
+fn advise(descriptor: &SharedFd, range: &Range<u64>, advice: libc::c_int) {
+    // A length of 0 would mean the rest of the file.
+    if !range.is_empty() {
+        let (offset, len) = (range.start as _, (range.end - range.start) as _);
+        // SAFETY: fadvise takes no pointers.
+        unsafe { libc::posix_fadvise(descriptor.raw(), offset, len, advice) };
     }
 }
 

@@ -1,6 +1,7 @@
-//! Periodic work on all logs: retention, compaction, checkpoints, expiry of producers, failed and vanished
+//! Periodic work on all logs: retention, compaction, reserved space, checkpoints, expiry of producers, failed and vanished
 //! log directories; and the expiry of delegation tokens.
 
+pub(crate) mod busy_logs;
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;
 pub(crate) mod directory_presence;

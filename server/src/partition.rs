@@ -237,6 +237,8 @@ struct PartitionMutableState {
     cleaner: LogCleanupTaskState,
     /// `flush.ms` has passed since a write.
     flush_wanted: bool,
+    /// See [`Partition::release_space`].
+    release_wanted: bool,
     /// A timer for `flush.ms` is running.
     flush_timer: bool,
     /// The log is being moved to another directory.
@@ -286,6 +288,7 @@ impl Partition {
             flusher: LogFlushTaskState::default(),
             cleaner: LogCleanupTaskState::default(),
             flush_wanted: false,
+            release_wanted: false,
             flush_timer: false,
             moving: false,
             unflushed: LogWritesAwaitingFlush::default(),

@@ -80,6 +80,16 @@ impl PlaintextOrTlsSocket {
         &self,
         pieces: Vec<BytesOrFileSliceToSend>,
     ) -> Result<(), TransportError> {
+        for piece in &pieces {
+            if let BytesOrFileSliceToSend::File {
+                file,
+                position,
+                len,
+            } = piece
+            {
+                file.read_ahead(*position, u64::from(*len));
+            }
+        }
         match self.tls.get() {
             Some(tls) => tls.send_pieces(&self.socket, pieces).await,
             None => Ok(self.socket.send_pieces(pieces).await?),

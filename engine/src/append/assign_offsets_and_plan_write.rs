@@ -106,7 +106,7 @@ impl InFlightLogWriteState {
         self.has_unchecked = false;
     }
 
-    fn bytes(&self) -> u32 {
+    pub(super) fn bytes(&self) -> u32 {
         self.batches.iter().map(|b| b.bytes).sum()
     }
 

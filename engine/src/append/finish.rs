@@ -18,11 +18,15 @@ pub type CompletedAppend = (u64, Result<LogAppendInfo, AppendError>);
 impl Log {
     /// Takes back a write that ran. Adds to `done` the token and the result of each append that was
     /// part of it, in queue order. If the write failed, the log is unchanged; if the state of its
-    /// file is unknown, the log goes offline.
+    /// file is unknown, the log goes offline. Returns the number of appended bytes.
     ///
     /// # Panics
     /// If no write was in flight.
-    pub fn finish_write(&mut self, written: LogWriteResult, done: &mut Vec<CompletedAppend>) {
+    pub fn finish_write(
+        &mut self,
+        written: LogWriteResult,
+        done: &mut Vec<CompletedAppend>,
+    ) -> u64 {
         let mut in_flight = self.in_flight.take().expect("a write was in flight");
         assert_eq!(
             in_flight.first_offset, self.log_end,
@@ -39,6 +43,7 @@ impl Log {
         if let Some(entries) = written.entries {
             self.finish_entries(&entries);
         }
+        let bytes = written.outcome.as_ref().map_or(0, |()| in_flight.bytes());
         match written.outcome {
             Ok(()) => self.accept(&mut in_flight, epochs_stored),
             Err(failure) => self.reject(&mut in_flight, &failure, epochs_stored),
@@ -53,6 +58,7 @@ impl Log {
         }
         done.append(&mut in_flight.outcomes);
         self.spare = in_flight;
+        bytes.into()
     }
 
     /// Appends and writes on the calling thread: for start-up and for logs that are rarely written.
@@ -138,7 +144,8 @@ impl Log {
 
     fn finish_roll(&mut self, roll: PlannedSegmentRoll, file: File, now: TimestampMs) {
         let config = &self.config;
-        let active = ActiveSegment::new(roll.to, file, now, config);
+        let mut active = ActiveSegment::new(roll.to, file, now, config);
+        active.reserve.set_reserved(roll.reserved_bytes);
         let old = std::mem::replace(&mut self.segments.active, active);
         let sealed = SealedSegment::new(
             self.directory.clone(),

@@ -8,19 +8,18 @@
 //! Invariants: the recovery point rises only after everything below it is synced; a failed sync
 //! takes the log offline and is never retried, since the kernel may have dropped the dirty pages.
 
-use crate::append::AppendError;
 use crate::append::write::is_transient;
+use crate::append::{AppendError, reserve_blocks};
 use crate::directory::partition_files;
 use crate::disk;
 use crate::log::Log;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, Snapshot, TimeIndex, TxnIndex};
 use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, open_files};
-use protocol::ids::Offset;
+use protocol::ids::{Offset, Position};
 use ring::file::File;
 use ring::{DiskCallKind, MountedFileSystem};
 use std::io;
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -216,7 +215,7 @@ impl PlannedLogFlush {
         let closed = self.sealed.iter().filter(|s| !s.is_durable());
         for segment in closed.filter(|s| s.file_state.is_in_use()) {
             match segment.file_blocking() {
-                Ok(file) => sync_segment(&self.directory, segment.base_offset, file)?,
+                Ok(file) => sync_segment(&self.directory, segment.base_offset, &file, segment.end)?,
                 Err(_) if !segment.file_state.is_in_use() => continue,
                 Err(error) => return Err(LogFlushError::of_open(error)),
             }
@@ -242,12 +241,15 @@ impl PlannedLogFlush {
     }
 }
 
-/// Syncs a closed segment: its batches, through the file they were written to, and its indexes.
+/// Syncs a closed segment: its batches, through the file they were written to, and its indexes. Frees the blocks
+/// after its `end`.
 pub(crate) fn sync_segment(
     directory: &Path,
     base_offset: Offset,
-    file: impl AsFd,
+    file: &File,
+    end: Position,
 ) -> Result<(), LogFlushError> {
+    reserve_blocks::release(file, end.0.into());
     disk::sync_data(file).map_err(LogFlushError::Failed)?;
     for kind in [OffsetIndex, TimeIndex, TxnIndex] {
         sync_if_exists(&file_name::path(directory, base_offset, kind))?;

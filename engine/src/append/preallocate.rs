@@ -1,22 +1,19 @@
 //! Space prepared ahead of the active segment's end, so that writes and flushes are cheaper.
 //!
-//! Blocks, for a log that grows fast: a 128 KiB append to ext4 into reserved blocks takes four
-//! fifths of the CPU time of one that must allocate them. They do not change the file's length.
+//! Blocks, for a busy log (`reserve_blocks`). Reserving holds the file's lock, so it is done seldom and in large
+//! steps, and not at all in a segment that was prepared whole (`next_segment`).
 //!
 //! Zeroes, for a log that is flushed a little at a time: a sync that finds the file's length and
 //! blocks unchanged writes only the data, not the inode and its extents (8,000 bytes at the end of
 //! an ext4 file take 0.18 ms, over zeroes 0.10 ms). Meanwhile the file is longer than its batches.
 //!
-//! Closing the segment releases what is left of both, and so does recovery. Invariant: the unused
-//! prepared space is at most a quarter of what was written to the segment since it was opened, and
-//! at most [`BLOCKS_AHEAD_MAX`] or [`ZEROES_AHEAD_MAX`], plus one block.
+//! Closing the segment cuts the zeroes off, and its flush releases the blocks; recovery does both. Pure.
 
 use bytes::Bytes;
 use std::ops::Range;
 
-/// Blocks are reserved only after this much was written.
-pub(crate) const WRITTEN_BYTES_MIN: u64 = 1 << 20;
-pub(crate) const BLOCKS_AHEAD_MAX: u64 = 16 << 20;
+/// The bytes that are reserved for each that was written lately (`write_rate`): enough for about a minute.
+pub(crate) const RESERVED_PER_RECENT_BYTE: u64 = 8;
 /// For larger flushes, zeroes cost more than they save.
 pub(crate) const SMALL_FLUSH_BYTES_MAX: u64 = 32 << 10;
 pub(crate) const ZEROES_AHEAD_MAX: u64 = 256 << 10;
@@ -32,6 +29,8 @@ pub(crate) static ZEROES: [u8; (ZEROES_AHEAD_MAX + BLOCK_BYTES) as usize] =
 pub(crate) enum PreallocationRange {
     Blocks(Range<u64>),
     Zeroes(Range<u64>),
+    /// The blocks after the end are given back instead.
+    Release,
 }
 
 /// How far the active segment is prepared.
@@ -57,10 +56,24 @@ impl SegmentPreallocationProgress {
         }
     }
 
+    /// The file was created with blocks for this many bytes.
+    pub(crate) fn set_reserved(&mut self, bytes: u64) {
+        self.reserved_to = bytes;
+    }
+
+    pub(crate) fn has_blocks_after(&self, end: u64) -> bool {
+        self.reserved_to > end
+    }
+
     /// The range to prepare now that the segment ends at `end`; `None` if enough is left. `end_max`
     /// is where the segment will be closed. The range counts as prepared from now on, even if the
     /// file system then returns an error: writes succeed without it.
-    pub(crate) fn due(&mut self, end: u64, end_max: u64) -> Option<PreallocationRange> {
+    pub(crate) fn due(
+        &mut self,
+        end: u64,
+        end_max: u64,
+        recent_bytes: u64,
+    ) -> Option<PreallocationRange> {
         let written = end - self.opened_at;
         if matches!(self.flush_bytes, Some(..=SMALL_FLUSH_BYTES_MAX)) {
             let ahead = (written / 4).min(ZEROES_AHEAD_MAX);
@@ -72,10 +85,9 @@ impl SegmentPreallocationProgress {
             self.zeroed_to = to;
             return Some(PreallocationRange::Zeroes(from..to));
         }
-        let ahead = (written / 4).min(BLOCKS_AHEAD_MAX);
         let from = end.max(self.reserved_to);
-        let to = (end + ahead).min(end_max);
-        if written < WRITTEN_BYTES_MIN || from - end > ahead / 2 || from >= to {
+        let to = (end + recent_bytes * RESERVED_PER_RECENT_BYTE).min(end_max);
+        if from - end > recent_bytes / 4 || from >= to {
             return None;
         }
         self.reserved_to = to;
@@ -114,12 +126,12 @@ mod tests {
         let (mut reserved_to, mut times) = (opened_at, 0);
         for end in (opened_at..=end_max).step_by(70_001) {
             let written = end - opened_at;
-            if let Some(ahead) = reserve.due(end, end_max) {
+            if let Some(ahead) = reserve.due(end, end_max, written.min(5 << 20)) {
                 let PreallocationRange::Blocks(range) = ahead else {
                     panic!("nothing was flushed");
                 };
                 assert!(range.start >= reserved_to.min(end_max) && range.start >= end);
-                assert!(range.end <= end_max && range.end - end <= (written / 4).min(16 << 20));
+                assert!(range.end <= end_max && range.end - end <= (8 * written).min(40 << 20));
                 (reserved_to, times) = (range.end, times + 1);
             } else if written > 2 << 20 {
                 assert!(
@@ -128,7 +140,7 @@ mod tests {
                 );
             }
         }
-        assert!((20..100).contains(&times), "{times} calls of the kernel");
+        assert!((5..12).contains(&times), "{times} calls of the kernel");
     }
 
     #[test]
@@ -139,7 +151,7 @@ mod tests {
         for end in (opened_at + 1100..=end_max).step_by(1100) {
             changes_length += u32::from(end > zeroed_to);
             let written = end - opened_at;
-            if let Some(ahead) = reserve.due(end, end_max) {
+            if let Some(ahead) = reserve.due(end, end_max, 0) {
                 let PreallocationRange::Zeroes(range) = ahead else {
                     assert_eq!(end, opened_at + 1100, "nothing was flushed");
                     continue;
@@ -160,28 +172,19 @@ mod tests {
     fn large_flushes_get_no_zeroes_and_a_cut_discards_them() {
         let mut reserve = SegmentPreallocationProgress::new(0);
         reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1);
-        assert_eq!(reserve.due(SMALL_FLUSH_BYTES_MAX + 1, 1 << 30), None);
+        assert_eq!(reserve.due(SMALL_FLUSH_BYTES_MAX + 1, 1 << 30, 0), None);
         reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1001);
         let end = 40_000;
         assert_eq!(
-            reserve.due(end, 1 << 30),
+            reserve.due(end, 1 << 30, 0),
             Some(PreallocationRange::Zeroes(end..53_248))
         );
         reserve.cut_back(end);
-        assert_eq!(reserve.due(end, 1 << 30), None);
+        assert_eq!(reserve.due(end, 1 << 30, 0), None);
         reserve.flushes(end);
         assert_eq!(
-            reserve.due(end, 1 << 30),
+            reserve.due(end, 1 << 30, 0),
             Some(PreallocationRange::Zeroes(end..40_960))
         );
-    }
-
-    #[test]
-    fn a_segment_that_writes_little_reserves_nothing() {
-        let mut reserve = SegmentPreallocationProgress::new(0);
-        assert_eq!(reserve.due(1_000_000, 1 << 30), None);
-        assert!(reserve.due(2_000_000, 1 << 30).is_some());
-        reserve.cut_back(2_000_000);
-        assert_eq!(reserve.due(2_000_000, 1 << 30), None);
     }
 }

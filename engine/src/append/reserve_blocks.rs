@@ -1,81 +1,88 @@
-//! Reserves blocks ahead of a segment's end, on disks where that is quick.
+//! Reserves blocks beyond a segment's end, and gives them back.
 //!
-//! `fallocate` holds the file's lock, so the next append waits for it. On ext4 it may have to read a bitmap of free
-//! blocks, behind all that the disk has to write and flush. Without it, writeback allocates the blocks, and appends
-//! wait much less often.
+//! On ext4 an append into blocks that are not reserved waits while writeback allocates others for the same file, and
+//! that may have to read the device. Reserved blocks do not count for a file's length, so readers and recovery do not
+//! see them. They are only an optimisation: no error here fails a write.
 
+use crate::append::write::PlannedLogWrite;
+use crate::directory::space::DiskSpace;
 use crate::disk;
-use ring::MountedFileSystem;
+use crate::log::Log;
+use protocol::ids::TimestampMs;
 use ring::file::File;
+use std::io;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A reservation that takes longer has waited for the disk.
-const SLOW: Duration = Duration::from_millis(50);
-/// No blocks are reserved on a disk for this time after a slow reservation.
-const PAUSE: Duration = Duration::from_secs(3600);
+/// Reservations leave a tenth of a disk free, or this much of a large one.
+const KEPT_FREE_BYTES_MAX: u64 = 16 << 30;
 
-/// The disks with a slow reservation, and when their last one ended.
-struct SlowBlockReservationsByDisk<D>(Vec<(D, Instant)>);
-
-impl<D: PartialEq> SlowBlockReservationsByDisk<D> {
-    fn is_paused(&self, disk: &D, now: Instant) -> bool {
-        let mut all = self.0.iter();
-        all.any(|(slow, ended)| slow == disk && now < *ended + PAUSE)
+impl DiskSpace {
+    /// Whether all logs on the disk must give their reserved space back.
+    #[must_use]
+    pub fn is_short(&self) -> bool {
+        self.usable_bytes < self.kept_free() / 2
     }
 
-    /// Returns whether a pause begins.
-    fn on_reserved(&mut self, disk: D, begun: Instant, now: Instant) -> bool {
-        if now <= begun + SLOW || self.is_paused(&disk, now) {
-            return false;
+    fn kept_free(&self) -> u64 {
+        (self.total_bytes / 10).min(KEPT_FREE_BYTES_MAX)
+    }
+}
+
+impl Log {
+    /// Whether it may have blocks beyond its end, or a prepared segment.
+    pub fn has_reserved_space(&self) -> bool {
+        let active = &self.segments.active;
+        active.reserve.has_blocks_after(active.end.0.into()) || self.next_segment.is_some()
+    }
+
+    /// Whether it has been written too little lately to keep reserved space.
+    pub fn is_quiet(&self, now: TimestampMs) -> bool {
+        self.write_rate.is_quiet(now)
+    }
+
+    /// Gives the reserved space back. That cuts the file, so it is a write, which is run and passed to
+    /// [`Log::finish_write`] like any other. `None` if one is in flight.
+    pub fn start_release(&mut self, now: TimestampMs) -> Option<PlannedLogWrite> {
+        if self.in_flight.is_some() || self.is_offline() {
+            return None;
         }
-        self.0.retain(|(slow, _)| *slow != disk);
-        self.0.push((disk, now));
-        true
+        self.next_segment = None;
+        let end = self.segments.active.end;
+        self.segments.active.reserve.cut_back(end.0.into());
+        let mut in_flight = std::mem::take(&mut self.spare);
+        in_flight.reset(self.log_end, now);
+        let write = PlannedLogWrite::new(self, &mut in_flight, Vec::new(), end);
+        self.in_flight = Some(in_flight);
+        Some(write.with_release())
     }
 }
 
-fn slow_reservations() -> MutexGuard<'static, SlowBlockReservationsByDisk<MountedFileSystem>> {
-    static ALL: Mutex<SlowBlockReservationsByDisk<MountedFileSystem>> =
-        Mutex::new(SlowBlockReservationsByDisk(Vec::new()));
-    ALL.lock().expect("lock poisoned")
+/// Reserves a range of a file in `directory`, if its disk has twice as much to spare. Blocking.
+pub(super) fn reserve(file: &File, range: Range<u64>, directory: &Path) -> io::Result<()> {
+    /// The reservations that the free space may not show yet.
+    static PENDING_BYTES: AtomicU64 = AtomicU64::new(0);
+    let bytes = range.end - range.start;
+    let pending = PENDING_BYTES.fetch_add(bytes, Ordering::SeqCst) + bytes;
+    let reserved = DiskSpace::of(directory).and_then(|space| {
+        match pending <= space.usable_bytes.saturating_sub(space.kept_free()) / 2 {
+            true => disk::reserve(file, range),
+            false => Err(io::ErrorKind::StorageFull.into()),
+        }
+    });
+    PENDING_BYTES.fetch_sub(bytes, Ordering::SeqCst);
+    reserved
 }
 
-/// Runs in the background. Where no blocks are reserved, writes allocate them themselves.
-pub(super) async fn reserve_blocks(file: File, ahead: Range<u64>) {
-    let begun = Instant::now();
-    // Tests share a disk, and must make the same calls in each run.
-    if !cfg!(test) && slow_reservations().is_paused(&file.disk(), begun) {
-        return;
-    }
-    let len = ahead.end - ahead.start;
-    if let Err(error) = disk::reserve_in_ring(&file, ahead.start, len).await {
-        tracing::debug!(%error, "no blocks reserved ahead");
-    }
-    if slow_reservations().on_reserved(file.disk(), begun, Instant::now()) {
-        tracing::info!(
-            took_ms = begun.elapsed().as_millis() as u64,
-            "reserving blocks ahead of a segment has delayed its appends; none are reserved on that disk for an hour"
-        );
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_slow_reservation_pauses_those_of_its_disk() {
-        let (mut slow, begun) = (SlowBlockReservationsByDisk(Vec::new()), Instant::now());
-        assert!(!slow.on_reserved('a', begun, begun + SLOW));
-        assert!(!slow.is_paused(&'a', begun + SLOW));
-        let ended = begun + 2 * SLOW;
-        assert!(slow.on_reserved('a', begun, ended));
-        assert!(!slow.on_reserved('a', begun, ended), "another log's");
-        assert!(slow.is_paused(&'a', ended + PAUSE / 2));
-        assert!(!slow.is_paused(&'b', ended) && !slow.is_paused(&'a', ended + PAUSE));
-        assert!(slow.on_reserved('a', ended + PAUSE, ended + PAUSE + 2 * SLOW));
-        assert_eq!(slow.0.len(), 1);
+/// Frees the blocks after `end`. Blocking; with the mount option `discard` it waits for the device.
+pub(super) fn release(file: &File, end: u64) {
+    let released =
+        disk::second_descriptor(file).and_then(|file| match disk::has_blocks_behind_end(&file)? {
+            true => disk::trim(&file, end),
+            false => Ok(()),
+        });
+    if let Err(error) = released {
+        tracing::debug!(%error, "reserved blocks stay until their segment is deleted");
     }
 }

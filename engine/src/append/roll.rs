@@ -1,4 +1,5 @@
-//! Closes the active segment and creates the files of the next one.
+//! Closes the active segment, and names the prepared files of the next one or creates them. What frees blocks is
+//! left to the old segment's flush.
 //!
 //! If this fails, the new files are removed and the old segment stays active; the index entries
 //! written so far are later written again at the same place. The old segment's file stays open
@@ -7,6 +8,7 @@
 
 use crate::append::flush;
 use crate::append::flush::LogFlushError;
+use crate::append::next_segment::NextSegment;
 use crate::append::write::{LogWriteFailure, PlannedLogWrite};
 use crate::disk;
 use crate::disk::atomic_file;
@@ -61,6 +63,9 @@ pub(crate) struct PlannedSegmentRoll {
     /// A snapshot of all producer states before the new segment, if the log has none at this
     /// offset.
     pub(crate) snapshot: Option<Vec<u8>>,
+    next: Option<NextSegment>,
+    /// What the new segment was created with.
+    pub(crate) reserved_bytes: u64,
 }
 
 impl Log {
@@ -127,6 +132,17 @@ impl FinalIndexEntries {
     /// Leaves the files as Kafka leaves those of a closed segment: complete, and nothing after the
     /// last entry.
     pub(crate) fn store_blocking(&mut self, directory: &Path) -> io::Result<()> {
+        self.store_indexes(directory)?;
+        disk::trim(&self.open_log(directory)?, self.lengths.log.0.into())
+    }
+
+    /// Like `store_blocking`, but reserved blocks stay.
+    fn store_for_roll(&mut self, directory: &Path) -> io::Result<()> {
+        self.store_indexes(directory)?;
+        cut_if_longer(&self.open_log(directory)?, self.lengths.log.0.into())
+    }
+
+    fn store_indexes(&mut self, directory: &Path) -> io::Result<()> {
         if let Some(rebuild_from) = self.rebuild_from.take() {
             match self.rebuild(&rebuild_from, directory) {
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -140,9 +156,9 @@ impl FinalIndexEntries {
             let mut options = OpenOptions::new();
             let file = disk::open(options.write(true).create(true).truncate(false), &path)?;
             disk::write_at(&file, &pending.bytes, pending.position)?;
-            disk::set_length(&file, pending.position + pending.bytes.len() as u64)?;
+            cut_if_longer(&file, pending.position + pending.bytes.len() as u64)?;
         }
-        self.release_reserved_blocks(directory)
+        Ok(())
     }
 
     fn rebuild(&mut self, rebuild_from: &IndexRebuildSource, directory: &Path) -> io::Result<()> {
@@ -158,19 +174,25 @@ impl FinalIndexEntries {
         }
         self.lengths.offset_index = indexes.offsets.len();
         self.lengths.time_index = indexes.times.len();
-        self.release_reserved_blocks(directory)
+        Ok(())
     }
 
-    /// Releases the blocks reserved ahead.
-    fn release_reserved_blocks(&self, directory: &Path) -> io::Result<()> {
+    fn open_log(&self, directory: &Path) -> io::Result<File> {
         let log = file_name::path(directory, self.base_offset, SegmentFileKind::Log);
-        let log = disk::open(OpenOptions::new().write(true), &log)?;
-        disk::trim(&log, u64::from(self.lengths.log.0))
+        disk::open(OpenOptions::new().write(true), &log)
+    }
+}
+
+/// A cut may wait for the device even if it keeps the length.
+fn cut_if_longer(file: &File, bytes: u64) -> io::Result<()> {
+    match disk::length(file)? > bytes {
+        true => disk::trim(file, bytes),
+        false => Ok(()),
     }
 }
 
 impl PlannedSegmentRoll {
-    pub(crate) fn new(log: &Log, to: Offset) -> Self {
+    pub(crate) fn new(log: &mut Log, to: Offset) -> Self {
         let needs_snapshot = to > log.snapshots.covered;
         Self {
             directory: log.directory.clone(),
@@ -178,6 +200,8 @@ impl PlannedSegmentRoll {
             old: FinalIndexEntries::of(&log.segments.active),
             old_file: log.segments.active.file.clone(),
             place: open_files::of_process().reserve_unflushed(),
+            next: log.next_segment.take(),
+            reserved_bytes: 0,
             snapshot: needs_snapshot.then(|| snapshot::encode(log.producers.iter())),
         }
     }
@@ -187,7 +211,7 @@ impl PlannedSegmentRoll {
         self: Box<Self>,
     ) -> Result<(Box<Self>, ring::file::File), LogWriteFailure> {
         let work = match self.place {
-            Some(_) => DiskCallKind::Change,
+            Some(_) => DiskCallKind::Write,
             None => DiskCallKind::Slow,
         };
         disk::offload(self.old_file.disk(), work, move || self.run_blocking()).await
@@ -199,7 +223,7 @@ impl PlannedSegmentRoll {
     ) -> Result<(Box<Self>, ring::file::File), LogWriteFailure> {
         // Closes files of read-only segments if descriptors run out.
         let open = open_files::of_process();
-        open.with_free_descriptor(|| self.old.store_blocking(&self.directory))
+        open.with_free_descriptor(|| self.old.store_for_roll(&self.directory))
             .map_err(|error| LogWriteFailure::before_a_byte(&error))?;
         if self.place.is_none() {
             self.sync_old()?;
@@ -214,7 +238,12 @@ impl PlannedSegmentRoll {
     }
 
     fn sync_old(&self) -> Result<(), LogWriteFailure> {
-        let synced = flush::sync_segment(&self.directory, self.old.base_offset, &self.old_file);
+        let synced = flush::sync_segment(
+            &self.directory,
+            self.old.base_offset,
+            &self.old_file,
+            self.old.lengths.log,
+        );
         synced.map_err(|error| match error {
             LogFlushError::NotBegun(error) => LogWriteFailure::before_a_byte(&error),
             LogFlushError::Failed(error) => {
@@ -223,7 +252,17 @@ impl PlannedSegmentRoll {
         })
     }
 
-    fn create_segment_files(&self) -> io::Result<File> {
+    fn create_segment_files(&mut self) -> io::Result<File> {
+        if let Some(files) = self.next.take().as_ref().and_then(NextSegment::ready) {
+            remove_segment(&self.directory, self.to)?;
+            match files.link(&self.directory, self.to, self.snapshot.as_deref()) {
+                Ok(file) => {
+                    self.reserved_bytes = files.reserved_bytes;
+                    return Ok(file);
+                }
+                Err(error) => tracing::debug!(%error, "the prepared segment is not used"),
+            }
+        }
         let file = create_segment(&self.directory, self.to)?;
         if let Some(snapshot) = &self.snapshot {
             let path = file_name::path(&self.directory, self.to, SegmentFileKind::Snapshot);

@@ -3,14 +3,13 @@
 //! A [`PlannedLogWrite`] owns everything it needs and does not know the log's state; [`LogWriteResult`] is its
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
-//! file to its old length. Space for later writes (`preallocate`) is prepared after the batches or in
-//! the background.
+//! file to its old length. Space for later writes (`preallocate`) is prepared after the batches.
 
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
-use crate::append::preallocate;
+use crate::append::next_segment::NextSegment;
 use crate::append::preallocate::PreallocationRange;
-use crate::append::reserve_blocks::reserve_blocks;
 use crate::append::roll::PlannedSegmentRoll;
+use crate::append::{preallocate, reserve_blocks, write_back};
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
@@ -26,7 +25,6 @@ use ring::DiskCallKind;
 use ring::file::File;
 use std::fs::OpenOptions;
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -43,6 +41,7 @@ pub struct PlannedLogWrite {
     aborted: Option<Box<PendingTxnIndexEntries>>,
     entries: Option<Box<ActiveSegmentIndexWrites>>,
     ahead: Option<PreallocationRange>,
+    write_back: Option<write_back::Step>,
     /// Only in a write without appends.
     search: Option<Box<BatchSearch>>,
 }
@@ -86,13 +85,13 @@ impl PlannedLogWrite {
         pieces: Vec<Bytes>,
         position: Position,
     ) -> Self {
+        let roll = in_flight
+            .rolls_to
+            .map(|to| Box::new(PlannedSegmentRoll::new(log, to)));
         let changed = in_flight.epochs.as_ref().map(|epochs| epochs.entries());
         let stale = log.epochs_dirty.then(|| log.epochs.entries());
         let any = !in_flight.batches.is_empty();
         let active = &log.segments.active;
-        let roll = in_flight
-            .rolls_to
-            .map(|to| Box::new(PlannedSegmentRoll::new(log, to)));
         let entries = match roll {
             Some(_) => None,
             None => ActiveSegmentIndexWrites::due(log),
@@ -102,11 +101,13 @@ impl PlannedLogWrite {
         let aborted = in_flight.aborted(log).map(Box::new);
         let bytes: usize = pieces.iter().map(Bytes::len).sum();
         let end = u64::from(position.0) + bytes as u64;
-        let end_max = u64::from(log.config.segment_bytes_max);
-        let ahead = match &roll {
-            Some(_) => None,
-            None => log.segments.active.reserve.due(end, end_max),
-        };
+        let recent_bytes = log.write_rate.add(bytes as u64, in_flight.now);
+        let (mut ahead, mut write_back) = (None, None);
+        if any && roll.is_none() {
+            ahead = log.prepare_space(end, recent_bytes);
+            write_back = log.segments.active.write_back.due(end);
+            log.segments.active.tail_cache.add(position, &pieces);
+        }
         Self {
             directory,
             epochs,
@@ -117,11 +118,20 @@ impl PlannedLogWrite {
             aborted,
             entries,
             ahead,
+            write_back,
             search: in_flight
                 .outcomes
                 .is_empty()
                 .then(|| log.plan_search())
                 .flatten(),
+        }
+    }
+
+    /// Also gives back the blocks after its position.
+    pub(super) fn with_release(self) -> Self {
+        Self {
+            ahead: Some(PreallocationRange::Release),
+            ..self
         }
     }
 
@@ -159,19 +169,22 @@ impl PlannedLogWrite {
             written.outcome = Err(cut_back(&file, position, error).await);
             return written;
         }
-        match self.ahead {
-            Some(PreallocationRange::Blocks(range)) => {
-                ring::spawn(reserve_blocks(file.clone(), range))
-            }
-            // Must finish before the next write begins: otherwise it would overwrite that write's
-            // data.
-            Some(PreallocationRange::Zeroes(range)) => write_zeroes(&file, range).await,
-            None => {}
+        if let Some(step) = self.write_back {
+            ring::spawn(step.run(file.clone()));
+        }
+        if let Some(ahead) = self.ahead {
+            Box::pin(change_space(
+                ahead,
+                file.clone(),
+                position,
+                directory.clone(),
+            ))
+            .await;
         }
         if let Some(aborted) = self.aborted {
             let directory = directory.clone();
             let store = move || aborted.store_blocking(&directory);
-            if let Err(error) = disk::offload(on, DiskCallKind::Change, store).await {
+            if let Err(error) = disk::offload(on, DiskCallKind::Write, store).await {
                 written.outcome = Err(cut_back(&file, position, error).await);
                 return written;
             }
@@ -206,6 +219,23 @@ impl PlannedLogWrite {
         let aborted = || aborted.map_or(Ok(()), |aborted| aborted.store_blocking(&directory));
         written.outcome = write_blocking(&file, &self.pieces, self.position.0.into(), aborted);
         written
+    }
+}
+
+impl Log {
+    /// Begins to prepare the next segment if the active one, which now ends at `end`, will be full within seconds.
+    /// Returns what is to be prepared of the active one.
+    fn prepare_space(&mut self, end: u64, recent_bytes: u64) -> Option<PreallocationRange> {
+        let end_max = u64::from(self.config.segment_bytes_max);
+        if self.next_segment.is_none() && end_max.saturating_sub(end) < recent_bytes {
+            let bytes = end_max.min(recent_bytes * preallocate::RESERVED_PER_RECENT_BYTE);
+            self.next_segment = Some(NextSegment::prepare(
+                self.disk(),
+                self.directory.clone(),
+                bytes,
+            ));
+        }
+        self.segments.active.reserve.due(end, end_max, recent_bytes)
     }
 }
 
@@ -286,11 +316,25 @@ impl ActiveSegmentIndexWrites {
     }
 }
 
-/// Like reserved blocks, the zeroes are only an optimisation.
-async fn write_zeroes(file: &File, ahead: Range<u64>) {
-    let zeroes = vec![preallocate::zeroes(&ahead)];
-    if let Err(error) = disk::write_in_ring(file, zeroes, ahead.start).await {
-        tracing::debug!(%error, "no zeroes written ahead");
+/// Must end before the next write begins. Zeroes and a cut would destroy its data, and behind a reservation it would
+/// hold up the writes of other logs that the kernel runs after it.
+async fn change_space(ahead: PreallocationRange, file: File, position: u64, directory: Arc<Path>) {
+    let on = file.disk();
+    let prepared = match ahead {
+        PreallocationRange::Blocks(range) => {
+            let reserve = move || reserve_blocks::reserve(&file, range, &directory);
+            disk::offload(on, DiskCallKind::Write, reserve).await
+        }
+        PreallocationRange::Zeroes(range) => {
+            disk::write_in_ring(&file, vec![preallocate::zeroes(&range)], range.start).await
+        }
+        PreallocationRange::Release => {
+            let release = move || reserve_blocks::release(&file, position);
+            return disk::offload(on, DiskCallKind::Sync, release).await;
+        }
+    };
+    if let Err(error) = prepared {
+        tracing::debug!(%error, "no space prepared ahead");
     }
 }
 

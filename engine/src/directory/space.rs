@@ -5,6 +5,7 @@
 use crate::directory::LogDirectory;
 use crate::disk;
 use std::io;
+use std::path::Path;
 
 /// Size and free space of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +19,14 @@ pub struct DiskSpace {
 impl LogDirectory {
     /// Size and free space of this directory's file system.
     pub fn disk_space(&self) -> io::Result<DiskSpace> {
-        let (total_bytes, usable_bytes) = disk::free_space(self.path())?;
+        DiskSpace::of(self.path())
+    }
+}
+
+impl DiskSpace {
+    /// That of the file system that contains `path`.
+    pub fn of(path: &Path) -> io::Result<Self> {
+        let (total_bytes, usable_bytes) = disk::free_space(path)?;
         Ok(DiskSpace {
             total_bytes,
             usable_bytes,

@@ -7,6 +7,7 @@
 
 use crate::append::preallocate::SegmentPreallocationProgress;
 use crate::append::roll;
+use crate::append::write_back::WriteBack;
 use crate::config::LogConfig;
 use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_name::TopicPartition;
@@ -219,6 +220,8 @@ impl LogLoader {
             queue: Default::default(),
             in_flight: None,
             spare: Default::default(),
+            write_rate: Default::default(),
+            next_segment: None,
             flush,
             read_cursors: Arc::default(),
             compaction: Default::default(),
@@ -426,6 +429,8 @@ pub(crate) fn open_active(
         },
         txn_index_bytes,
         tail: RecentBatchPositionCache::default(),
+        write_back: WriteBack::new(u64::from(length)),
+        tail_cache: Default::default(),
         reserve: SegmentPreallocationProgress::new(u64::from(length)),
     };
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);

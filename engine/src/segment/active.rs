@@ -4,6 +4,7 @@
 //! of the last acknowledged batch; later bytes in the file are ignored.
 
 use crate::append::preallocate::SegmentPreallocationProgress;
+use crate::append::write_back::WriteBack;
 use crate::config::LogConfig;
 use crate::index::active::{ActiveSegmentIndex, ActiveSegmentIndexLookupResult};
 use crate::index::entry::{
@@ -12,6 +13,7 @@ use crate::index::entry::{
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
 use crate::read::recent_batches::{RecentBatchPosition, RecentBatchPositionCache};
+use crate::read::tail_cache::TailCache;
 use crate::segment::record_times::RecordTimes;
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
@@ -47,6 +49,8 @@ pub(crate) struct ActiveSegment {
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
     pub(crate) tail: RecentBatchPositionCache,
+    pub(crate) tail_cache: TailCache,
+    pub(crate) write_back: WriteBack,
     pub(crate) reserve: SegmentPreallocationProgress,
 }
 
@@ -121,6 +125,8 @@ impl ActiveSegment {
             age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,
             tail: RecentBatchPositionCache::default(),
+            tail_cache: TailCache::default(),
+            write_back: WriteBack::new(0),
             reserve: SegmentPreallocationProgress::new(0),
         }
     }

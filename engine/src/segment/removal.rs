@@ -24,7 +24,11 @@ pub struct DelayedFileRemoval {
     what: FilesOrDirectoryToRemove,
     disk: MountedFileSystem,
     delay: Duration,
+    paced_bytes: u64,
 }
+
+/// How much longer than its delay a removal may wait for its turn.
+const PACED_WAIT_MAX: Duration = Duration::from_secs(8);
 
 /// The files of a segment.
 const SEGMENT_FILES: [SegmentFileKind; 4] = SegmentFileKind::OF_SEGMENT;
@@ -41,6 +45,7 @@ impl DelayedFileRemoval {
         Self {
             disk: MountedFileSystem::holding(files.first().map_or(Path::new(""), PathBuf::as_path)),
             what: FilesOrDirectoryToRemove::Files(files),
+            paced_bytes: 0,
             delay: delay(delay_ms),
         }
     }
@@ -50,7 +55,16 @@ impl DelayedFileRemoval {
         Self {
             disk: MountedFileSystem::holding(&directory),
             what: FilesOrDirectoryToRemove::Directory(directory),
+            paced_bytes: 0,
             delay: delay(delay_ms),
+        }
+    }
+
+    /// Lets the files, which have this size, wait for their turn after the delay, unless that is 0.
+    pub(crate) fn paced(self, paced_bytes: u64) -> Self {
+        Self {
+            paced_bytes,
+            ..self
         }
     }
 
@@ -59,6 +73,14 @@ impl DelayedFileRemoval {
     pub async fn run(self) {
         ring::timer::sleep(self.delay).await;
         let on = self.disk;
+        if self.paced_bytes > 0 && !self.delay.is_zero() {
+            ring::timer::sleep(on.pace_removal(
+                self.paced_bytes,
+                PACED_WAIT_MAX,
+                ring::timer::now(),
+            ))
+            .await;
+        }
         disk::offload(on, DiskCallKind::LowPriority, move || self.run_blocking()).await;
     }
 

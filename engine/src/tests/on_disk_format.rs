@@ -615,12 +615,12 @@ fn documented_numbers_match_the_code() {
             STORE_ENTRIES_MIN as i64,
         ),
         (
-            "bytes written before blocks are reserved",
-            preallocate::WRITTEN_BYTES_MIN as i64,
+            "recent bytes of a busy log, at least",
+            crate::append::write_rate::BUSY_BYTES_MIN as i64,
         ),
         (
-            "bytes reserved ahead at most",
-            preallocate::BLOCKS_AHEAD_MAX as i64,
+            "bytes reserved for each recent byte",
+            preallocate::RESERVED_PER_RECENT_BYTE as i64,
         ),
         (
             "bytes of a flush that zeroes are written ahead for, at most",

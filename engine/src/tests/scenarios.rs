@@ -37,6 +37,11 @@ pub(super) const ALL: &[Scenario] = &[
         steps: large,
     },
     Scenario {
+        name: "busy",
+        before: |_| Ok(()),
+        steps: super::space_ahead::roll_and_release,
+    },
+    Scenario {
         name: "transactions and a kill",
         before: |_| Ok(()),
         steps: transactions,

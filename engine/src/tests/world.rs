@@ -66,6 +66,10 @@ pub(super) fn config(topic: &str) -> Arc<LogConfig> {
             file_delete_delay_ms: 0,
             ..LogConfig::default()
         },
+        "busy" => LogConfig {
+            segment_bytes_max: 3 << 20,
+            ..small
+        },
         "compacted" => LogConfig {
             cleanup: crate::config::CleanupPolicy {
                 delete: false,

@@ -15,7 +15,9 @@ pub async fn enforce_forever(shard: Rc<Shard>) {
     ring::timer::sleep(shard.config.log_initial_task_delay).await;
     let busy: Rc<RefCell<Vec<MountedFileSystem>>> = Rc::default();
     while !shard.is_stopping() {
-        for (disk, partitions) in by_disk(&shard) {
+        let mut served = shard.partitions_of_known_topics();
+        served.retain(|partition| !shard.node.offline.is_refused(&partition.key));
+        for (disk, partitions) in by_disk(served) {
             if busy.borrow().contains(&disk) {
                 continue;
             }
@@ -32,12 +34,9 @@ pub async fn enforce_forever(shard: Rc<Shard>) {
     }
 }
 
-fn by_disk(shard: &Shard) -> Vec<(MountedFileSystem, Vec<Rc<Partition>>)> {
+pub(super) fn by_disk(all: Vec<Rc<Partition>>) -> Vec<(MountedFileSystem, Vec<Rc<Partition>>)> {
     let mut disks: Vec<(MountedFileSystem, Vec<_>)> = Vec::new();
-    for partition in shard.partitions_of_known_topics() {
-        if shard.node.offline.is_refused(&partition.key) {
-            continue;
-        }
+    for partition in all {
         let Ok(disk) = partition.log().map(|log| log.disk()) else {
             continue;
         };

@@ -23,11 +23,32 @@ impl Partition {
         self.task_ended.notify();
     }
 
+    /// Gives the log's reserved space back, before the next write.
+    pub fn release_space(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        state.release_wanted = true;
+        if state.log.get().is_some() && state.writer.try_begin() {
+            ring::spawn(self.clone().write_queued());
+        }
+    }
+
+    /// See [`engine::log::Log::drop_unused_cache`].
+    pub fn drop_unused_cache(&self) {
+        if let Some(log) = self.state.borrow_mut().log.get_mut() {
+            log.drop_unused_cache();
+        }
+    }
+
     /// `None` if the writer's turn has ended.
     fn next_write(&self) -> Option<PlannedLogWrite> {
         let mut state = self.state.borrow_mut();
         if state.writer.yield_to_hold() {
             return None;
+        }
+        if std::mem::take(&mut state.release_wanted)
+            && let Some(release) = state.log.in_use().start_release(clock::now_ms())
+        {
+            return Some(release);
         }
         let write = state.log.in_use().start_write(clock::now_ms());
         if write.is_none() {
@@ -46,11 +67,10 @@ impl Partition {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
         let mut done = Vec::new();
-        let size_before = log.size_bytes();
-        log.finish_write(written, &mut done);
+        let bytes = log.finish_write(written, &mut done);
         LogWriteAwaitingFlush {
             done,
-            bytes: log.size_bytes() - size_before,
+            bytes,
             log_end: log.log_end_offset(),
             must_flush: log.flush_due() == Some(LogFlushScope::WholeLog),
         }

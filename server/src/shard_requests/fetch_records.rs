@@ -32,6 +32,9 @@ use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 pub use read_result::LogReadResult;
 
+/// After this many bytes, the reads of one shard for a fetch are no longer copied from the caches of the logs.
+const COPIED_BYTES_MAX: usize = 1 << 20;
+
 /// The isolation level of a fetch (KIP-98).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FetchIsolation {
@@ -198,6 +201,7 @@ pub(super) struct ShardFetchReader {
     reads: Vec<LogReadResult>,
     /// A fetch counts once however often it reads, and a follower's session counts its own.
     counts_reads: bool,
+    copied_bytes: usize,
 }
 
 impl ShardFetchReader {
@@ -211,6 +215,7 @@ impl ShardFetchReader {
             reads: Vec::with_capacity(request.partitions.len()),
             request,
             counts_reads: false,
+            copied_bytes: 0,
         }
     }
 
@@ -257,7 +262,13 @@ impl ShardFetchReader {
         let partition = partition.inspect_err(|_| count_without_topic(kind, reads))?;
         partition.counters.add(kind, reads);
         let planned = self.request.fetch_partition(shard, &partition, requested);
-        planned.inspect_err(|error| partition.counters.on_read_failed(*error))
+        let mut planned = planned.inspect_err(|error| partition.counters.on_read_failed(*error))?;
+        if let Some(slice) = &planned.result.slice
+            && self.copied_bytes < COPIED_BYTES_MAX
+        {
+            planned.result.copy = partition.log()?.cached_copy(slice);
+        }
+        Ok(planned)
     }
 
     /// Reads a partition that needs file access, and all after it.
@@ -273,6 +284,7 @@ impl ShardFetchReader {
     fn push(&mut self, mut read: LogReadResult) {
         let requested = &self.request.partitions[self.reads.len()];
         read.available_bytes = available_in(requested, &read);
+        self.copied_bytes += read.copy.as_ref().map_or(0, Vec::len);
         self.reads.push(read);
     }
 
@@ -442,6 +454,7 @@ fn bounds(partition: &Partition, isolation: FetchIsolation) -> Result<LogReadRes
         available_bytes: 0,
         is_throttled: false,
         slice: None,
+        copy: None,
         converted: None,
     })
 }

@@ -20,7 +20,7 @@ use crate::inter_broker::replica_fetcher::ReplicaFetcherLeadershipListener;
 use crate::listeners::accept::BoundListener;
 use crate::log_dir_moves::{self, LogDirMoveCanceller};
 use crate::maintenance::{
-    expire_delayed_operations, producer_expiry, reopen_logs, retention, token_expiry,
+    busy_logs, expire_delayed_operations, producer_expiry, reopen_logs, retention, token_expiry,
 };
 use crate::metadata::store::MetadataStore;
 use crate::monitor::NodeHealthAndMetricsSource;
@@ -154,6 +154,7 @@ fn run_shard(
         ring::spawn(registry::close_forever(shard.clone()));
         ring::spawn(producer_expiry::expire_producers_forever(shard.clone()));
         ring::spawn(retention::enforce_forever(shard.clone()));
+        ring::spawn(busy_logs::watch_forever(shard.clone()));
         ring::spawn(reopen_logs::reopen_forever(shard.clone()));
         inter_broker::start(&shard);
         monitor.start_timers(&shard);

@@ -32,6 +32,8 @@ pub struct LogReadResult {
     /// Whether the records count for the limit of throttled partitions.
     pub is_throttled: bool,
     pub slice: Option<LogSlice>,
+    /// The bytes that the slice had when it was read, if the log's cache has them.
+    pub copy: Option<Vec<u8>>,
     /// The records in the format of an old client, instead of the slice.
     pub converted: Option<Vec<u8>>,
 }
@@ -52,6 +54,7 @@ impl LogReadResult {
             available_bytes: 0,
             is_throttled: false,
             slice: None,
+            copy: None,
             converted: None,
         }
     }

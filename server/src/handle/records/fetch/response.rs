@@ -1,4 +1,5 @@
-//! Builds the response to a fetch. Its records stay in the files of the logs until they are sent.
+//! Builds the response to a fetch. Its records stay in the files of the logs until they are sent, except for
+//! small slices that the logs have in memory.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -83,7 +84,8 @@ pub(super) fn partition_data(
     read: &mut LogReadResult,
     slices: &mut Vec<Option<LogSlice>>,
 ) -> PartitionData<'static> {
-    let records = match (read.converted.take(), read.slice.take()) {
+    let copy = read.copy.take().filter(|copy| copy.len() == read.bytes());
+    let records = match (read.converted.take().or(copy), read.slice.take()) {
         (Some(set), _) => Records::Bytes(Cow::Owned(set)),
         (None, None) => Records::Bytes(Cow::Borrowed(&[])),
         (None, Some(slice)) => {

@@ -1,0 +1,57 @@
+//! How much a log was written lately. Space is reserved in proportion to that. Pure.
+
+use protocol::ids::TimestampMs;
+
+const WINDOW_MS: i64 = 5_000;
+/// A log is busy while its last two windows have this much.
+pub(crate) const BUSY_BYTES_MIN: u64 = 1 << 20;
+/// A log that was not busy for this time gives its reserved space back.
+pub(crate) const QUIET_MS: i64 = 30_000;
+
+/// The bytes of the current window and of the one before. A burst counts by its size and not by its speed.
+#[derive(Debug, Default)]
+pub(crate) struct WriteRate {
+    window_start: i64,
+    current: u64,
+    previous: u64,
+    busy_at: i64,
+}
+
+impl WriteRate {
+    /// Counts a write. Returns the bytes of the last 5 to 10 seconds, or 0 unless the log is busy.
+    pub(crate) fn add(&mut self, bytes: u64, now: TimestampMs) -> u64 {
+        let windows = (now.0 - self.window_start).abs() / WINDOW_MS;
+        if windows > 0 {
+            self.previous = if windows == 1 { self.current } else { 0 };
+            (self.window_start, self.current) = (now.0, 0);
+        }
+        self.current += bytes;
+        let recent = self.previous + self.current;
+        if recent < BUSY_BYTES_MIN {
+            return 0;
+        }
+        self.busy_at = now.0;
+        recent
+    }
+
+    pub(crate) fn is_quiet(&self, now: TimestampMs) -> bool {
+        (now.0 - self.busy_at).abs() >= QUIET_MS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_recent_bytes_count() {
+        let mut rate = WriteRate::default();
+        for second in 0..100 {
+            assert_eq!(rate.add(100_000, TimestampMs(second * 1000)), 0);
+        }
+        assert!(rate.is_quiet(TimestampMs(100_000)));
+        assert_eq!(rate.add(2_000_000, TimestampMs(100_000)), 2_500_000);
+        assert!(!rate.is_quiet(TimestampMs(110_000)));
+        assert_eq!(rate.add(1, TimestampMs(110_000)), 0);
+    }
+}

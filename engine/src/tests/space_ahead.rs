@@ -1,0 +1,74 @@
+//! A busy log reserves blocks and prepares its next segment; a quiet one has neither.
+
+use super::world::{Stop, World, config};
+use super::*;
+use crate::append::flush::LogFlushScope;
+use crate::append::write_rate::QUIET_MS;
+use crate::disk::fault;
+use std::os::unix::fs::MetadataExt;
+
+/// Three of them fill a segment of the topic "busy".
+fn large_batch() -> AppendRequest {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(&NewRecord {
+        timestamp: NOW,
+        value: Some(&vec![7; 800_000]),
+        ..NewRecord::default()
+    });
+    of_client(builder.finish().into())
+}
+
+fn release(log: &mut Log) {
+    if let Some(write) = log.start_release(NOW) {
+        log.finish_write(run(write.run()), &mut Vec::new());
+    }
+}
+
+/// The scenario in which calls fail.
+pub(super) fn roll_and_release(world: &mut World) -> Result<(), Stop> {
+    world.open()?;
+    let mut log = world.create("busy")?;
+    for _ in 0..4 {
+        world.append(&mut log, &large_batch())?;
+        run(ring::yield_now());
+    }
+    world.flush(&mut log, LogFlushScope::WholeLog)?;
+    release(&mut log);
+    world.close(log).map(drop)
+}
+
+#[test]
+fn space_is_reserved_only_while_a_log_is_busy() {
+    let mut world = World::new();
+    // Helpers' calls then run at once.
+    fault::watch(None);
+    world.open().unwrap();
+    let mut log = world.create("busy").unwrap();
+    let directory = world.path("busy");
+    let unused = |base: i64| {
+        let file = std::fs::metadata(directory.join(format!("{base:020}.log"))).unwrap();
+        file.blocks() * 512 - file.len()
+    };
+    let names = || std::fs::read_dir(&directory).unwrap().count();
+    world.append(&mut log, &large_batch()).unwrap();
+    assert!(unused(0) < 100_000 && !log.has_reserved_space());
+    let names_before = names();
+    for _ in 0..2 {
+        world.append(&mut log, &large_batch()).unwrap();
+    }
+    assert_eq!(names(), names_before, "prepared files have no names");
+    world.append(&mut log, &large_batch()).unwrap();
+    assert!(unused(3) + 800_100 >= config("busy").segment_bytes_max.into());
+    assert!(unused(0) > 500_000, "the roll frees nothing");
+    world
+        .flush(&mut log, LogFlushScope::SealedSegments)
+        .unwrap();
+    assert!(unused(0) < 100_000);
+    assert!(!log.is_quiet(NOW) && log.is_quiet(TimestampMs(NOW.0 + QUIET_MS)));
+    release(&mut log);
+    assert!(unused(3) < 100_000 && !log.has_reserved_space());
+    world.close(log).unwrap();
+    fault::unwatch();
+    verify_indexes(&directory);
+    world.check();
+}
