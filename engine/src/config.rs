@@ -102,6 +102,14 @@ pub struct LogConfig {
     pub write_bytes_max: usize,
 }
 
+impl LogConfig {
+    /// Whether a client's timestamps are compared with the clock.
+    pub(crate) fn limits_timestamps(&self) -> bool {
+        self.timestamp_type == MessageTimestampType::CreateTime
+            && (self.timestamp_before_ms_max < i64::MAX || self.timestamp_after_ms_max < i64::MAX)
+    }
+}
+
 impl Default for LogConfig {
     fn default() -> Self {
         const DAY_MS: i64 = 24 * 60 * 60 * 1000;

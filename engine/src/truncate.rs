@@ -156,7 +156,7 @@ impl Log {
         self.flush.unsynced.retain(|s| s.base_offset < base);
         self.epochs.truncate_from_end(target);
         self.store_epochs()?;
-        self.reload_producers(now)?;
+        self.reload_producers()?;
         Ok(self.removal_of(removed))
     }
 
@@ -242,7 +242,7 @@ impl Log {
         }
     }
 
-    fn reload_producers(&mut self, now: TimestampMs) -> io::Result<()> {
+    fn reload_producers(&mut self) -> io::Result<()> {
         let (start, end) = (self.log_start, self.log_end);
         if self.producers.iter().len() == 0 {
             self.producers.clear();
@@ -259,8 +259,6 @@ impl Log {
             segments: &segments,
             log_start: start,
             log_end: end,
-            now,
-            expiration_ms: self.config.producer_expiration_ms,
             rebuild_from: None,
         };
         self.producers = replay.load(&mut self.snapshots, false)?;

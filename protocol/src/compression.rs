@@ -66,7 +66,16 @@ pub fn decompress(
 /// Whether `input` is of a kind that [`decompress`] reads and Kafka's Java client does not.
 #[must_use]
 pub fn is_unsupported_by_java(compression: Compression, input: &[u8]) -> bool {
-    compression == Compression::Lz4 && lz4::has_dependent_blocks(input)
+    /// Without this flag a frame of Zstandard has a window, whose size is in the next byte.
+    const SINGLE_SEGMENT: u8 = 0x20;
+    const WINDOW_128_MIB: u8 = 17 << 3;
+    match (compression, input) {
+        (Compression::Lz4, _) => lz4::has_dependent_blocks(input),
+        (Compression::Zstd, [0x28, 0xb5, 0x2f, 0xfd, flags, window, ..]) => {
+            flags & SINGLE_SEGMENT == 0 && *window > WINDOW_128_MIB
+        }
+        _ => false,
+    }
 }
 
 /// Like [`decompress`], for messages of magic 0, whose LZ4 frames have a wrong header checksum.

@@ -55,7 +55,7 @@ impl<'a> RecordValidator<'a> {
     pub(crate) fn new(config: &'a LogConfig, now: Option<TimestampMs>) -> Self {
         Self {
             config,
-            now,
+            now: now.filter(|_| config.limits_timestamps()),
             times: BatchTimestampRange {
                 min: TimestampMs(i64::MAX),
                 max: TimestampMs::NONE,

@@ -250,12 +250,10 @@ fn renumber(header: &BatchHeader, records: RecordIter<'_>, encoding: CodecAndLev
 /// Whether an invalid record rejects a batch that would be stored as received.
 fn needs_valid_records(queued: &QueuedAppend, config: &LogConfig) -> bool {
     let origin = queued.origin;
-    let limits_times = config.timestamp_type == MessageTimestampType::CreateTime
-        && (config.timestamp_before_ms_max < i64::MAX || config.timestamp_after_ms_max < i64::MAX);
     origin.is_client()
         && (config.validation == BatchValidationLevel::Strict
             || config.cleanup.compact
-            || limits_times
+            || config.limits_timestamps()
             || claims_append_time(&queued.first.header, origin))
 }
 

@@ -291,8 +291,6 @@ impl LogLoader {
             segments: &segments,
             log_start,
             log_end,
-            now: self.from.now,
-            expiration_ms: self.from.config.producer_expiration_ms,
             rebuild_from: self.recovered_from.filter(|_| self.recovered_markers),
         };
         let producers = replay.load(&mut snapshots, self.from.clean && !self.recovered_markers)?;

@@ -12,14 +12,14 @@ use crate::producers::entry::{
     DataBatchForProducerState, ProducerEpochSequenceCheckMode, TxnMarkerForProducerState,
 };
 use crate::producers::snapshot;
-use crate::producers::table::{ProducerStateTable, is_expired};
+use crate::producers::table::ProducerStateTable;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::file_name::SegmentFileKind::Snapshot;
 use protocol::batch::control::TransactionResult;
 use protocol::batch::{BatchHeader, BatchView};
-use protocol::ids::{Offset, Position, TimestampMs};
+use protocol::ids::{Offset, Position};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -32,8 +32,6 @@ pub(crate) struct ProducerStateRebuildParams<'a> {
     pub(crate) segments: &'a [(Offset, Position)],
     pub(crate) log_start: Offset,
     pub(crate) log_end: Offset,
-    pub(crate) now: TimestampMs,
-    pub(crate) expiration_ms: i64,
     /// The indexes of aborted transactions are rebuilt from this segment on.
     pub(crate) rebuild_from: Option<Offset>,
 }
@@ -123,7 +121,8 @@ impl ProducerStateRebuildParams<'_> {
         Ok(producers)
     }
 
-    /// Loads the newest valid snapshot, and returns its offset.
+    /// Loads the newest valid snapshot, and returns its offset. Expiry is left to its timer: a producer of records with old
+    /// timestamps may be about to send them again.
     fn load_newest(
         &self,
         snapshots: &mut ProducerSnapshotFileOffsets,
@@ -134,9 +133,7 @@ impl ProducerStateRebuildParams<'_> {
             match snapshot::decode(&disk::read(&path)?) {
                 Ok(entries) => {
                     for (producer, entry) in entries {
-                        if !is_expired(&entry, self.now, self.expiration_ms) {
-                            producers.load(producer, entry);
-                        }
+                        producers.load(producer, entry);
                     }
                     return Ok(newest);
                 }

@@ -293,7 +293,7 @@ impl ProducerStateTable {
 }
 
 /// Whether a producer can be removed.
-pub(crate) fn is_expired(entry: &ProducerStateEntry, now: TimestampMs, expiration_ms: i64) -> bool {
+fn is_expired(entry: &ProducerStateEntry, now: TimestampMs, expiration_ms: i64) -> bool {
     let silent_ms = now.0.saturating_sub(entry.last_timestamp.0);
     entry.transaction_start.is_none() && silent_ms >= expiration_ms
 }

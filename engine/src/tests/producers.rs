@@ -196,6 +196,19 @@ fn damaged_snapshots_are_skipped() {
 }
 
 #[test]
+fn a_restart_keeps_producers_of_old_records() {
+    let dir = TestLog::new(LogConfig {
+        producer_expiration_ms: 0,
+        ..LogConfig::default()
+    });
+    let mut log = dir.open(Shutdown::Closed);
+    append(&mut log, idempotent(7, 0, 0, 1)).unwrap();
+    log.close().unwrap();
+    let again = append(&mut dir.open(Shutdown::Closed), idempotent(7, 0, 0, 1));
+    assert!(again.unwrap().duplicate);
+}
+
+#[test]
 fn idle_producers_expire() {
     let dir = TestLog::new(LogConfig {
         producer_expiration_ms: 1000,

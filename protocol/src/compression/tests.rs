@@ -25,6 +25,17 @@ fn sample(len: usize) -> Vec<u8> {
 }
 
 #[test]
+fn java_reads_zstd_windows_up_to_128_mib() {
+    for window_log in [27, 28] {
+        let header = [0x28, 0xb5, 0x2f, 0xfd, 0, (window_log - 10) << 3];
+        assert_eq!(
+            is_unsupported_by_java(Compression::Zstd, &header),
+            window_log > 27
+        );
+    }
+}
+
+#[test]
 fn streams_may_follow_each_other_and_end_with_padding() {
     for codec in [Compression::Gzip, Compression::Snappy] {
         let (mut input, mut out) = (Vec::new(), Vec::new());
