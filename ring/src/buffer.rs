@@ -122,7 +122,9 @@ impl PooledBuffer {
                 block.filled -= block.start;
                 block.start = 0;
             }
-            Some(block) if block.start == 0 && block.memory.grows_in_place() => {
+            Some(block)
+                if block.start == 0 && block.memory.grows_in_place() && !pool::has(capacity) =>
+            {
                 block.grow(capacity)
             }
             Some(_) => {

@@ -10,7 +10,8 @@ const UNIT_BYTES: usize = 4096;
 
 /// Larger blocks are mapped, so that their pages become resident only when bytes arrive.
 const HEAP_BYTES_MAX: usize = 256 << 10;
-/// Larger blocks grow by `mremap`, without a copy. Smaller ones are exchanged, and stay in their pool for the
+/// Larger blocks grow by `mremap`, without a copy, unless the pool has one of the new size.
+/// Smaller ones are exchanged, and stay in their pool for the
 /// next frame.
 const EXCHANGED_BYTES_MAX: usize = 1 << 20;
 

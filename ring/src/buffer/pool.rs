@@ -157,6 +157,14 @@ pub(super) fn take(capacity: usize) -> Box<PooledBufferBlock> {
     })
 }
 
+/// Whether this thread has an unused block of `capacity` bytes.
+pub(super) fn has(capacity: usize) -> bool {
+    LOCAL.with_borrow_mut(|local| {
+        local.collect_returned();
+        class_index(capacity).is_some_and(|class| !local.classes[class].is_empty())
+    })
+}
+
 /// Returns memory to its pool, or frees it if the pool is full or its thread has ended.
 pub(super) fn give_back(mut block: Box<PooledBufferBlock>) {
     let home = block.home;
@@ -240,13 +248,20 @@ impl ThreadLocalFreeBufferCache {
         Some(block)
     }
 
+    /// A full pool frees blocks of the class that has most bytes. Otherwise those of a burst of large frames would
+    /// stay forever, and every later buffer would be new.
     fn keep(&mut self, block: Box<PooledBufferBlock>) {
-        let bytes = self.cached_bytes + block.memory.len();
-        if let Some(class) = class_index(block.memory.len())
-            && bytes <= self.home.cached_bytes_max.load(Ordering::Relaxed)
-        {
-            self.cached_bytes = bytes;
-            self.classes[class].push(block);
+        let Some(class) = class_index(block.memory.len()) else {
+            return;
+        };
+        self.cached_bytes += block.memory.len();
+        self.classes[class].push(block);
+        while self.cached_bytes > self.home.cached_bytes_max.load(Ordering::Relaxed) {
+            let classes = self.classes.iter_mut().zip(CLASS_BYTES);
+            let fullest = classes.max_by_key(|(blocks, bytes)| blocks.len() * bytes);
+            let (blocks, bytes) = fullest.expect("there are classes");
+            blocks.pop();
+            self.cached_bytes -= bytes;
         }
     }
 

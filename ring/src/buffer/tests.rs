@@ -158,3 +158,18 @@ fn released_memory_is_poisoned() {
         );
     });
 }
+
+#[test]
+fn a_grown_block_is_reused_and_yields_to_smaller_ones() {
+    pool().limit_to(usize::MAX, 8 << 20);
+    let grown = || {
+        let mut buffer = PooledBuffer::with_capacity(2 << 20);
+        buffer.reserve(4 << 20);
+        buffer
+    };
+    let first = grown().as_ptr();
+    assert_eq!(grown().as_ptr(), first);
+    drop([grown(), grown()]);
+    drop(PooledBuffer::with_capacity(4096));
+    assert!(pool::has(4096) && pool().cached_bytes() <= 8 << 20);
+}

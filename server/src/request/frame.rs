@@ -60,7 +60,7 @@ pub struct FrameReader {
 }
 
 /// The limit of `trusted_bytes`. The buffers of larger frames grow with their bytes.
-const TRUSTED_BYTES_MAX: usize = 1024 * 1024;
+const TRUSTED_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The same for responses of brokers. A leader's have several MiB each, and growing to that costs a copy and
 /// new pages.
 const TRUSTED_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
