@@ -3,6 +3,7 @@
 
 pub(crate) mod append_records;
 pub(crate) mod delete_records;
+mod fetch_after_writes;
 pub(crate) mod fetch_records;
 pub(crate) mod fetch_wakeups;
 pub(crate) mod fetch_watchers;

@@ -2,12 +2,17 @@
 //! sessions of its followers.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use replication::{LocalLeaderReplicaState, fetch_linger};
 
 use super::Partition;
 use super::fetch_session_changes::FetchSessionPartitionDirtyFlag;
 use super::fetch_watcher::DelayedFetchWakeCondition;
+use super::task_states::LogWriteTaskState;
+
+/// A write to the page cache takes much less, unless its disk stalls.
+const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
 pub(super) struct FetchesWaitingOnPartition {
@@ -28,6 +33,24 @@ impl Partition {
     /// Registers a follower that waits for more appended bytes, like [`Partition::watch`].
     pub fn watch_appends(&self, watch: Rc<DelayedFetchWakeCondition>) {
         add_watch(&mut self.state.borrow_mut().fetches.followers, watch);
+    }
+
+    /// Whether a write is in progress whose records need no other replica to be committed.
+    pub fn commits_by_write(&self) -> bool {
+        let state = self.state.borrow();
+        state.writer == LogWriteTaskState::Busy
+            && state.role.leader().is_some_and(|it| it.isr().len() == 1)
+    }
+
+    /// Waits for the end of such a write, but only briefly.
+    pub async fn wait_for_write(&self) {
+        if self.commits_by_write() {
+            let (sender, written) = ring::event::oneshot();
+            let watch = DelayedFetchWakeCondition::new(0, || sender.send(()));
+            self.watch_appends(watch.clone());
+            let _ = ring::timer::timeout(WRITE_WAIT_MAX, written).await;
+            watch.cancel();
+        }
     }
 
     /// Wakes all fetches that wait for records.

@@ -130,7 +130,14 @@ impl ShardRequest for FetchShardRequest {
             counts_reads,
             ..ShardFetchReader::new(self, watch)
         };
-        reader.run(shard, |_, reads| done.put(reads));
+        let Some(writing) = reader.request.awaited_write(shard) else {
+            return reader.run(shard, |_, reads| done.put(reads));
+        };
+        let shard = shard.clone();
+        ring::spawn(async move {
+            writing.wait_for_write().await;
+            reader.run(&shard, |_, reads| done.put(reads));
+        });
     }
 }
 

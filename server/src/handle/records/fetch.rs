@@ -14,9 +14,11 @@ pub(crate) mod session;
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use byte_budget::{FetchByteBudget, PartitionFetchableByteCounts};
+use controller::image::TopicImage;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::legacy_record_set::LegacyMagic;
@@ -253,8 +255,11 @@ async fn read_until_enough(
     let mut watching = DelayedFetchWatchGuard::new(shard, ticket);
     let mut missing = may_wait.then_some(limits.min_bytes as u64);
     let mut attempt = FirstOrRepeatedFetchRead::First;
+    let mut expects_enough = false;
     loop {
-        let watch = missing.map(|bytes| (&mut watching, bytes));
+        let watch = missing
+            .filter(|_| !expects_enough)
+            .map(|bytes| (&mut watching, bytes));
         let reads = read_once(shard, partitions, &fixed, limits, (attempt, watch)).await;
         attempt = FirstOrRepeatedFetchRead::Repeated;
         let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
@@ -268,6 +273,9 @@ async fn read_until_enough(
             reads.iter().for_each(|read| count_sent(shard, read));
             return reads;
         }
+        if std::mem::take(&mut expects_enough) {
+            continue;
+        }
         let left = limits
             .deadline
             .saturating_duration_since(ring::timer::now());
@@ -275,6 +283,11 @@ async fn read_until_enough(
         let woken = request.metrics.wait_for_records(woken).await;
         let may_wait_again = woken.is_ok() && waits.may_wait();
         missing = may_wait_again.then_some(limits.min_bytes as u64);
+        // Then the next read needs no watch, and no shard is woken afterwards to cancel one.
+        expects_enough = limits.min_bytes == 1;
+        if expects_enough {
+            watching.cancel();
+        }
     }
 }
 
@@ -318,10 +331,8 @@ impl DelayedFetchWatchGuard {
         self.owners.dedup();
         self.ticket
     }
-}
 
-impl Drop for DelayedFetchWatchGuard {
-    fn drop(&mut self) {
+    fn cancel(&mut self) {
         let ticket = self.ticket;
         for owner in self.owners.drain(..) {
             self.shard.post_to(owner, move |there| {
@@ -331,13 +342,23 @@ impl Drop for DelayedFetchWatchGuard {
     }
 }
 
+impl Drop for DelayedFetchWatchGuard {
+    fn drop(&mut self) {
+        self.cancel();
+    }
+}
+
 /// Returns an error if the partition cannot be read.
 fn reject(shard: &Shard, part: &RequestedFetchPartition) -> Option<ErrorCode> {
-    let image = shard.image();
+    reject_in(shard.image().topic(&part.target.topic), part)
+}
+
+/// The same with the topic of its name.
+fn reject_in(topic: Option<&Arc<TopicImage>>, part: &RequestedFetchPartition) -> Option<ErrorCode> {
     if part.target.topic.is_empty() {
         return Some(ErrorCode::UnknownTopicId);
     }
-    let Some(topic) = image.topic(&part.target.topic) else {
+    let Some(topic) = topic else {
         return Some(ErrorCode::UnknownTopicOrPartition);
     };
     if topic.partition(part.target.partition).is_none() {
@@ -360,8 +381,16 @@ async fn read_once(
     ),
 ) -> Vec<LogReadResult> {
     let mut scatter = PartitionsByShard::default();
+    let (mut topic, mut key) = ("", None);
     for (part, rejected) in partitions.iter().zip(fixed) {
-        match (rejected, part.target.key(shard)) {
+        if *part.target.topic != *topic {
+            (topic, key) = (&part.target.topic, part.target.key(shard));
+        }
+        let partition = part.target.partition;
+        match (
+            rejected,
+            key.map(|key| TopicIdAndPartitionIndex { partition, ..key }),
+        ) {
             (Some(error), _) => scatter.add_result(LogReadResult::failed(*error)),
             (None, None) => {
                 scatter.add_result(LogReadResult::failed(ErrorCode::UnknownTopicOrPartition));

@@ -12,7 +12,7 @@ use protocol::messages::fetch::in_frame::FetchRequest;
 use protocol::messages::fetch::{FetchResponse, FetchableTopicResponse};
 
 use super::large_request::{begin_topic, walk};
-use super::reject;
+use super::reject_in;
 use super::response::{partition_data, session_error};
 use super::session::{
     FetchSessionCache, FetchSessionContext, FetchSessionMetadata, RequestedFetchPartition,
@@ -29,13 +29,12 @@ pub(super) fn rejections(
     authorizer: &RequestAuthorizer,
     partitions: &[RequestedFetchPartition],
 ) -> Vec<Option<ErrorCode>> {
-    if !authorizer.is_enabled() {
-        return partitions.iter().map(|part| reject(shard, part)).collect();
-    }
+    let image = shard.image();
     let mut errors = Vec::with_capacity(partitions.len());
     for of_topic in partitions.chunk_by(|a, b| a.target.topic == b.target.topic) {
         let denial = denial_of(authorizer, &of_topic[0].target.topic, of_topic.len());
-        let error_of = |part| denial.or_else(|| reject(shard, part));
+        let topic = image.topic(&of_topic[0].target.topic);
+        let error_of = |part| denial.or_else(|| reject_in(topic, part));
         errors.extend(of_topic.iter().map(error_of));
     }
     errors

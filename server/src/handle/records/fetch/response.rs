@@ -35,8 +35,9 @@ pub(super) fn respond<'a>(
     let mut slices = Vec::new();
     let mut topics: Vec<FetchableTopicResponse<'static>> = Vec::new();
     let mut places: HashMap<TopicNameAndId<'_>, usize> = HashMap::new();
+    let mut previous = None;
     for (topic, partition, read) in reads {
-        let place = *places.entry(topic).or_insert_with(|| {
+        let add_topic = || {
             topics.push(FetchableTopicResponse {
                 topic: match naming {
                     FetchTopicIdentifierKind::ByName => Cow::Owned(topic.0.to_owned()),
@@ -46,7 +47,12 @@ pub(super) fn respond<'a>(
                 ..Default::default()
             });
             topics.len() - 1
-        });
+        };
+        let place = match previous {
+            Some((same, place)) if same == topic => place,
+            _ => *places.entry(topic).or_insert_with(add_topic),
+        };
+        previous = Some((topic, place));
         count_records(request, read);
         let data = partition_data(partition, read, &mut slices);
         topics[place].partitions.push(data);

@@ -6,7 +6,7 @@
 //!
 //! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -185,10 +185,11 @@ struct FetchSession {
     /// The only principal that may use it; `None` without an authorizer.
     owner: Option<KafkaPrincipal>,
     last_used: Instant,
-    /// Ordered by the next response: partitions with data move to the end.
-    partitions: BTreeMap<u64, FetchSessionCachedPartition>,
-    places: HashMap<FetchPartitionKey, u64>,
-    next_place: u64,
+    partitions: Vec<FetchSessionCachedPartition>,
+    /// Their indexes.
+    places: HashMap<FetchPartitionKey, usize>,
+    /// Their indexes in the order of the next response: those with data move to the end.
+    order: Vec<usize>,
     _counted: ShardGaugeGuard,
 }
 
@@ -287,7 +288,7 @@ impl FetchSessionCache {
             id: claim.id,
             epoch: session.epoch,
         };
-        let cached = session.partitions.values();
+        let cached = session.order.iter().map(|at| &session.partitions[*at]);
         Ok((session_use, cached.map(|it| it.part.clone()).collect()))
     }
 
@@ -333,9 +334,9 @@ impl FetchSessionCache {
                     is_follower,
                     owner: None,
                     last_used: now,
-                    partitions: BTreeMap::new(),
+                    partitions: Vec::new(),
                     places: HashMap::new(),
-                    next_place: 0,
+                    order: Vec::new(),
                     _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
                 };
                 let id = has_room.then(|| self.add(session, partitions, reads));
@@ -344,12 +345,10 @@ impl FetchSessionCache {
             FetchSessionContext::Incremental { id, epoch } => {
                 let session = self.sessions.get_mut(&id);
                 let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
-                if session.epoch != epoch {
+                if session.epoch != epoch || session.order.len() != reads.len() {
                     return Err(ErrorCode::InvalidFetchSessionEpoch);
                 }
-                let reads = partitions.iter().zip(reads);
-                let included = reads.map(|(part, read)| session.update_response(part, read));
-                Ok((id, included.collect()))
+                Ok((id, session.update_responses(reads)))
             }
         }
     }
@@ -403,10 +402,7 @@ impl FetchSession {
     fn update(&mut self, named: Vec<RequestedFetchPartition>, forgotten: &[FetchPartitionKey]) {
         for part in named {
             match self.places.get(&part.target) {
-                Some(place) => {
-                    let cached = self.partitions.get_mut(place);
-                    cached.expect("a place has its partition").part = part;
-                }
+                Some(place) => self.partitions[*place].part = part,
                 None => self.add(FetchSessionCachedPartition {
                     part,
                     high_watermark: None,
@@ -414,39 +410,68 @@ impl FetchSession {
                 }),
             }
         }
-        for target in forgotten {
-            if let Some(place) = self.places.remove(target) {
-                self.partitions.remove(&place);
-            }
+        if !forgotten.is_empty() {
+            self.remove(forgotten);
         }
     }
 
-    fn add(&mut self, cached: FetchSessionCachedPartition) {
-        let place = self.next_place;
-        self.next_place += 1;
-        self.places.insert(cached.part.target.clone(), place);
-        self.partitions.insert(place, cached);
+    fn remove(&mut self, forgotten: &[FetchPartitionKey]) {
+        let mut all: Vec<_> = self.partitions.drain(..).map(Some).collect();
+        for place in forgotten.iter().filter_map(|it| self.places.remove(it)) {
+            all[place] = None;
+        }
+        let mut moved_to = vec![0; all.len()];
+        for place in &self.order {
+            moved_to[*place] = self.partitions.len();
+            self.partitions.extend(all[*place].take());
+        }
+        self.partitions.shrink_to(2 * self.partitions.len());
+        self.places.values_mut().for_each(|it| *it = moved_to[*it]);
+        self.order = (0..self.partitions.len()).collect();
     }
 
-    /// Updates the last response of a partition. Returns whether it changed.
-    fn update_response(&mut self, part: &RequestedFetchPartition, read: &LogReadResult) -> bool {
-        let Some(place) = self.places.get(&part.target).copied() else {
-            return true;
-        };
-        let cached = self.partitions.get_mut(&place);
-        let cached = cached.expect("a place has its partition");
+    /// A partition that is named twice keeps its first place and gets its last parameters.
+    fn add(&mut self, cached: FetchSessionCachedPartition) {
+        let next = self.partitions.len();
+        let place = *self
+            .places
+            .entry(cached.part.target.clone())
+            .or_insert(next);
+        if place == next {
+            self.order.push(place);
+            self.partitions.push(cached);
+        } else {
+            self.partitions[place] = cached;
+        }
+    }
+
+    /// Takes a read for each partition, in order. Returns whether each has changed since its last response.
+    fn update_responses(&mut self, reads: &[LogReadResult]) -> Vec<bool> {
+        let (mut changed, mut with_data) = (
+            Vec::with_capacity(reads.len()),
+            Vec::with_capacity(reads.len()),
+        );
+        self.order.retain(|place| {
+            let read = &reads[changed.len()];
+            changed.push(self.partitions[*place].update_response(read));
+            with_data.extend((read.bytes() > 0).then_some(*place));
+            read.bytes() == 0
+        });
+        self.order.append(&mut with_data);
+        changed
+    }
+}
+
+impl FetchSessionCachedPartition {
+    fn update_response(&mut self, read: &LogReadResult) -> bool {
         let has_changed = read.bytes() > 0
             || read.is_urgent()
-            || cached.high_watermark != Some(read.high_watermark)
-            || cached.log_start_offset != Some(read.log_start_offset);
-        cached.log_start_offset = Some(read.log_start_offset);
+            || self.high_watermark != Some(read.high_watermark)
+            || self.log_start_offset != Some(read.log_start_offset);
+        self.log_start_offset = Some(read.log_start_offset);
         // After an error the partition is included again once the error ends.
         let succeeded = read.error == ErrorCode::None;
-        cached.high_watermark = succeeded.then_some(read.high_watermark);
-        if read.bytes() > 0 {
-            let cached = self.partitions.remove(&place).expect("just seen");
-            self.add(cached);
-        }
+        self.high_watermark = succeeded.then_some(read.high_watermark);
         has_changed
     }
 }
