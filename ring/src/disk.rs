@@ -25,6 +25,8 @@ pub enum DiskCallKind {
     LowPriority,
     /// Searches in indexes. In order.
     Lookup,
+    /// Searches by time, which may decompress whole segments. In any order.
+    Search,
     /// Opening and reading files. In any order.
     Read,
     /// Reads that no request waits for yet. Few at a time, so that the queue of the device stays short.
@@ -38,11 +40,12 @@ pub enum DiskCallKind {
 }
 
 /// Name and maximum number of the threads for each [`DiskCallKind`], in the order of its variants.
-const THREADS: [(&str, usize); 9] = [
+const THREADS: [(&str, usize); 10] = [
     ("file-changes", 1),
     ("slow-calls", 1),
     ("unhurried-calls", 1),
     ("index-lookups", 1),
+    ("time-searches", 2),
     ("file-reads", 16),
     ("read-ahead", 4),
     ("file-writes", 16),

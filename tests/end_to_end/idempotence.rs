@@ -2,7 +2,7 @@
 //! and are not stored again. This also holds after `kill -9` and a clean restart, before which the node
 //! delivers its responses. Gaps in sequence numbers and old epochs are refused.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
 use std::{fs, io, thread};
 
 use chiplog_tests::batch::FetchedBatch;
@@ -169,10 +169,14 @@ fn librdkafka_keeps_its_epoch_through_restarts() -> io::Result<()> {
         ("queue.buffering.max.messages", "500"),
         ("reconnect.backoff.max.ms", "100"),
     ];
-    let (sender, is_done) = (Sender::to(&node, &settings), AtomicBool::new(false));
+    let owned = Sender::to(&node, &settings);
+    let sender = &owned;
     let sent = thread::scope(|scope| {
-        let sending = scope.spawn(|| {
-            let numbers = (0..1_000_000).take_while(|_| !is_done.load(Ordering::Relaxed));
+        // A panic drops it too.
+        let restarting = Arc::new(());
+        let watched = Arc::downgrade(&restarting);
+        let sending = scope.spawn(move || {
+            let numbers = (0..).take_while(|_| watched.strong_count() > 0);
             numbers.fold(0, |sent, number: i64| {
                 sender.send(BaseRecord::to("t").payload(&number.to_be_bytes()[..]));
                 sent + 1
@@ -185,10 +189,10 @@ fn librdkafka_keeps_its_epoch_through_restarts() -> io::Result<()> {
             });
             restart(&mut node, round % 2 == 1);
         }
-        is_done.store(true, Ordering::Relaxed);
+        drop(restarting);
         sending.join().expect("the producer has no fatal error")
     });
-    assert_all_delivered(&sender.finish(), sent);
+    assert_all_delivered(&owned.finish(), sent);
     node.stop();
     let mut stored = 0;
     let partition = node.log_directory().join("t-0");

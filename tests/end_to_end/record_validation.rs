@@ -154,6 +154,28 @@ fn records_stored_with_a_wrong_header_are_kept_and_found() -> io::Result<()> {
 }
 
 #[test]
+fn one_wrong_header_in_a_large_segment_is_found_by_time() -> io::Result<()> {
+    let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
+    node.create_topic("t", 1);
+    node.kill();
+    let (now, value) = (Record::now(b"").timestamp_ms, vec![7; 200_000]);
+    let mut segment = Vec::new();
+    for (offset, later_ms) in (0..).zip((-100..-10).chain([0, -5, -4, -3, 10])) {
+        let batch = Batch::PLAIN.of(&[Record {
+            timestamp_ms: now + later_ms,
+            ..Record::now(&value)
+        }]);
+        let claimed = if later_ms == 0 { -1 } else { now + later_ms };
+        segment.extend(i64::to_be_bytes(offset));
+        segment.extend(&claiming(&batch, claimed)[8..]);
+    }
+    fs::write(first_segment(&node, "t"), segment)?;
+    node.start_again();
+    assert_eq!(ask(&mut node.connect(), "t", false, now), (now, 90));
+    Ok(())
+}
+
+#[test]
 fn a_stored_batch_that_cannot_be_read_fails_no_lookup() -> io::Result<()> {
     let setup = Setup::new().of(Target::Chiplog);
     let node = Node::start_with(setup.set("chiplog.validation", "relaxed"));

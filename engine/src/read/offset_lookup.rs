@@ -25,6 +25,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+/// Of batches that may have a wrong header, a search reads the records within this distance of where the index points.
+const NEAR_BYTES: u32 = 4 << 20;
+/// It begins earlier by the first of these times that stays within that distance, since producers' clocks differ.
+const EARLIER_MS: [i64; 5] = [60_000, 4_000, 250, 30, 8];
+
 /// Which offset a ListOffsets request looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListOffsetsQuery {
@@ -144,7 +149,7 @@ impl ReadyOrPendingOffsetLookup {
             Self::Ready(found) => Ok(found),
             Self::Search(search) => {
                 let on = search.active.file.disk();
-                disk::offload(on, DiskCallKind::Lookup, move || search.run_blocking()).await
+                disk::offload(on, DiskCallKind::Search, move || search.run_blocking()).await
             }
         }
     }
@@ -198,11 +203,15 @@ impl TimestampSearch {
     }
 
     fn first_in_active(&self, target: TimestampMs) -> io::Result<Option<TimestampAndOffset>> {
-        let from = self.active.floor_time(target)?.max(self.log_start);
-        let indexed = self.active.floor_position(from)?;
-        let unindexed = self.active.record_times(target)?.start_of(target);
-        let walk = BatchHeaderWalk::new(unindexed.unwrap_or(indexed).min(indexed), self.active.end);
-        scan_since(&self.active.file, walk, self.log_start, target)
+        let active = &self.active;
+        let floor = |time| active.floor_position(active.floor_time(time)?.max(self.log_start));
+        self.scan(
+            &active.file,
+            active.end,
+            active.record_times(target)?,
+            floor,
+            target,
+        )
     }
 
     /// Searches the segment just before the first match, if its last time index entry was too low.
@@ -225,14 +234,60 @@ impl TimestampSearch {
         segment: &Arc<SealedSegment>,
         target: TimestampMs,
     ) -> io::Result<Option<TimestampAndOffset>> {
-        let indexed = segment.floor_time_blocking(target)?;
-        let from = indexed.unwrap_or(segment.base_offset).max(self.log_start);
-        let indexed = segment.floor_position_blocking(from)?;
-        let unindexed = segment
-            .record_times_blocking(target, Purpose::Lookup)?
-            .start_of(target);
-        let walk = BatchHeaderWalk::new(unindexed.unwrap_or(indexed).min(indexed), segment.end);
-        scan_since(&segment.file_blocking()?, walk, self.log_start, target)
+        let floor = |time| {
+            let indexed = segment
+                .floor_time_blocking(time)?
+                .unwrap_or(segment.base_offset);
+            segment.floor_position_blocking(indexed.max(self.log_start))
+        };
+        let times = segment.record_times_blocking(target, Purpose::Lookup)?;
+        self.scan(&segment.file_blocking()?, segment.end, times, floor, target)
+    }
+
+    /// A segment's first record whose timestamp is at least `target`. `floor` looks a time up in its indexes.
+    fn scan(
+        &self,
+        file: &File,
+        end: Position,
+        times: &RecordTimes,
+        floor: impl Fn(TimestampMs) -> io::Result<Position>,
+        target: TimestampMs,
+    ) -> io::Result<Option<TimestampAndOffset>> {
+        let (indexed, unread) = (floor(target)?, times.unread());
+        let unindexed = times.start_of(target).unwrap_or(end);
+        let is_near = |position: Position| position.0.abs_diff(indexed.0) <= NEAR_BYTES;
+        let mut from = indexed.min(unindexed);
+        for ms in EARLIER_MS.into_iter().filter(|_| !unread.is_empty()) {
+            let earlier = floor(TimestampMs(target.0.saturating_sub(ms)))?;
+            if is_near(earlier) {
+                from = from.min(earlier);
+                break;
+            }
+        }
+        let may_be_newer = |b: &BatchLocation| {
+            let is_unset = b
+                .header
+                .is_some_and(|it| it.max_timestamp < it.base_timestamp);
+            b.position >= unindexed
+                || (unread.contains(&b.position) && (is_unset || is_near(b.position)))
+        };
+        let wanted = |b: &BatchLocation| {
+            (b.max_timestamp >= target || (b.header.is_some() && may_be_newer(b)))
+                && b.last_offset >= self.log_start
+        };
+        let mut walk = BatchHeaderWalk::new(from, end);
+        while let Some(batch) = find_blocking(file, walk, wanted)? {
+            if let Some((timestamp, offset)) = record_since(file, &batch, self.log_start, target)? {
+                let leader_epoch = batch.leader_epoch;
+                return Ok(Some(TimestampAndOffset {
+                    timestamp,
+                    offset,
+                    leader_epoch,
+                }));
+            }
+            walk = walk.after(&batch);
+        }
+        Ok(None)
     }
 
     fn of_max_timestamp(&self) -> io::Result<Option<TimestampAndOffset>> {
@@ -321,30 +376,6 @@ impl ActiveIndexView {
         entries.extend_from_slice(&self.rest);
         Ok(entries)
     }
-}
-
-/// The first record at or after the log start offset whose timestamp is at least `target`.
-fn scan_since(
-    file: &File,
-    mut walk: BatchHeaderWalk,
-    log_start: Offset,
-    target: TimestampMs,
-) -> io::Result<Option<TimestampAndOffset>> {
-    // The header of a batch may have a timestamp that is too small (`record_times`).
-    let wanted = |b: &BatchLocation| {
-        (b.max_timestamp >= target || b.header.is_some()) && b.last_offset >= log_start
-    };
-    while let Some(batch) = find_blocking(file, walk, wanted)? {
-        if let Some((timestamp, offset)) = record_since(file, &batch, log_start, target)? {
-            return Ok(Some(TimestampAndOffset {
-                timestamp,
-                offset,
-                leader_epoch: batch.leader_epoch,
-            }));
-        }
-        walk = walk.after(&batch);
-    }
-    Ok(None)
 }
 
 fn record_since(

@@ -2,8 +2,8 @@
 //!
 //! A leader corrects such headers. Versions that did not have stored them: sarama leaves the field unset. The files
 //! do not show who wrote them, and reading all of them would make a look-up by time take minutes. So both ends of a
-//! segment are read, and the rest only if a header there is wrong, or if the file was written after the time in
-//! question: its headers call it older, but it may have a record of that time.
+//! segment are read, and the rest only if it may have a record of the time in question: if the file was written after
+//! that time, or if one of the ends has such a record.
 //!
 //! Blocking, except for [`RecordTimes::add_unchecked`]. Changes no file.
 
@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// This much of a segment's beginning is always read.
 const HEAD_BYTES: u32 = 128 << 10;
-/// A look-up reads a larger segment only if a header at one of its ends is wrong.
+/// A look-up reads all of a larger segment only if a header at one of its ends is wrong.
 const LOOKUP_BYTES_MAX: u32 = 16 << 20;
 /// The least distance between two entries of [`Scanned::newer`].
 const INTERVAL_BYTES: u32 = 1 << 20;
@@ -47,6 +47,8 @@ struct Scanned {
     end: Position,
     /// The end of the last tail that was read.
     tail_end: Position,
+    /// The largest timestamp in those tails that its header does not have.
+    newer_in_tail: Option<TimestampMs>,
     /// Batches with a wrong header, each with the largest timestamp of those up to the next entry.
     newer: Vec<(Position, TimestampMs)>,
 }
@@ -61,7 +63,7 @@ impl RecordTimes {
     /// Reads what is needed to find the records at or after `since`. `modified` is the time of the file.
     pub(crate) fn examine(
         &self,
-        open: impl FnOnce() -> io::Result<File>,
+        open: impl Fn() -> io::Result<File>,
         modified: impl FnOnce() -> io::Result<TimestampMs>,
         since: TimestampMs,
         purpose: Purpose,
@@ -72,23 +74,32 @@ impl RecordTimes {
         if scanned.end >= end {
             return Ok(self);
         }
-        let may_read_all = purpose == Purpose::Deletion || end.0 <= LOOKUP_BYTES_MAX;
-        let is_in_doubt = may_read_all && modified()? >= since;
-        if !is_in_doubt && scanned.tail_end >= end {
-            return Ok(self);
+        if scanned.tail_end < end {
+            let (file, mut of_tail) = (
+                open()?,
+                Scanned {
+                    end: tail,
+                    ..Scanned::default()
+                },
+            );
+            of_tail.read_to(&file, end, end)?;
+            scanned.read_to(&file, Position(HEAD_BYTES), end)?;
+            scanned.newer_in_tail = scanned.newer_in_tail.max(of_tail.largest());
+            scanned.tail_end = end;
         }
-        let file = open()?;
-        let mut of_tail = Scanned {
-            end: tail,
-            ..Scanned::default()
-        };
-        of_tail.read_to(&file, end, end)?;
-        scanned.read_to(&file, Position(HEAD_BYTES), end)?;
-        if is_in_doubt || !scanned.newer.is_empty() || !of_tail.newer.is_empty() {
-            scanned.read_to(&file, end, end)?;
+        let newer = scanned.largest().max(scanned.newer_in_tail);
+        let may_read_all =
+            purpose == Purpose::Deletion || end.0 <= LOOKUP_BYTES_MAX || newer.is_some();
+        if newer >= Some(since) || (may_read_all && modified()? >= since) {
+            scanned.read_to(&open()?, end, end)?;
         }
-        scanned.tail_end = end;
         Ok(self)
+    }
+
+    /// The batches whose records were neither checked nor read.
+    pub(crate) fn unread(&self) -> Range<Position> {
+        self.scanned.lock().expect("lock poisoned").end
+            ..Position(self.unchecked_end.load(Ordering::Acquire))
     }
 
     /// Where to start looking for a record at or after `since` that the time index does not show.
@@ -101,12 +112,15 @@ impl RecordTimes {
     /// The largest timestamp that the time index does not show.
     pub(crate) fn largest(&self) -> TimestampMs {
         let scanned = self.scanned.lock().expect("lock poisoned");
-        let times = scanned.newer.iter().map(|(_, time)| *time);
-        times.max().unwrap_or(TimestampMs::NONE)
+        scanned.largest().unwrap_or(TimestampMs::NONE)
     }
 }
 
 impl Scanned {
+    fn largest(&self) -> Option<TimestampMs> {
+        self.newer.iter().map(|(_, time)| *time).max()
+    }
+
     /// Continues with the batches that begin before `to`. Records that cannot be read have no time.
     fn read_to(&mut self, file: &File, to: Position, end: Position) -> io::Result<()> {
         let scan = SegmentBatchScanner::new(file, self.end, end);
