@@ -287,6 +287,39 @@ mod long {
     }
 
     #[test]
+    fn franz_go_sends_the_loads_of_production() {
+        let scenarios = [
+            "steady",
+            "keyed",
+            "keyed-lz4",
+            "keyed-zstd",
+            "cold-read",
+            "one-in-flight",
+            "paced",
+            "bulk",
+            "steady-replicated",
+            "keyed-replicated",
+        ];
+        let dir = ComparisonDirectory::new();
+        let (_, json) = dir.succeed(&format!(
+            "run --side chiplog --steady-seconds 2 --steady-rate 4000 --plots plots --scenario {}",
+            scenarios.join(" --scenario ")
+        ));
+        for scenario in scenarios {
+            let metric = match scenario {
+                "cold-read" | "bulk" => "MB/s",
+                "one-in-flight" => "records/s",
+                _ => "p99, ms",
+            };
+            assert!(
+                median(&json, scenario, metric, "chiplog") > 0.01,
+                "{scenario}"
+            );
+        }
+        assert!(dir.read("plots/sustained.svg").contains("chiplog"));
+    }
+
+    #[test]
     fn the_bare_loop_is_sustained_at_half_of_the_brokers_highest_rate() {
         let dir = ComparisonDirectory::new();
         let (_, json) = dir.succeed(

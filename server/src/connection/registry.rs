@@ -232,6 +232,7 @@ mod tests {
                     to: ShardId(0),
                     listener,
                     peer,
+                    client: peer,
                     principal: KafkaPrincipal::anonymous(),
                     software: OpenConnectionCountGuard::accepted(listener).leave(),
                     transport: PlaintextOrTlsSocket::new(connect(peer).await.unwrap()),

@@ -4,6 +4,7 @@ use benches::admin_client::{BenchAdminClient, BenchOffsetSpec};
 use benches::process_cost::BenchCpuAndMemoryCost;
 use benches::produce::ProduceBenchOptions;
 use benches::{BenchError, Result};
+use rustix::process::Signal;
 
 use super::BenchScenarioRunner;
 use super::sustained::BROKER_SETTINGS;
@@ -40,10 +41,11 @@ impl BenchScenarioRunner<'_> {
             for &scenario in all.iter().filter(|it| options.wants(**it)) {
                 self.compare_sides(scenario, &client, &sides)?;
             }
-            sides
-                .into_iter()
-                .flat_map(|(_, brokers)| brokers)
-                .try_for_each(BenchBroker::remove)?;
+            for mut broker in sides.into_iter().flat_map(|(_, brokers)| brokers) {
+                // The controlled shutdown of the last voter would wait for its quorum.
+                broker.process.signal(Signal::KILL);
+                broker.remove()?;
+            }
         }
         Ok(())
     }

@@ -560,6 +560,7 @@ mod tests {
             available_bytes: 0,
             is_throttled: false,
             slice: None,
+            copy: None,
             converted: None,
         }
     }
