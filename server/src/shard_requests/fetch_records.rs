@@ -5,13 +5,13 @@
 //! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to
 //! the leader what it has replicated.
 
+mod read_plan;
 mod read_result;
 
-use std::io;
 use std::rc::Rc;
 
+use engine::LogReadRange;
 use engine::log::Log;
-use engine::{LogReadRange, PlannedTxnIndexLookup, ReadyOrPendingLogRead};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::{
@@ -30,6 +30,7 @@ use crate::shard_requests::fetch_watchers::{DelayedFetchId, DelayedFetchWakeCond
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
+use read_plan::PartitionReadPlan;
 pub use read_result::LogReadResult;
 
 /// After this many bytes, the reads of one shard for a fetch are no longer copied from the caches of the logs.
@@ -192,13 +193,6 @@ fn available_in(requested: &PartitionToFetch, read: &LogReadResult) -> u64 {
 pub fn available_bytes(reads: &[LogReadResult]) -> u64 {
     let available = reads.iter().map(|read| read.available_bytes);
     available.fold(0, u64::saturating_add)
-}
-
-/// The read of a partition: what is known from memory, and the lookups that need file access.
-struct PartitionReadPlan {
-    result: LogReadResult,
-    records: Option<ReadyOrPendingLogRead>,
-    aborted: Option<PlannedTxnIndexLookup>,
 }
 
 /// A fetch in progress on one shard. Its partitions are read one after another.
@@ -392,51 +386,6 @@ fn find_divergence(
     };
     let range = log.log_start_offset()..log.log_end_offset();
     diverging_end(&position, range, |epoch| end_of(log, epoch))
-}
-
-impl PartitionReadPlan {
-    fn warm(result: LogReadResult) -> PartitionReadPlan {
-        PartitionReadPlan {
-            result,
-            records: None,
-            aborted: None,
-        }
-    }
-
-    fn is_warm(&self) -> bool {
-        self.records.is_none() && self.aborted.is_none()
-    }
-
-    /// Skips the lookup of aborted transactions if there are none in this range, as in most logs.
-    fn skip_empty_lookup(mut self) -> PartitionReadPlan {
-        if self.aborted.take_if(|look_up| look_up.is_empty()).is_some() {
-            self.result.aborted = Some(Vec::new());
-        }
-        self
-    }
-
-    /// Completes the result if the records are found and no transactions have to be looked up.
-    fn use_ready_records(self) -> PartitionReadPlan {
-        match (self.records, &self.aborted) {
-            (Some(ReadyOrPendingLogRead::Ready(slice)), None) => {
-                PartitionReadPlan::warm(self.result.with(slice))
-            }
-            (records, _) => PartitionReadPlan { records, ..self },
-        }
-    }
-
-    async fn run(self) -> io::Result<LogReadResult> {
-        let mut result = self.result;
-        let Some(records) = self.records else {
-            return Ok(result);
-        };
-        let slice = records.run().await?;
-        if let Some(look_up) = self.aborted {
-            // If a segment was compacted, the records may come from a later one.
-            result.aborted = Some(look_up.below(slice.segment_end).run().await?);
-        }
-        Ok(result.with(slice))
-    }
 }
 
 /// The offsets of a partition, without records.
