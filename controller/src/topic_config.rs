@@ -154,7 +154,7 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("remote.log.copy.disable", Boolean, "false", Any, &[],
         "Accepted without effect. Whether a tiered topic stops copying segments to remote storage and is only read from it."),
     row("remote.log.delete.on.disable", Boolean, "false", Any, &[],
-        "Accepted without effect. Whether switching tiered storage off deletes what is in remote storage."),
+        "Must be `true` to switch off the tiered storage of a topic that Kafka brokers hold."),
     row("remote.storage.enable", Boolean, "false", Any, &[],
         "Tiered storage; `true` is refused."),
     row("retention.bytes", Long, "-1", Any, &[same("log.retention.bytes")],
