@@ -3,7 +3,8 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::time::Duration;
 
 use chiplog_tests::batch::{Batch, Record};
 use chiplog_tests::command_line::chiplog;
@@ -105,6 +106,42 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
     });
     assert_eq!(offset, acknowledged, "offsets go on without a gap");
     assert_holds_values(&node, acknowledged + 1);
+    Ok(())
+}
+
+#[test]
+fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
+    let node = Node::start_with(Setup::new().on(Disk::Small {
+        bytes: 128 * MIB as u64,
+    }));
+    if node.target() == Target::Kafka {
+        // Kafka reserves nothing.
+        return Ok(());
+    }
+    node.create_topic(TOPIC, 1);
+    let mut client = node.connect();
+    let segment = (node.log_directory()).join(format!("{TOPIC}-0/{:020}.log", 0));
+    let has_reserved_blocks = || {
+        let file = fs::metadata(&segment).expect("the segment exists");
+        file.blocks() * 512 > file.len() + MIB as u64
+    };
+    let mut acknowledged = 0;
+    let mut produce = || {
+        let response = produce_to(&mut client, TOPIC, &batch(&[&value(acknowledged)]));
+        assert_eq!(response.expect("a response"), (0, acknowledged));
+        acknowledged += 1;
+    };
+    while !has_reserved_blocks() {
+        produce();
+    }
+
+    let ballast = fs::write(node.log_directory().join("ballast"), vec![0; 128 * MIB]);
+    assert_eq!(ballast.unwrap_err().kind(), io::ErrorKind::StorageFull);
+    // A log that is only quiet keeps its blocks for 30 s.
+    reach("the blocks are free", Duration::from_secs(20), || {
+        (!has_reserved_blocks()).then_some(())
+    });
+    assert_holds_values(&node, acknowledged);
     Ok(())
 }
 

@@ -41,7 +41,7 @@ struct DiskFaultInjectorState {
     calls: u64,
     injected: Option<(u64, InjectedDiskCallFault)>,
     crashed: bool,
-    sites: BTreeSet<DiskCallSite>,
+    sites: BTreeMap<DiskCallSite, u64>,
     site: Option<DiskCallSite>,
     durable: SimulatedDiskDurableState,
 }
@@ -54,8 +54,8 @@ pub(crate) type DiskCallSite = (&'static str, u32);
 pub(crate) struct DiskFaultInjectorReport {
     /// Number of calls.
     pub(crate) calls: u64,
-    /// The call sites of those calls.
-    pub(crate) sites: BTreeSet<DiskCallSite>,
+    /// The call sites of those calls, each with the number of its first.
+    pub(crate) sites: BTreeMap<DiskCallSite, u64>,
     /// What a power loss would leave.
     pub(crate) durable: SimulatedDiskDurableState,
 }
@@ -288,7 +288,7 @@ impl DiskFaultInjectorState {
     fn count(&mut self, site: DiskCallSite) -> io::Result<()> {
         let number = self.calls;
         self.calls += 1;
-        self.sites.insert(site);
+        self.sites.entry(site).or_insert(number);
         let injected = self.injected.filter(|(at, _)| *at == number);
         if injected.is_some() {
             self.site = Some(site);

@@ -3,7 +3,7 @@
 //!
 //! The calls are not listed by hand: a run without failures counts them, and the test searches the
 //! source for call sites, so that none is missing. With `CHIPLOG_CRASH_RUNS` set, each call gets
-//! every failure, otherwise every fifth call gets one of them.
+//! every failure, otherwise every fifth call and the first of each site get one of them.
 //! `CHIPLOG_FAULT="<scenario>/<call>/<failure>"` replays one.
 
 use super::scenarios::{ALL, Scenario};
@@ -105,7 +105,11 @@ fn no_failing_call_loses_acknowledged_records() {
     let mut reached: BTreeSet<DiskCallSite> = BTreeSet::new();
     for scenario in ALL {
         let seen = run_scenario(scenario, None);
-        reached.extend(seen.sites);
+        let new_sites = seen
+            .sites
+            .into_iter()
+            .filter(|(site, _)| reached.insert(*site));
+        work.extend(new_sites.map(|(_, at)| (scenario, at, 0)));
         for at in (0..seen.calls).step_by(if thorough { 1 } else { 5 }) {
             let injected =
                 (0..FAULTS.len()).filter(|s| thorough || at as usize % FAULTS.len() == *s);
@@ -125,7 +129,7 @@ fn no_failing_call_loses_acknowledged_records() {
                     let injected =
                         std::panic::catch_unwind(|| run_scenario(scenario, Some((at, which))));
                     match injected {
-                        Ok(seen) => reached.lock().unwrap().extend(seen.sites),
+                        Ok(seen) => reached.lock().unwrap().extend(seen.sites.into_keys()),
                         Err(_) => failed.lock().unwrap().push((scenario.name, at, which)),
                     }
                 }

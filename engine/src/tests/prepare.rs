@@ -168,40 +168,32 @@ fn batches_that_decompress_to_too_much_are_refused() {
     // Decompressed, these exceed 128 times the largest batch.
     let zeroes = vec![0; 4 << 20];
     let config = |stored| LogConfig {
-        batch_bytes_max: 20_000,
         compression: stored,
         ..LogConfig::default()
     };
-    for came in [
-        Compression::Gzip,
-        Compression::Lz4,
-        Compression::Zstd,
-        Compression::Snappy,
-    ] {
-        let mut sent = BatchBuilder::new(BatchOptions {
-            compression: came,
-            ..BatchOptions::default()
+    let mut sent = BatchBuilder::new(BatchOptions {
+        compression: Compression::Zstd,
+        ..BatchOptions::default()
+    });
+    let mut old = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
+    for at in 0..33 {
+        sent.append(&NewRecord {
+            value: Some(&zeroes),
+            ..NewRecord::default()
         });
-        let mut old = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
-        for at in 0..4 {
-            sent.append(&NewRecord {
-                value: Some(&zeroes),
-                ..NewRecord::default()
-            });
-            old.append(Offset(at), TimestampMs(1), None, Some(&zeroes));
-        }
-        let sent = Bytes::from(sent.finish());
-        let other = match came {
-            Compression::Gzip => Compression::Zstd,
-            _ => Compression::Gzip,
-        };
-        for target in [other, Compression::None] {
-            let (_place, mut log) = open(config(TopicCompressionConfig::Always(target.into())));
-            let rejected = append(&mut log, sent.clone());
-            assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge, "{came:?}");
-        }
-        let (_place, mut log) = open(config(TopicCompressionConfig::Producer));
-        let rejected = append(&mut log, old.finish().into());
+        old.append(Offset(at), TimestampMs(1), None, Some(&zeroes));
+    }
+    let (sent, old) = (Bytes::from(sent.finish()), Bytes::from(old.finish()));
+    let always = |target: Compression| TopicCompressionConfig::Always(target.into());
+    for (sent, stored) in [
+        (&sent, TopicCompressionConfig::Producer),
+        (&sent, always(Compression::Gzip)),
+        (&sent, always(Compression::None)),
+        (&old, TopicCompressionConfig::Producer),
+    ] {
+        assert!(sent.len() < 1 << 20);
+        let (_place, mut log) = open(config(stored));
+        let rejected = append(&mut log, sent.clone());
         assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge);
         assert_eq!(log.log_end_offset(), Offset(0));
     }

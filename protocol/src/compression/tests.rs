@@ -113,8 +113,8 @@ fn damaged_data_is_refused() {
         let mut out = Vec::new();
         for len in 0..compressed.len() {
             let cut = decompress(compression, &compressed[..len], 1 << 20, &mut out);
-            // A Snappy stream has no end mark, so it can end after its header.
-            if !(compression == Compression::Snappy && len == 16) {
+            // A Snappy stream has no end mark, so it can end after its header. Like Java, a part of a length is ignored.
+            if !(compression == Compression::Snappy && (16..20).contains(&len)) {
                 assert!(cut.is_err(), "{} cut at {len}", compression.name());
             }
         }
