@@ -158,6 +158,8 @@ impl BenchScenarioRunner<'_> {
             topic_config: if is_steady { retention } else { Vec::new() },
             ..ProduceBenchOptions::default()
         })?;
+        // Kafka names leaders before they have their logs, and after an error franz-go waits for up to 5 s.
+        offset_sum(&topic, BenchOffsetSpec::Latest)?;
         let (mut report, mut cost) = client.run(&load, &pids(brokers))?;
         let (stored, sent) = (
             offset_sum(&topic, BenchOffsetSpec::Latest)?,
