@@ -290,11 +290,11 @@ pub(crate) fn write_in_ring(
 }
 
 #[track_caller]
-pub(crate) fn set_length(file: &File, bytes: u64) -> io::Result<()> {
+pub(crate) fn set_length(file: &impl AsFd, bytes: u64) -> io::Result<()> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::of("set the length of", file))?;
-    file.set_len(bytes)
-        .map_err(DiskError::of("set the length of", file))
+    rustix::io::retry_on_intr(|| rustix::fs::ftruncate(file, bytes))
+        .map_err(|errno| DiskError::of("set the length of", file)(errno.into()))
 }
 
 /// Sets a file's length, on the ring.

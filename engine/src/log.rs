@@ -215,7 +215,7 @@ impl Log {
 
     /// The file system of the log. Blocking calls for the log belong on its threads.
     pub fn disk(&self) -> ring::MountedFileSystem {
-        self.segments.active.file.disk()
+        self.segments.active.file.shared().disk()
     }
 
     /// The topic's configuration, which is replaced as a whole when it changes.
@@ -285,7 +285,7 @@ impl Log {
     /// Size of all batches in bytes.
     pub fn size_bytes(&self) -> u64 {
         let sealed = self.segments.sealed.iter().map(|s| u64::from(s.end.0));
-        sealed.sum::<u64>() + u64::from(self.segments.active.end.0)
+        sealed.sum::<u64>() + u64::from(self.segments.active.file.end().0)
     }
 
     /// Base offset of the first segment; may be below the log start offset.

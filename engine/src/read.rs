@@ -141,7 +141,7 @@ impl Log {
             ..from
         };
         if offset >= from.upper_bound {
-            let file = self.segments.active.file.clone();
+            let file = self.segments.active.file.shared().clone();
             return Ok(ReadyOrPendingLogRead::Ready(LogSlice::empty(file)));
         }
         if let Some(slice) = self.read_tail(&from).or_else(|| self.continue_read(&from)) {
@@ -157,12 +157,12 @@ impl Log {
         let first = active.tail.batch_with(from.offset)?;
         let limit = match active.tail.batch_with(from.upper_bound) {
             Some(bound) if from.upper_bound < self.log_end => bound.position,
-            _ => active.end,
+            _ => active.file.end(),
         };
         let available_bytes = limit.0.saturating_sub(first.position.0);
         let bytes = wanted_bytes(from, first.bytes, available_bytes);
         let mut slice = LogSlice {
-            file: active.file.clone(),
+            file: active.file.shared().clone(),
             position: u64::from(first.position.0),
             len: bytes,
             first_batch_bytes: first.bytes,
@@ -197,8 +197,8 @@ impl Log {
             None => SegmentReadView {
                 base: self.segments.active.base_offset,
                 next_base,
-                file: self.segments.active.file.clone(),
-                end: self.segments.active.end,
+                file: self.segments.active.file.shared().clone(),
+                end: self.segments.active.file.end(),
                 boundary: self.segments.active.boundary_before(reach),
             },
         };
@@ -225,8 +225,8 @@ impl Log {
             at: self.segments.floor(from.offset),
             active: ActiveSegmentReadView {
                 base_offset: active.base_offset,
-                file: active.file.clone(),
-                end: active.end,
+                file: active.file.shared().clone(),
+                end: active.file.end(),
                 offset_index: file_name::path(&self.directory, active.base_offset, OffsetIndex),
                 index_in_file: active.index_in_file.clone(),
                 index_damaged: active.index_damaged.clone(),

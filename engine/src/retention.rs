@@ -87,10 +87,10 @@ impl Log {
             sealed: self.segments.sealed.clone(),
             active: ActiveSegmentRetentionView {
                 base_offset: active.base_offset,
-                bytes: u64::from(active.end.0),
+                bytes: u64::from(active.file.end().0),
                 max_timestamp: active.rule.max_timestamp().0,
                 path: file_name::path(&self.directory, active.base_offset, SegmentFileKind::Log),
-                file: active.file.clone(),
+                file: active.file.shared().clone(),
                 record_times: active.record_times.clone(),
             },
             log_start: self.log_start,

@@ -2,6 +2,7 @@
 //! files.
 
 pub(crate) mod active;
+pub(crate) mod active_file;
 pub(crate) mod file_name;
 pub(crate) mod file_state;
 pub(crate) mod last_batch;

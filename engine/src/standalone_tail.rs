@@ -71,7 +71,7 @@ impl Log {
         let sealed = self.segments.sealed.iter().skip(self.segments.floor(from));
         let active = &self.segments.active;
         let sealed = sealed.map(|segment| (segment.base_offset, segment.end));
-        sealed.chain([(active.base_offset, active.end)])
+        sealed.chain([(active.base_offset, active.file.end())])
     }
 
     fn copy_segment(

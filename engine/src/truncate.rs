@@ -83,7 +83,7 @@ impl Log {
         let continued = match self.start_roll(now) {
             Some(write) => {
                 self.finish_write(write.run_blocking(), &mut Vec::new());
-                match self.segments.active.end == Position::ZERO {
+                match self.segments.active.file.end() == Position::ZERO {
                     true => Ok(()),
                     false => Err(io::Error::other("no segment could be created")),
                 }
@@ -130,7 +130,7 @@ impl Log {
                 segment.file_state.forbid_replacement();
                 (segment.base_offset, segment.end)
             }
-            None => (active.base_offset, active.end),
+            None => (active.base_offset, active.file.end()),
         };
         let mut removed = Vec::new();
         for segment in self.segments.sealed.iter().skip(at + 1) {
@@ -252,7 +252,10 @@ impl Log {
             return self.snapshots.take(&self.directory, end, &self.producers);
         }
         let sealed = self.segments.sealed.iter().map(|s| (s.base_offset, s.end));
-        let active = (self.segments.active.base_offset, self.segments.active.end);
+        let active = (
+            self.segments.active.base_offset,
+            self.segments.active.file.end(),
+        );
         let segments: Vec<_> = sealed.chain([active]).collect();
         let replay = ProducerStateRebuildParams {
             directory: &self.directory,
@@ -282,8 +285,8 @@ fn add_later_timestamps(active: &mut ActiveSegment) -> io::Result<()> {
         SegmentSearchStart::InFile => Position::ZERO,
     };
     let (rule, base) = (&mut active.rule, active.base_offset);
-    let walk = BatchHeaderWalk::new(start, active.end);
-    find_blocking(&active.file, walk, |batch| {
+    let walk = BatchHeaderWalk::new(start, active.file.end());
+    find_blocking(active.file.shared(), walk, |batch| {
         if relative(batch.last_offset, base).is_some() {
             rule.add_timestamp(batch.max_timestamp, batch.last_offset);
         }

@@ -86,8 +86,7 @@ impl Log {
         };
         assembly.take_all();
         let (mut in_flight, pieces) = (assembly.in_flight, assembly.pieces);
-        let position = Position(assembly.target.end.0 - in_flight.bytes());
-        let write = PlannedLogWrite::new(self, &mut in_flight, pieces.finish(), position);
+        let write = PlannedLogWrite::new(self, &mut in_flight, pieces.finish());
         self.in_flight = Some(in_flight);
         Some(write)
     }
@@ -132,7 +131,7 @@ impl SegmentEndAfterPlannedWrite {
         let active = &log.segments.active;
         Self {
             base_offset: active.base_offset,
-            end: active.end,
+            end: active.file.end(),
             age: active.age,
             rule: active.rule.clone(),
             offset_entries: active.offset_index.len(),

@@ -8,7 +8,7 @@ use crate::index::mapped::MappedIndex;
 use crate::log::Log;
 use crate::segment::active::ActiveSegment;
 use crate::segment::sealed::SealedSegment;
-use protocol::ids::TimestampMs;
+use protocol::ids::{Position, TimestampMs};
 use ring::file::File;
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ impl Log {
         let epochs_stored = written.epochs_stored;
         self.flush.new_names |= epochs_stored;
         if let Some((roll, file)) = written.rolled {
-            self.finish_roll(*roll, file, in_flight.now);
+            self.finish_roll(*roll, file, &in_flight);
         }
         if let Some(entries) = written.entries {
             self.finish_entries(&entries);
@@ -94,7 +94,7 @@ impl Log {
             let active = &self.segments.active;
             active
                 .record_times
-                .add_unchecked(first.position..active.end);
+                .add_unchecked(first.position..active.file.end());
         }
         self.segments.active.txn_index_bytes += in_flight.aborted_bytes;
         self.flush.new_names |= in_flight.aborted_bytes > 0;
@@ -112,8 +112,7 @@ impl Log {
         failure: &LogWriteFailure,
         epochs_stored: bool,
     ) {
-        let active = &mut self.segments.active;
-        active.reserve.cut_back(u64::from(active.end.0));
+        self.segments.active.file.undo_write();
         self.producers.drop_staged();
         // The checkpoint may contain an epoch that has no record yet.
         self.epochs_dirty |= epochs_stored;
@@ -142,10 +141,17 @@ impl Log {
         }
     }
 
-    fn finish_roll(&mut self, roll: PlannedSegmentRoll, file: File, now: TimestampMs) {
+    fn finish_roll(
+        &mut self,
+        roll: PlannedSegmentRoll,
+        file: File,
+        in_flight: &InFlightLogWriteState,
+    ) {
         let config = &self.config;
-        let mut active = ActiveSegment::new(roll.to, file, now, config);
-        active.reserve.set_reserved(roll.reserved_bytes);
+        let mut active = ActiveSegment::new(roll.to, file, in_flight.now, config);
+        active
+            .file
+            .on_rolled(roll.reserved_bytes, Position(in_flight.bytes()));
         let old = std::mem::replace(&mut self.segments.active, active);
         let sealed = SealedSegment::new(
             self.directory.clone(),
@@ -155,7 +161,7 @@ impl Log {
         )
         .with_record_times(old.record_times);
         let sealed = match roll.place {
-            Some(place) => Arc::new(sealed.with_file(old.file, place)),
+            Some(place) => Arc::new(sealed.with_file(old.file.shared().clone(), place)),
             None => {
                 let sealed = Arc::new(sealed);
                 sealed.set_durable();

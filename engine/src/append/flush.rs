@@ -107,15 +107,14 @@ impl Log {
         let active_base = active.base_offset;
         let (recovery_point, active) = match to {
             LogFlushScope::SealedSegments => (active_base, None),
-            LogFlushScope::WholeLog => (self.log_end, Some(active.file.clone())),
+            LogFlushScope::WholeLog => (self.log_end, Some(active.file.shared().clone())),
         };
         let sealed = std::mem::take(&mut self.flush.unsynced);
         if recovery_point <= self.recovery_point && sealed.is_empty() {
             return None;
         }
         if to == LogFlushScope::WholeLog {
-            let active = &mut self.segments.active;
-            active.reserve.flushes(u64::from(active.end.0));
+            self.segments.active.file.begin_flush();
         }
         self.flush.in_flight = Some(recovery_point);
         let names = std::mem::take(&mut self.flush.new_names);

@@ -35,23 +35,21 @@ pub(crate) enum PreallocationRange {
 
 /// How far the active segment is prepared.
 #[derive(Clone, Debug)]
-pub(crate) struct SegmentPreallocationProgress {
+pub(crate) struct PreparedSpace {
     opened_at: u64,
     reserved_to: u64,
     zeroed_to: u64,
-    flushed_to: u64,
     /// What the last flush wrote; `None` before the first flush.
     flush_bytes: Option<u64>,
 }
 
-impl SegmentPreallocationProgress {
+impl PreparedSpace {
     /// For a segment whose next write is at `end`.
     pub(crate) fn new(end: u64) -> Self {
         Self {
             opened_at: end,
             reserved_to: end,
             zeroed_to: end,
-            flushed_to: end,
             flush_bytes: None,
         }
     }
@@ -94,10 +92,9 @@ impl SegmentPreallocationProgress {
         Some(PreallocationRange::Blocks(from..to))
     }
 
-    /// A flush of everything up to `end` is starting.
-    pub(crate) fn flushes(&mut self, end: u64) {
-        self.flush_bytes = Some(end - self.flushed_to);
-        self.flushed_to = end;
+    /// A flush of `bytes` is starting.
+    pub(crate) fn on_flush(&mut self, bytes: u64) {
+        self.flush_bytes = Some(bytes);
     }
 
     /// A write failed, and the file may have been truncated to `end`: nothing beyond it counts as
@@ -107,7 +104,7 @@ impl SegmentPreallocationProgress {
     }
 }
 
-/// The zeroes for a range returned by [`SegmentPreallocationProgress::due`].
+/// The zeroes for a range returned by [`PreparedSpace::due`].
 pub(crate) fn zeroes(range: &Range<u64>) -> Bytes {
     Bytes::from_static(&ZEROES[..(range.end - range.start) as usize])
 }
@@ -118,11 +115,8 @@ mod tests {
 
     #[test]
     fn reserved_blocks_are_limited_and_never_overlap() {
-        let (mut reserve, opened_at, end_max) = (
-            SegmentPreallocationProgress::new(5_000_000),
-            5_000_000,
-            200_000_000,
-        );
+        let (mut reserve, opened_at, end_max) =
+            (PreparedSpace::new(5_000_000), 5_000_000, 200_000_000);
         let (mut reserved_to, mut times) = (opened_at, 0);
         for end in (opened_at..=end_max).step_by(70_001) {
             let written = end - opened_at;
@@ -146,7 +140,7 @@ mod tests {
     #[test]
     fn zeroes_ahead_of_small_flushes_are_limited() {
         let (opened_at, end_max) = (5_000, 20_000_000);
-        let mut reserve = SegmentPreallocationProgress::new(opened_at);
+        let mut reserve = PreparedSpace::new(opened_at);
         let (mut zeroed_to, mut times, mut changes_length) = (opened_at, 0, 0);
         for end in (opened_at + 1100..=end_max).step_by(1100) {
             changes_length += u32::from(end > zeroed_to);
@@ -162,7 +156,7 @@ mod tests {
                 assert_eq!(zeroes(&range).len() as u64, range.end - range.start);
                 (zeroed_to, times) = (range.end, times + 1);
             }
-            reserve.flushes(end);
+            reserve.on_flush(1100);
         }
         assert!(changes_length < 5, "{changes_length} of 18,177 flushes");
         assert!((100..250).contains(&times), "{times} writes of zeroes");
@@ -170,10 +164,10 @@ mod tests {
 
     #[test]
     fn large_flushes_get_no_zeroes_and_a_cut_discards_them() {
-        let mut reserve = SegmentPreallocationProgress::new(0);
-        reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1);
+        let mut reserve = PreparedSpace::new(0);
+        reserve.on_flush(SMALL_FLUSH_BYTES_MAX + 1);
         assert_eq!(reserve.due(SMALL_FLUSH_BYTES_MAX + 1, 1 << 30, 0), None);
-        reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1001);
+        reserve.on_flush(1000);
         let end = 40_000;
         assert_eq!(
             reserve.due(end, 1 << 30, 0),
@@ -181,7 +175,7 @@ mod tests {
         );
         reserve.cut_back(end);
         assert_eq!(reserve.due(end, 1 << 30, 0), None);
-        reserve.flushes(end);
+        reserve.on_flush(0);
         assert_eq!(
             reserve.due(end, 1 << 30, 0),
             Some(PreallocationRange::Zeroes(end..40_960))

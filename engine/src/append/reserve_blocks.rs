@@ -33,8 +33,7 @@ impl DiskSpace {
 impl Log {
     /// Whether it may have blocks beyond its end, or a prepared segment.
     pub fn has_reserved_space(&self) -> bool {
-        let active = &self.segments.active;
-        active.reserve.has_blocks_after(active.end.0.into()) || self.next_segment.is_some()
+        self.segments.active.file.has_reserved_blocks() || self.next_segment.is_some()
     }
 
     /// Whether it has been written too little lately to keep reserved space.
@@ -49,13 +48,11 @@ impl Log {
             return None;
         }
         self.next_segment = None;
-        let end = self.segments.active.end;
-        self.segments.active.reserve.cut_back(end.0.into());
         let mut in_flight = std::mem::take(&mut self.spare);
         in_flight.reset(self.log_end, now);
-        let write = PlannedLogWrite::new(self, &mut in_flight, Vec::new(), end);
         self.in_flight = Some(in_flight);
-        Some(write.with_release())
+        let release = self.segments.active.file.begin_release();
+        Some(PlannedLogWrite::of_file(self, release))
     }
 }
 

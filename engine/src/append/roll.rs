@@ -82,7 +82,7 @@ impl Log {
         to: Offset,
         now: TimestampMs,
     ) -> Option<PlannedLogWrite> {
-        let empty = self.segments.active.end == Position::ZERO;
+        let empty = self.segments.active.file.end() == Position::ZERO;
         if self.in_flight.is_some() || self.is_offline() || empty {
             return None;
         }
@@ -90,7 +90,7 @@ impl Log {
         in_flight.reset(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
-        let write = PlannedLogWrite::new(self, &mut in_flight, Vec::new(), Position::ZERO);
+        let write = PlannedLogWrite::new(self, &mut in_flight, Vec::new());
         self.in_flight = Some(in_flight);
         Some(write)
     }
@@ -106,7 +106,7 @@ impl FinalIndexEntries {
         let length =
             |pending: &PendingIndexEntries| pending.position as usize + pending.bytes.len();
         let lengths = SegmentFileSizes {
-            log: active.end,
+            log: active.file.end(),
             offset_index: length(&offsets),
             time_index: length(&times),
             txn_index: active.txn_index_bytes,
@@ -123,7 +123,7 @@ impl FinalIndexEntries {
             times,
             lengths,
             rebuild_from: is_damaged.then(|| IndexRebuildSource {
-                file: active.file.clone(),
+                file: active.file.shared().clone(),
                 interval_bytes: active.rule.interval_bytes(),
             }),
         }
@@ -198,7 +198,7 @@ impl PlannedSegmentRoll {
             directory: log.directory.clone(),
             to,
             old: FinalIndexEntries::of(&log.segments.active),
-            old_file: log.segments.active.file.clone(),
+            old_file: log.segments.active.file.shared().clone(),
             place: open_files::of_process().reserve_unflushed(),
             next: log.next_segment.take(),
             reserved_bytes: 0,
@@ -206,18 +206,15 @@ impl PlannedSegmentRoll {
         }
     }
 
-    /// Runs the switch and returns the new segment's file.
-    pub(crate) async fn run(
-        self: Box<Self>,
-    ) -> Result<(Box<Self>, ring::file::File), LogWriteFailure> {
-        let work = match self.place {
+    /// The threads that it belongs on.
+    pub(crate) fn kind(&self) -> DiskCallKind {
+        match self.place {
             Some(_) => DiskCallKind::Write,
             None => DiskCallKind::Slow,
-        };
-        disk::offload(self.old_file.disk(), work, move || self.run_blocking()).await
+        }
     }
 
-    /// Like `run`, on the calling thread.
+    /// Runs the switch and returns the new segment's file.
     pub(crate) fn run_blocking(
         mut self: Box<Self>,
     ) -> Result<(Box<Self>, ring::file::File), LogWriteFailure> {

@@ -9,7 +9,7 @@ use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::next_segment::NextSegment;
 use crate::append::preallocate::PreallocationRange;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::{preallocate, reserve_blocks, write_back};
+use crate::append::{preallocate, reserve_blocks};
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
@@ -17,6 +17,7 @@ use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
 use crate::producers::earlier_batches::{BatchSearch, FoundBatches};
+use crate::segment::active_file::FileWrite;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
@@ -26,7 +27,9 @@ use ring::file::File;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 
 /// One write to a log's end.
 #[derive(Debug)]
@@ -35,13 +38,10 @@ pub struct PlannedLogWrite {
     directory: Arc<Path>,
     epochs: Option<Vec<EpochStart>>,
     roll: Option<Box<PlannedSegmentRoll>>,
-    file: File,
-    position: Position,
-    pieces: Vec<Bytes>,
+    /// After a roll it goes to the new file.
+    write: FileWrite,
     aborted: Option<Box<PendingTxnIndexEntries>>,
     entries: Option<Box<ActiveSegmentIndexWrites>>,
-    ahead: Option<PreallocationRange>,
-    write_back: Option<write_back::Step>,
     /// Only in a write without appends.
     search: Option<Box<BatchSearch>>,
 }
@@ -78,155 +78,227 @@ pub(crate) struct ActiveSegmentIndexWrites {
     pub(crate) times: PendingIndexEntries,
 }
 
+/// The thread that runs a write.
+#[derive(Clone, Copy, Debug)]
+enum Caller {
+    /// It must not block, and has helper threads on this disk.
+    Shard(ring::MountedFileSystem),
+    /// It makes all calls itself, and leaves out those that only serve later writes.
+    Blocking,
+}
+
 impl PlannedLogWrite {
     pub(crate) fn new(
         log: &mut Log,
         in_flight: &mut InFlightLogWriteState,
         pieces: Vec<Bytes>,
-        position: Position,
     ) -> Self {
         let roll = in_flight
             .rolls_to
             .map(|to| Box::new(PlannedSegmentRoll::new(log, to)));
         let changed = in_flight.epochs.as_ref().map(|epochs| epochs.entries());
         let stale = log.epochs_dirty.then(|| log.epochs.entries());
-        let any = !in_flight.batches.is_empty();
-        let active = &log.segments.active;
-        let entries = match roll {
-            Some(_) => None,
-            None => ActiveSegmentIndexWrites::due(log),
+        let epochs = changed
+            .or(stale)
+            .filter(|_| !pieces.is_empty())
+            .map(<[_]>::to_vec);
+        let recent_bytes = log.write_rate.add(in_flight.bytes().into(), in_flight.now);
+        let (write, entries) = match roll {
+            Some(_) => (
+                FileWrite::new(
+                    log.segments.active.file.shared().clone(),
+                    Position::ZERO,
+                    pieces,
+                ),
+                None,
+            ),
+            None => (
+                log.begin_file_write(pieces, recent_bytes),
+                ActiveSegmentIndexWrites::due(log),
+            ),
         };
-        let epochs = changed.or(stale).filter(|_| any).map(<[_]>::to_vec);
-        let (directory, file) = (log.directory.clone(), active.file.clone());
-        let aborted = in_flight.aborted(log).map(Box::new);
-        let bytes: usize = pieces.iter().map(Bytes::len).sum();
-        let end = u64::from(position.0) + bytes as u64;
-        let recent_bytes = log.write_rate.add(bytes as u64, in_flight.now);
-        let (mut ahead, mut write_back) = (None, None);
-        if any && roll.is_none() {
-            ahead = log.prepare_space(end, recent_bytes);
-            write_back = log.segments.active.write_back.due(end);
-            log.segments.active.tail_cache.add(position, &pieces);
-        }
         Self {
-            directory,
             epochs,
             roll,
-            file,
-            position,
-            pieces,
-            aborted,
+            aborted: in_flight.aborted(log).map(Box::new),
             entries,
-            ahead,
-            write_back,
             search: in_flight
                 .outcomes
                 .is_empty()
                 .then(|| log.plan_search())
                 .flatten(),
+            ..Self::of_file(log, write)
         }
     }
 
-    /// Also gives back the blocks after its position.
-    pub(super) fn with_release(self) -> Self {
+    /// One that changes nothing but the active segment's file.
+    pub(super) fn of_file(log: &Log, write: FileWrite) -> Self {
         Self {
-            ahead: Some(PreallocationRange::Release),
-            ..self
+            directory: log.directory.clone(),
+            epochs: None,
+            roll: None,
+            write,
+            aborted: None,
+            entries: None,
+            search: None,
         }
     }
 
     /// The file system that is written to.
     pub fn disk(&self) -> ring::MountedFileSystem {
-        self.file.disk()
+        self.write.file.disk()
     }
 
     /// Runs the write.
-    pub async fn run(self) -> LogWriteResult {
-        let (directory, mut file) = (self.directory, self.file);
-        let position = u64::from(self.position.0);
-        let (mut written, on) = (LogWriteResult::nothing(), file.disk());
-        if let Some(search) = self.search {
-            let search = move || search.run_blocking();
-            written.found = Some(disk::offload(on, DiskCallKind::Read, search).await);
+    pub fn run(self) -> impl Future<Output = LogWriteResult> {
+        let caller = Caller::Shard(self.disk());
+        self.run_steps(caller)
+    }
+
+    /// Runs the write on the calling thread: at start-up, and for rare appends.
+    pub(crate) fn run_blocking(mut self) -> LogWriteResult {
+        // Index entries are written by the next write of a shard, or when the segment is closed.
+        (self.write.write_back, self.write.space, self.entries) = (None, None, None);
+        let steps = pin!(self.run_steps(Caller::Blocking));
+        match steps.poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(written) => written,
+            Poll::Pending => unreachable!("blocking calls do not suspend"),
         }
-        if let Some(epochs) = self.epochs {
-            let directory = directory.clone();
-            let store = move || store_epochs(&directory, &epochs);
-            let stored = disk::offload(on, DiskCallKind::Change, store).await;
-            if written.set_epochs_stored(stored).is_err() {
-                return written;
-            }
+    }
+
+    async fn run_steps(mut self, caller: Caller) -> LogWriteResult {
+        let mut written = LogWriteResult::nothing();
+        // Boxed, so that the future of a plain write stays small.
+        if self.search.is_some() || self.epochs.is_some() || self.roll.is_some() {
+            written.outcome = Box::pin(self.before_batches(caller, &mut written)).await;
         }
-        if let Some(roll) = self.roll {
-            match written.set_rolled(roll.run().await) {
-                Some(new) => file = new,
-                None => return written,
-            }
+        if written.outcome.is_ok() && !self.write.pieces.is_empty() {
+            written.outcome = caller.write(&mut self.write).await;
         }
-        if !self.pieces.is_empty()
-            && let Err(error) = disk::write_in_ring(&file, self.pieces, position).await
+        if let Some(step) = self.write.write_back.take() {
+            ring::spawn(step.run(self.write.file.clone()));
+        }
+        if written.outcome.is_ok()
+            && (self.write.space.is_some() || self.aborted.is_some() || self.entries.is_some())
         {
-            written.outcome = Err(cut_back(&file, position, error).await);
-            return written;
-        }
-        if let Some(step) = self.write_back {
-            ring::spawn(step.run(file.clone()));
-        }
-        if let Some(ahead) = self.ahead {
-            Box::pin(change_space(
-                ahead,
-                file.clone(),
-                position,
-                directory.clone(),
-            ))
-            .await;
-        }
-        if let Some(aborted) = self.aborted {
-            let directory = directory.clone();
-            let store = move || aborted.store_blocking(&directory);
-            if let Err(error) = disk::offload(on, DiskCallKind::Write, store).await {
-                written.outcome = Err(cut_back(&file, position, error).await);
-                return written;
-            }
-        }
-        if let Some(entries) = self.entries {
-            // Not behind changes of other logs, since the next acknowledgement waits for it.
-            let store = move || entries.store_blocking(&directory);
-            written.set_entries_stored(disk::offload(on, DiskCallKind::Write, store).await);
+            written.outcome = Box::pin(self.after_batches(caller, &mut written)).await;
         }
         written
     }
 
-    /// Runs the write on the calling thread: at start-up, and for rare appends.
-    pub(crate) fn run_blocking(self) -> LogWriteResult {
-        // Index entries are written by the next write on the ring, or when the segment is closed.
-        let (directory, mut file, aborted) = (self.directory, self.file, self.aborted);
-        let mut written = LogWriteResult::nothing();
-        written.found = self.search.map(|search| search.run_blocking());
-        if let Some(epochs) = self.epochs
-            && written
-                .set_epochs_stored(store_epochs(&directory, &epochs))
-                .is_err()
-        {
-            return written;
+    async fn before_batches(
+        &mut self,
+        caller: Caller,
+        written: &mut LogWriteResult,
+    ) -> Result<(), LogWriteFailure> {
+        if let Some(search) = self.search.take() {
+            written.found = Some(
+                caller
+                    .call(DiskCallKind::Read, move || search.run_blocking())
+                    .await,
+            );
         }
-        if let Some(roll) = self.roll {
-            match written.set_rolled(roll.run_blocking()) {
-                Some(new) => file = new,
-                None => return written,
+        if let Some(epochs) = self.epochs.take() {
+            let directory = self.directory.clone();
+            let stored = caller.call(DiskCallKind::Change, move || {
+                store_epochs(&directory, &epochs)
+            });
+            stored
+                .await
+                .map_err(|error| LogWriteFailure::before_a_byte(&error))?;
+            written.epochs_stored = true;
+        }
+        if let Some(roll) = self.roll.take() {
+            let (roll, file) = caller.call(roll.kind(), || roll.run_blocking()).await?;
+            self.write.file = file.clone();
+            written.rolled = Some((roll, file));
+        }
+        Ok(())
+    }
+
+    async fn after_batches(
+        &mut self,
+        caller: Caller,
+        written: &mut LogWriteResult,
+    ) -> Result<(), LogWriteFailure> {
+        if let Some(space) = self.write.space.take() {
+            change_space(
+                space,
+                self.write.file.clone(),
+                self.write.position,
+                self.directory.clone(),
+            )
+            .await;
+        }
+        if let Some(aborted) = self.aborted.take() {
+            let directory = self.directory.clone();
+            let store = move || aborted.store_blocking(&directory);
+            if let Err(error) = caller.call(DiskCallKind::Write, store).await {
+                return Err(caller.cut_back(&self.write, error).await);
             }
         }
-        let aborted = || aborted.map_or(Ok(()), |aborted| aborted.store_blocking(&directory));
-        written.outcome = write_blocking(&file, &self.pieces, self.position.0.into(), aborted);
-        written
+        if let Some(entries) = self.entries.take() {
+            let directory = self.directory.clone();
+            // Not behind changes of other logs, since the next acknowledgement waits for it.
+            match caller
+                .call(DiskCallKind::Write, move || {
+                    entries.store_blocking(&directory)
+                })
+                .await
+            {
+                Ok(entries) => written.entries = Some(entries),
+                // They stay in memory and are written later, at the latest when the segment is closed.
+                Err(error) => tracing::warn!(%error, "cannot write index entries; will retry"),
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Caller {
+    async fn call<T: Send + 'static>(
+        self,
+        kind: DiskCallKind,
+        call: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        match self {
+            Self::Shard(on) => disk::offload(on, kind, call).await,
+            Self::Blocking => call(),
+        }
+    }
+
+    async fn write(self, write: &mut FileWrite) -> Result<(), LogWriteFailure> {
+        let pieces = std::mem::take(&mut write.pieces);
+        let written = match self {
+            Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await,
+            Self::Blocking => write_blocking(&write.file, &pieces, write.position),
+        };
+        match written {
+            Ok(()) => Ok(()),
+            Err(error) => Err(Box::pin(self.cut_back(write, error)).await),
+        }
+    }
+
+    /// Removes what `write` has added to its file.
+    async fn cut_back(self, write: &FileWrite, error: io::Error) -> LogWriteFailure {
+        let cut = match self {
+            Self::Shard(_) => disk::set_length_in_ring(&write.file, write.position).await,
+            Self::Blocking => disk::set_length(&write.file, write.position),
+        };
+        classify_failure(&error, cut)
     }
 }
 
 impl Log {
-    /// Begins to prepare the next segment if the active one, which now ends at `end`, will be full within seconds.
-    /// Returns what is to be prepared of the active one.
-    fn prepare_space(&mut self, end: u64, recent_bytes: u64) -> Option<PreallocationRange> {
+    /// Also begins to prepare the next segment, if the active one will be full within seconds.
+    fn begin_file_write(&mut self, pieces: Vec<Bytes>, recent_bytes: u64) -> FileWrite {
         let end_max = u64::from(self.config.segment_bytes_max);
+        let write = self
+            .segments
+            .active
+            .file
+            .begin_write(pieces, end_max, recent_bytes);
+        let end = write.position + write.pieces.iter().map(Bytes::len).sum::<usize>() as u64;
         if self.next_segment.is_none() && end_max.saturating_sub(end) < recent_bytes {
             let bytes = end_max.min(recent_bytes * preallocate::RESERVED_PER_RECENT_BYTE);
             self.next_segment = Some(NextSegment::prepare(
@@ -235,7 +307,7 @@ impl Log {
                 bytes,
             ));
         }
-        self.segments.active.reserve.due(end, end_max, recent_bytes)
+        write
     }
 }
 
@@ -247,35 +319,6 @@ impl LogWriteResult {
             outcome: Ok(()),
             entries: None,
             found: None,
-        }
-    }
-
-    fn set_epochs_stored(&mut self, stored: io::Result<()>) -> Result<(), ()> {
-        self.epochs_stored = stored.is_ok();
-        stored.map_err(|error| self.outcome = Err(LogWriteFailure::before_a_byte(&error)))
-    }
-
-    fn set_rolled(
-        &mut self,
-        rolled: Result<(Box<PlannedSegmentRoll>, File), LogWriteFailure>,
-    ) -> Option<File> {
-        match rolled {
-            Ok((roll, file)) => {
-                self.rolled = Some((roll, file.clone()));
-                Some(file)
-            }
-            Err(failure) => {
-                self.outcome = Err(failure);
-                None
-            }
-        }
-    }
-
-    fn set_entries_stored(&mut self, stored: io::Result<Box<ActiveSegmentIndexWrites>>) {
-        match stored {
-            Ok(entries) => self.entries = Some(entries),
-            // They stay in memory and are written later, at the latest when the segment is closed.
-            Err(error) => tracing::warn!(%error, "cannot write index entries; will retry"),
         }
     }
 }
@@ -338,30 +381,13 @@ async fn change_space(ahead: PreallocationRange, file: File, position: u64, dire
     }
 }
 
-async fn cut_back(file: &File, position: u64, error: io::Error) -> LogWriteFailure {
-    classify_failure(&error, disk::set_length_in_ring(file, position).await)
-}
-
-fn write_blocking(
-    file: &File,
-    pieces: &[Bytes],
-    position: u64,
-    then: impl FnOnce() -> io::Result<()>,
-) -> Result<(), LogWriteFailure> {
-    if pieces.is_empty() {
-        return Ok(());
+fn write_blocking(file: &File, pieces: &[Bytes], mut position: u64) -> io::Result<()> {
+    let file = disk::second_descriptor(file)?;
+    for piece in pieces {
+        disk::write_at(&file, piece, position)?;
+        position += piece.len() as u64;
     }
-    let file =
-        disk::second_descriptor(file).map_err(|error| LogWriteFailure::before_a_byte(&error))?;
-    let mut at = position;
-    let written = pieces.iter().try_for_each(|piece| {
-        disk::write_at(&file, piece, at)?;
-        at += piece.len() as u64;
-        Ok(())
-    });
-    written
-        .and_then(|()| then())
-        .map_err(|error| classify_failure(&error, disk::set_length(&file, position)))
+    Ok(())
 }
 
 /// Classifies a failed write, given whether the file could be truncated to its old length.

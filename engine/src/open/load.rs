@@ -5,9 +5,7 @@
 //! the last index entry are read; otherwise every segment from the recovery point on is checked
 //! (`select_segments_to_recover`).
 
-use crate::append::preallocate::SegmentPreallocationProgress;
 use crate::append::roll;
-use crate::append::write_back::WriteBack;
 use crate::config::LogConfig;
 use crate::directory::health::LogDirectoryHealth;
 use crate::directory::partition_name::TopicPartition;
@@ -28,6 +26,7 @@ use crate::producers::load::ProducerStateRebuildParams;
 use crate::producers::table::ProducerStateTable;
 use crate::read::recent_batches::RecentBatchPositionCache;
 use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
+use crate::segment::active_file::ActiveFile;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
@@ -281,7 +280,8 @@ impl LogLoader {
             .iter()
             .map(|(base, s)| (*base, Position(length(s))));
         let mut segments: Vec<_> = ends.collect();
-        *segments.last_mut().expect("the log has a segment") = (active.base_offset, active.end);
+        *segments.last_mut().expect("the log has a segment") =
+            (active.base_offset, active.file.end());
         let bases: Vec<Offset> = segments.iter().map(|(base, _)| *base).collect();
         let found = self.snapshots.iter().copied();
         let mut snapshots =
@@ -362,9 +362,9 @@ fn last_time_entry_matches(active: &ActiveSegment, offset_index: &Path) -> io::R
         }
     };
     let batches = SegmentReaderForIndexValidation {
-        file: &active.file,
+        file: active.file.shared(),
         base_offset: active.base_offset,
-        end: active.end,
+        end: active.file.end(),
     };
     batches.confirms_time(&last, start)
 }
@@ -413,8 +413,7 @@ pub(crate) fn open_active(
     let rule = SegmentIndexer::new(base, config.index_interval_bytes).resume(time_index.last());
     let active = ActiveSegment {
         base_offset: base,
-        file: File::from_std(file),
-        end: Position(length),
+        file: ActiveFile::new(File::from_std(file), Position(length)),
         index_in_file: Arc::new(MappedIndex::new(offset_index.bytes_only_in_file())),
         index_damaged: Arc::default(),
         record_times: Arc::default(),
@@ -427,12 +426,9 @@ pub(crate) fn open_active(
         },
         txn_index_bytes,
         tail: RecentBatchPositionCache::default(),
-        write_back: WriteBack::new(u64::from(length)),
-        tail_cache: Default::default(),
-        reserve: SegmentPreallocationProgress::new(u64::from(length)),
     };
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);
-    active.record_times.add_unchecked(tail..active.end);
+    active.record_times.add_unchecked(tail..active.file.end());
     let next = last.map_or(base, |batch| batch.last_offset.next());
     Ok(Some((active, next)))
 }

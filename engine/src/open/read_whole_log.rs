@@ -54,7 +54,13 @@ impl Log {
             }
         }
         let active = &self.segments.active;
-        replay_stretch(&active.file, (start_in_active, active.end), from, each).map(|_| ())
+        replay_stretch(
+            active.file.shared(),
+            (start_in_active, active.file.end()),
+            from,
+            each,
+        )
+        .map(|_| ())
     }
 }
 

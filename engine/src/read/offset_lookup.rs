@@ -131,8 +131,8 @@ impl Log {
         ActiveSegmentLookupView {
             base_offset: active.base_offset,
             directory: self.directory.clone(),
-            file: active.file.clone(),
-            end: active.end,
+            file: active.file.shared().clone(),
+            end: active.file.end(),
             record_times: active.record_times.clone(),
             max_timestamp: active.rule.max_timestamp().0,
             index_damaged: active.index_damaged.clone(),

@@ -1,7 +1,7 @@
 //! A copy of the last bytes of the active segment, for readers that take small slices at the end of the log.
 //!
 //! A response with such copies is sent with one system call; each slice of a file would take three. A log has a cache
-//! only while it has such readers, and of a size that follows from their slices. Owned by the log.
+//! only while it has such readers, and of a size that follows from their slices. Owned by `segment/active_file`.
 //!
 //! Invariant: below the segment's end its bytes are those of the file. Later ones are of a write that is in flight or
 //! has failed.
@@ -41,11 +41,11 @@ impl Log {
         if slice.segment_end <= active.base_offset {
             return None;
         }
-        let behind = u64::from(active.end.0) - slice.position;
+        let behind = u64::from(active.file.end().0) - slice.position;
         if behind > SLICE_BYTES_MAX.into() {
             return None;
         }
-        let cache = &active.tail_cache;
+        let cache = active.file.cache();
         cache
             .wanted
             .update(|it| it.max(behind as usize * SIZE_FACTOR));
@@ -54,10 +54,7 @@ impl Log {
 
     /// Frees the cache if no reader has asked for it since the last call.
     pub fn drop_unused_cache(&mut self) {
-        let cache = &mut self.segments.active.tail_cache;
-        if cache.wanted.take() == 0 {
-            *cache = TailCache::default();
-        }
+        self.segments.active.file.drop_unused_cache();
     }
 }
 
@@ -76,6 +73,12 @@ impl TailCache {
             self.bytes
                 .drain(..(self.bytes.len() + len).saturating_sub(self.capacity));
             pieces.iter().for_each(|it| self.bytes.extend(&it[..]));
+        }
+    }
+
+    pub(crate) fn drop_if_unused(&mut self) {
+        if self.wanted.take() == 0 {
+            *self = Self::default();
         }
     }
 

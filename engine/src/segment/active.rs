@@ -1,10 +1,7 @@
 //! The segment that is being written.
 //!
-//! Does not access files: the data to write is returned to the caller. Invariant: `end` is the end
-//! of the last acknowledged batch; later bytes in the file are ignored.
+//! Does not access files: the data to write is returned to the caller.
 
-use crate::append::preallocate::SegmentPreallocationProgress;
-use crate::append::write_back::WriteBack;
 use crate::config::LogConfig;
 use crate::index::active::{ActiveSegmentIndex, ActiveSegmentIndexLookupResult};
 use crate::index::entry::{
@@ -13,7 +10,7 @@ use crate::index::entry::{
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
 use crate::read::recent_batches::{RecentBatchPosition, RecentBatchPositionCache};
-use crate::read::tail_cache::TailCache;
+use crate::segment::active_file::ActiveFile;
 use crate::segment::record_times::RecordTimes;
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
@@ -34,8 +31,7 @@ pub(crate) struct WrittenBatchMetadata {
 #[derive(Debug)]
 pub(crate) struct ActiveSegment {
     pub(crate) base_offset: Offset,
-    pub(crate) file: File,
-    pub(crate) end: Position,
+    pub(crate) file: ActiveFile,
     pub(crate) offset_index: ActiveSegmentIndex<OffsetIndexEntry>,
     pub(crate) time_index: ActiveSegmentIndex<TimeIndexEntry>,
     /// The part of the offset index that is only in the file, for readers.
@@ -49,9 +45,6 @@ pub(crate) struct ActiveSegment {
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
     pub(crate) tail: RecentBatchPositionCache,
-    pub(crate) tail_cache: TailCache,
-    pub(crate) write_back: WriteBack,
-    pub(crate) reserve: SegmentPreallocationProgress,
 }
 
 /// The state that decides when a segment is closed because of its age.
@@ -114,8 +107,7 @@ impl ActiveSegment {
     ) -> Self {
         Self {
             base_offset,
-            file,
-            end: Position::ZERO,
+            file: ActiveFile::new(file, Position::ZERO),
             offset_index: ActiveSegmentIndex::new(config.index_bytes_max),
             time_index: ActiveSegmentIndex::new(config.index_bytes_max),
             index_in_file: Arc::new(MappedIndex::new(0)),
@@ -125,22 +117,20 @@ impl ActiveSegment {
             age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,
             tail: RecentBatchPositionCache::default(),
-            tail_cache: TailCache::default(),
-            write_back: WriteBack::new(0),
-            reserve: SegmentPreallocationProgress::new(0),
         }
     }
 
     /// Adds a batch written at the end.
     pub(crate) fn add_batch(&mut self, batch: &WrittenBatchMetadata) {
         assert_eq!(
-            batch.position, self.end,
+            batch.position,
+            self.file.end(),
             "a batch is written at the segment's end"
         );
-        if self.end == Position::ZERO {
+        if batch.position == Position::ZERO {
             self.age.first_timestamp = Some(batch.max_timestamp);
         }
-        self.end += batch.bytes;
+        self.file.accept(batch.bytes);
         let entries = self.rule.add_batch(&batch.indexed());
         if let Some(entry) = entries.offset {
             self.offset_index.push(entry);

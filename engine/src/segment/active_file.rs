@@ -1,0 +1,144 @@
+//! The one owner of the active segment's file: its ends, the space after them, and the copy of its last bytes.
+//!
+//! Decides what is done to the file, and `append/write` does it. Readers get only the descriptor and the readable end.
+//!
+//! Invariants: `flushed <= readable <= written`; the last two differ only while a write is in flight, and there is at
+//! most one. Zeroes, cuts and the undoing of a failed write rely on that, so they are steps of a write.
+
+use crate::append::preallocate::{PreallocationRange, PreparedSpace};
+use crate::append::write_back::{self, WriteBack};
+use crate::read::tail_cache::TailCache;
+use bytes::Bytes;
+use protocol::ids::Position;
+use ring::file::File;
+
+#[derive(Debug)]
+pub(crate) struct ActiveFile {
+    file: File,
+    /// The end when the last flush began, or when the file was opened.
+    flushed: Position,
+    /// The end of the last acknowledged batch. Later bytes in the file are ignored.
+    readable: Position,
+    /// The end after the write in flight.
+    written: Position,
+    space: PreparedSpace,
+    write_back: WriteBack,
+    cache: TailCache,
+}
+
+/// What one write does to the file, in this order.
+#[derive(Debug)]
+pub(crate) struct FileWrite {
+    pub(crate) file: File,
+    pub(crate) position: u64,
+    pub(crate) pieces: Vec<Bytes>,
+    pub(crate) write_back: Option<write_back::Step>,
+    pub(crate) space: Option<PreallocationRange>,
+}
+
+impl ActiveFile {
+    /// A file whose batches end at `end`.
+    pub(crate) fn new(file: File, end: Position) -> Self {
+        Self {
+            file,
+            flushed: end,
+            readable: end,
+            written: end,
+            space: PreparedSpace::new(end.0.into()),
+            write_back: WriteBack::new(end.0.into()),
+            cache: TailCache::default(),
+        }
+    }
+
+    /// The roll that created the file has reserved blocks for it, and begun its first write.
+    pub(crate) fn on_rolled(&mut self, reserved_bytes: u64, written: Position) {
+        self.space.set_reserved(reserved_bytes);
+        self.written = written;
+    }
+
+    /// Plans a write at the end. The segment will be closed at `end_max`; `recent_bytes` are those of `write_rate`.
+    pub(crate) fn begin_write(
+        &mut self,
+        pieces: Vec<Bytes>,
+        end_max: u64,
+        recent_bytes: u64,
+    ) -> FileWrite {
+        let mut write = self.write_at_end(pieces);
+        if !write.pieces.is_empty() {
+            self.written += write.pieces.iter().map(Bytes::len).sum::<usize>() as u32;
+            self.cache.add(self.readable, &write.pieces);
+            write.write_back = self.write_back.due(self.written.0.into());
+            write.space = self.space.due(self.written.0.into(), end_max, recent_bytes);
+        }
+        write
+    }
+
+    /// Plans a write that only gives back the blocks after the end.
+    pub(crate) fn begin_release(&mut self) -> FileWrite {
+        self.space.cut_back(self.readable.0.into());
+        FileWrite {
+            space: Some(PreallocationRange::Release),
+            ..self.write_at_end(Vec::new())
+        }
+    }
+
+    /// The next `bytes` of the write in flight are in the file.
+    pub(crate) fn accept(&mut self, bytes: u32) {
+        self.readable += bytes;
+        assert!(self.readable <= self.written, "only written bytes are read");
+    }
+
+    /// The write in flight has failed, and the file may have been cut at the readable end.
+    pub(crate) fn undo_write(&mut self) {
+        self.written = self.readable;
+        self.space.cut_back(self.readable.0.into());
+    }
+
+    /// All that is readable is about to be synced.
+    pub(crate) fn begin_flush(&mut self) {
+        self.space.on_flush((self.readable - self.flushed).into());
+        self.flushed = self.readable;
+    }
+
+    pub(crate) fn drop_unused_cache(&mut self) {
+        self.cache.drop_if_unused();
+    }
+
+    /// The descriptor, for reads and syncs.
+    pub(crate) fn shared(&self) -> &File {
+        &self.file
+    }
+
+    /// The readable end.
+    pub(crate) fn end(&self) -> Position {
+        self.readable
+    }
+
+    pub(crate) fn has_reserved_blocks(&self) -> bool {
+        self.space.has_blocks_after(self.readable.0.into())
+    }
+
+    pub(crate) fn cache(&self) -> &TailCache {
+        &self.cache
+    }
+
+    fn write_at_end(&self, pieces: Vec<Bytes>) -> FileWrite {
+        assert_eq!(
+            self.written, self.readable,
+            "one write is in flight at most"
+        );
+        FileWrite::new(self.file.clone(), self.readable, pieces)
+    }
+}
+
+impl FileWrite {
+    pub(crate) fn new(file: File, position: Position, pieces: Vec<Bytes>) -> Self {
+        Self {
+            file,
+            position: position.0.into(),
+            pieces,
+            write_back: None,
+            space: None,
+        }
+    }
+}
