@@ -33,7 +33,9 @@ impl Partition {
     async fn flush_all_due(self: Rc<Self>) {
         while let Some(flush) = self.next_flush() {
             let began = ring::timer::latest();
-            let flushed = self.watch_flush(flush.disk(), flush.run()).await;
+            let watched = self.watch_flush(flush.disk());
+            let flushed = flush.run().await;
+            drop(watched);
             crate::metrics::record_flush(ring::timer::latest().saturating_duration_since(began));
             let flushed = self.state.borrow_mut().log.in_use().finish_flush(flushed);
             let mut completed = 0;

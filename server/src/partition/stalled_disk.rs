@@ -41,50 +41,52 @@ impl InFlightLogWriteOrFlush {
     }
 }
 
-impl Partition {
-    /// Runs a write or a truncation.
-    pub(super) async fn watch_write<T>(
-        &self,
-        disk: MountedFileSystem,
-        write: impl Future<Output = T>,
-    ) -> T {
-        self.watch_disk(|waits| &mut waits.write, disk, write).await
-    }
+type Place = fn(&mut InFlightLogWriteAndFlush) -> &mut Option<InFlightLogWriteOrFlush>;
 
-    /// Runs a flush.
-    pub(super) async fn watch_flush<T>(
-        &self,
-        disk: MountedFileSystem,
-        flush: impl Future<Output = T>,
-    ) -> T {
-        if self.state.borrow().unflushed.is_empty() {
-            return flush.await;
-        }
-        self.watch_disk(|waits| &mut waits.flush, disk, flush).await
-    }
+/// A write or flush in progress.
+#[must_use]
+pub(super) struct DiskWait<'a> {
+    partition: &'a Partition,
+    place: Place,
+    _pending: ring::DiskWriteStallTrackingGuard,
+}
 
-    async fn watch_disk<T>(
-        &self,
-        place: fn(&mut InFlightLogWriteAndFlush) -> &mut Option<InFlightLogWriteOrFlush>,
-        disk: MountedFileSystem,
-        work: impl Future<Output = T>,
-    ) -> T {
-        let since = ring::timer::now();
-        let _pending = disk.begin_write(since);
-        *place(&mut self.state.borrow_mut().disk_waits) =
-            Some(InFlightLogWriteOrFlush { disk, since });
-        let outcome = work.await;
-        let waits = &mut self.state.borrow_mut().disk_waits;
-        *place(waits) = None;
-        if std::mem::take(&mut waits.is_reported) {
-            let waited = ring::timer::now().saturating_duration_since(since);
+impl Drop for DiskWait<'_> {
+    fn drop(&mut self) {
+        let waits = &mut self.partition.state.borrow_mut().disk_waits;
+        if let Some(wait) = (self.place)(waits).take()
+            && std::mem::take(&mut waits.is_reported)
+        {
             tracing::info!(
-                partition = %self.name(),
-                waited_ms = waited.as_millis(),
+                partition = %self.partition.name(),
+                waited_ms = wait.since.elapsed().as_millis(),
                 "a write that hung has ended"
             );
         }
-        outcome
+    }
+}
+
+impl Partition {
+    /// Counts a write or a truncation until the result is dropped.
+    pub(super) fn watch_write(&self, disk: MountedFileSystem) -> DiskWait<'_> {
+        self.watch_disk(|waits| &mut waits.write, disk)
+    }
+
+    /// The same for a flush, if appends wait for it.
+    pub(super) fn watch_flush(&self, disk: MountedFileSystem) -> Option<DiskWait<'_>> {
+        let is_awaited = !self.state.borrow().unflushed.is_empty();
+        is_awaited.then(|| self.watch_disk(|waits| &mut waits.flush, disk))
+    }
+
+    fn watch_disk(&self, place: Place, disk: MountedFileSystem) -> DiskWait<'_> {
+        let since = ring::timer::now();
+        *place(&mut self.state.borrow_mut().disk_waits) =
+            Some(InFlightLogWriteOrFlush { disk, since });
+        DiskWait {
+            partition: self,
+            place,
+            _pending: disk.begin_write(since),
+        }
     }
 
     /// Whether a write is in progress, or a flush that appends wait for.

@@ -54,7 +54,9 @@ impl Partition {
             (log, removed)
         };
         let truncating = disk.offload(ring::DiskCallKind::Change, truncate);
-        let (log, removed) = self.watch_write(disk, truncating).await;
+        let watched = self.watch_write(disk);
+        let (log, removed) = truncating.await;
+        drop(watched);
         self.log_loss(committed, log.log_end_offset());
         let sent_below = match truncation {
             TruncationTarget::To(end) => sent_below.min(end),

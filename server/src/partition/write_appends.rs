@@ -58,7 +58,9 @@ impl Partition {
     }
 
     pub(super) async fn run_write(self: &Rc<Self>, write: PlannedLogWrite) {
-        let written = self.watch_write(write.disk(), write.run()).await;
+        let watched = self.watch_write(write.disk());
+        let written = write.run().await;
+        drop(watched);
         self.complete_or_await_flush(self.take_back(written));
     }
 
