@@ -290,6 +290,7 @@ mod long {
     fn franz_go_sends_the_loads_of_production() {
         let scenarios = [
             "steady",
+            "steady-mixed",
             "keyed",
             "keyed-lz4",
             "keyed-zstd",

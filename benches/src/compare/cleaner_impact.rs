@@ -159,7 +159,7 @@ fn wait_for_idle(pid: u32) -> Result<()> {
 }
 
 /// The CPU time of the cleaner's threads.
-fn cleaner_seconds(pid: u32) -> Result<f64> {
+pub fn cleaner_seconds(pid: u32) -> Result<f64> {
     let reading = || format!("reading the threads of the process {pid}");
     let mut ticks = 0;
     for thread in fs::read_dir(format!("/proc/{pid}/task")).context(reading())? {

@@ -14,7 +14,7 @@ use crate::options::{BrokerComparisonBenchOptions, ComparedLoadClientKind};
 use crate::plots::{self, HEADLINE_ROWS};
 use crate::scenario::BenchScenario::{
     self, Consume, FailOver, OpenLoop, ProduceMax, ReplicatedMax, ReplicatedPaced, Small,
-    SmallPaced, Startup, Steady, SteadyReplicated,
+    SmallPaced, Startup,
 };
 use crate::scenario_runner::{self, BrokerComparisonResults};
 use crate::summary::{AllBenchRunMetrics, BenchSummaryTableRow};
@@ -79,7 +79,9 @@ fn is_in_document(line: &BenchSummaryTableRow) -> bool {
         (ReplicatedPaced, "records/s"),
         (ReplicatedPaced, "broker CPU-s/GB"),
     ];
-    let is_long = [Steady.name(), SteadyReplicated.name()].contains(&line.scenario);
+    let is_long = BenchScenario::STEADY
+        .map(BenchScenario::name)
+        .contains(&line.scenario);
     (is_long || !NOT_IN_DOCUMENT.iter().any(|it| line.metric.contains(it)))
         && !repeated.iter().any(|(of, metric)| line.is(*of, metric))
 }

@@ -38,6 +38,7 @@ pub struct Load {
     pub linger_ms: u32,
     pub codec: &'static str,
     pub keyed: bool,
+    pub keys: u64,
     pub consumed: bool,
 }
 
@@ -81,8 +82,11 @@ impl GoClient {
     pub fn run(&self, load: &Load, pids: &[u32]) -> Result<(Report, BenchCpuAndMemoryCost)> {
         let mut command = Command::new(self.dir.join("franz-go"));
         command.arg(serde_json::json!(load).to_string());
-        let (process, _input, output) =
-            BenchChildProcess::start_piped("franz-go", &mut command, &self.dir.join("output.log"))?;
+        let (process, _input, output) = BenchChildProcess::start_piped(
+            "franz-go",
+            &mut command,
+            &self.dir.join(format!("{}.log", load.topic)),
+        )?;
         let mut lines = BufReader::new(output).lines().map_while(Result::ok);
         let mut next = || -> Result<_> {
             let line = lines.next().ok_or_else(|| process.failure("ended"))?;

@@ -5,6 +5,7 @@
 //! affect all of them. The program only stops processes and deletes data of its own.
 
 mod availability_probe;
+mod background_loads;
 mod binary_cache;
 mod broker;
 mod burst_process;

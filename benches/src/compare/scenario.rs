@@ -67,6 +67,8 @@ pub enum BenchScenario {
     Paced,
     /// With franz-go: large batches at the highest rate.
     Bulk,
+    /// With franz-go: steady beside a consumer of old records and a topic that is compacted.
+    SteadyMixed,
     /// With franz-go: steady at a quarter of its rate, on three combined nodes.
     SteadyReplicated,
     /// With franz-go: keyed at a quarter of its rate, on three combined nodes.
@@ -84,9 +86,13 @@ impl BenchScenario {
         Self::Bulk,
         Self::ColdRead,
         Self::Steady,
+        Self::SteadyMixed,
     ];
     /// Those that it sends to three.
     pub const OF_REPLICATED_PRODUCTION: &[Self] = &[Self::KeyedReplicated, Self::SteadyReplicated];
+
+    /// Those that last `--steady-seconds`, while retention deletes.
+    pub const STEADY: [Self; 3] = [Self::Steady, Self::SteadyMixed, Self::SteadyReplicated];
 
     /// Whether franz-go sends its load.
     pub fn is_of_production(self) -> bool {
@@ -171,6 +177,7 @@ impl BenchScenario {
             Self::Counting => "counting",
             Self::Scrape => "scrape",
             Self::Steady => "steady",
+            Self::SteadyMixed => "steady-mixed",
             Self::Keyed => "keyed",
             Self::KeyedLz4 => "keyed-lz4",
             Self::KeyedZstd => "keyed-zstd",

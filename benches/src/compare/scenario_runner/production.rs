@@ -8,6 +8,7 @@ use rustix::process::Signal;
 
 use super::BenchScenarioRunner;
 use super::sustained::BROKER_SETTINGS;
+use crate::background_loads;
 use crate::broker::{BenchBroker, BenchBrokerExtraConfig};
 use crate::cluster::ThreeBrokerBenchCluster;
 use crate::go_client::{GoClient, Load, Report};
@@ -15,7 +16,7 @@ use crate::load_client::{offset_sum, prepare_topic};
 use crate::options::{BrokerComparisonBenchOptions, BrokerComparisonBenchParticipant};
 use crate::scenario::BenchScenario::{
     self, Bulk, ColdRead, Keyed, KeyedLz4, KeyedReplicated, KeyedZstd, OneInFlight, Paced, Steady,
-    SteadyReplicated,
+    SteadyMixed, SteadyReplicated,
 };
 use crate::workloads::{NamedMetrics, PARTITIONS};
 
@@ -114,7 +115,7 @@ impl BenchScenarioRunner<'_> {
                 longest_ms.extend(report.longest_ms_by_second);
             }
         }
-        if scenario == Steady {
+        if matches!(scenario, Steady | SteadyMixed) && self.pauses.is_empty() {
             // The plot has all runs of a side, one after the other.
             for ((side, _), longest_ms) in sides.iter().zip(longest_ms) {
                 self.pauses
@@ -133,7 +134,7 @@ impl BenchScenarioRunner<'_> {
         mut load: Load,
     ) -> Result<(NamedMetrics, Report)> {
         load.server = brokers[0].address.to_string();
-        let is_steady = matches!(scenario, Steady | SteadyReplicated);
+        let is_steady = BenchScenario::STEADY.contains(&scenario);
         let replicas = brokers.len() as u64;
         let retained = (self.options.retained_gb * 1e9) as u64;
         let retention = vec![
@@ -160,7 +161,14 @@ impl BenchScenarioRunner<'_> {
         })?;
         // Kafka names leaders before they have their logs, and after an error franz-go waits for up to 5 s.
         offset_sum(&topic, BenchOffsetSpec::Latest)?;
-        let (mut report, mut cost) = client.run(&load, &pids(brokers))?;
+        let measure = || client.run(&load, &pids(brokers));
+        let old_records = (self.options.produce_gb * 1e6) as u64;
+        let ((mut report, mut cost), of_background) = match scenario {
+            SteadyMixed => {
+                background_loads::beside(client, &brokers[0], &load, old_records, measure)?
+            }
+            _ => (measure()?, Vec::new()),
+        };
         let (stored, sent) = (
             offset_sum(&topic, BenchOffsetSpec::Latest)?,
             report.records_ever,
@@ -185,6 +193,7 @@ impl BenchScenarioRunner<'_> {
                 ("GB that retention deleted", deleted as f64 / 1e9),
             ]);
         }
+        figures.extend(of_background);
         BenchAdminClient::connect_to(brokers[0].address)?.delete_topic(&load.topic)?;
         brokers
             .iter()
@@ -224,7 +233,7 @@ fn load(scenario: BenchScenario, options: &BrokerComparisonBenchOptions) -> Load
         ..load
     };
     match scenario {
-        Steady => steady,
+        Steady | SteadyMixed => steady,
         SteadyReplicated => replicated(steady),
         Keyed => keyed,
         KeyedReplicated => replicated(keyed),

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -23,7 +24,7 @@ import (
 type load struct {
 	Server      string
 	Topic       string
-	Producers   int     // With more than one, each has one record in flight. With none, Records are consumed.
+	Producers   int     // With more than one, each has one record in flight. With none, Records are consumed at Rate.
 	Rate        float64 // Records per second; 0 is the highest rate.
 	Records     int64   // The load ends after this number if it is not 0, and otherwise after Seconds.
 	Seconds     float64
@@ -31,7 +32,8 @@ type load struct {
 	LingerMs    int `json:"linger_ms"`
 	Codec       string
 	Keyed       bool
-	Consumed    bool // A consumer reads at the tail.
+	Keys        int64 // If not 0, the keys repeat after this number.
+	Consumed    bool  // A consumer reads at the tail.
 }
 
 // A load that ends by time begins this much earlier, to connect and to get a producer id.
@@ -144,7 +146,7 @@ func (l load) produce(values []byte, start time.Time, measured *latencies) (sent
 	for ; l.Records == 0 || sent < l.Records; sent++ {
 		var intended time.Time
 		if l.Rate > 0 {
-			intended = start.Add(time.Duration(float64(sent) / l.Rate * 1e9))
+			intended = l.due(start, sent)
 			if intended.After(now) {
 				time.Sleep(max(time.Until(intended), pauseMin))
 				now = time.Now()
@@ -158,7 +160,7 @@ func (l load) produce(values []byte, start time.Time, measured *latencies) (sent
 		at := int(sent) * l.RecordBytes % (len(values) - l.RecordBytes)
 		record := &kgo.Record{Value: values[at : at+l.RecordBytes]}
 		if l.Keyed {
-			record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent))
+			record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent%cmp.Or(l.Keys, math.MaxInt64)))
 		}
 		done := func(_ *kgo.Record, err error) {
 			check(err)
@@ -174,11 +176,17 @@ func (l load) produce(values []byte, start time.Time, measured *latencies) (sent
 	return sent
 }
 
+// due returns the time of a record at the load's rate.
+func (l load) due(start time.Time, record int64) time.Time {
+	return start.Add(time.Duration(float64(record) / l.Rate * 1e9))
+}
+
 // consume reads the topic from its beginning, and ends the program at a gap or after a minute without records.
 func (l load) consume(count *atomic.Int64) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.Server), kgo.ConsumeTopics(l.Topic))
 	check(err)
 	silence := time.AfterFunc(time.Minute, func() { log.Fatal("the consumer gets no records") })
+	start := time.Now()
 	next := map[int32]int64{}
 	for {
 		fetches := client.PollFetches(context.Background())
@@ -190,7 +198,10 @@ func (l load) consume(count *atomic.Int64) {
 			}
 			next[record.Partition]++
 		})
-		count.Add(int64(fetches.NumRecords()))
+		total := count.Add(int64(fetches.NumRecords()))
+		if l.Producers == 0 && l.Rate > 0 {
+			time.Sleep(time.Until(l.due(start, total)))
+		}
 	}
 }
 
