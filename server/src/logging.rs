@@ -1,6 +1,7 @@
-//! Log levels that can be changed at run time, limits on repeated log lines, and text from clients.
+//! Log levels that can be changed at run time, limits on repeated log lines, text from clients, and the output.
 
 pub mod levels;
+pub mod output;
 pub mod rate_limit;
 pub mod repeated;
 pub mod text;

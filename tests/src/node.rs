@@ -5,6 +5,7 @@
 
 pub(crate) mod command_line;
 mod description;
+mod output;
 mod peers;
 mod reconfigure;
 mod setup;
@@ -127,6 +128,7 @@ impl Node {
 
     /// Kills the node with SIGKILL and waits for its end.
     pub fn kill(&mut self) {
+        self.wait_for_queued_lines();
         self.signal(Signal::KILL);
         self.wait_for_end();
     }
@@ -328,20 +330,6 @@ impl Node {
             .and_then(|line| line.trim().strip_suffix(" kB"))
             .expect("memory is reported in kB");
         kib.trim().parse::<u64>().expect("memory is a number") * 1024
-    }
-
-    /// The standard output and standard error of all starts so far.
-    pub fn output(&self) -> String {
-        let bytes = fs::read(command_line::output_file(self.directory.path())).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
-    }
-
-    /// Waits for a line of the output that contains all `parts`, and returns it.
-    pub fn wait_for_line(&self, parts: &[&str]) -> String {
-        reach(&format!("a log line has {parts:?}"), SOON, || {
-            let has_all = |line: &&str| parts.iter().all(|part| line.contains(part));
-            self.output().lines().find(has_all).map(str::to_owned)
-        })
     }
 
     /// Whether the process is running.

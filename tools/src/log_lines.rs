@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use server::config::LogLineFormat;
 use server::logging::text::one_line;
-use server::logging::{levels, repeated};
+use server::logging::{levels, output, repeated};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::{FormatEvent, FormatFields, Writer};
@@ -31,7 +31,7 @@ where
     fn format_event(
         &self,
         context: &FmtContext<'_, S, N>,
-        mut line: Writer<'_>,
+        _: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
         let mut text = String::new();
@@ -51,11 +51,18 @@ where
         };
         let target = target.replace("::", ".");
         if IS_JSON.load(Ordering::Relaxed) {
-            return writeln!(line, "{}", json::line(event, &target, &more));
+            let line = json::line(event, &target, &more);
+            output::write(line.len(), || line);
+            return Ok(());
         }
-        let now = chrono::Local::now().format("%Y-%m-%d %H:%M:%S,%3f");
-        let text = one_line(&text);
-        writeln!(line, "[{now}] {level} {text}{more} ({target})")
+        let (now, level) = (chrono::Utc::now(), *level);
+        output::write(text.len(), move || {
+            let now = now
+                .with_timezone(&chrono::Local)
+                .format("%Y-%m-%d %H:%M:%S,%3f");
+            format!("[{now}] {level} {}{more} ({target})", one_line(&text))
+        });
+        Ok(())
     }
 }
 
@@ -90,6 +97,8 @@ pub fn begin_with(default_levels: &str) {
     let lines = tracing_subscriber::fmt()
         // They would be written to standard error, which panics if that is closed too.
         .log_internal_errors(false)
+        // The formatter passes the lines to `output`.
+        .with_writer(std::io::sink)
         .event_format(TextOrJsonLogLineFormatter)
         .with_env_filter(filter)
         .with_filter_reloading();

@@ -99,10 +99,12 @@ pub fn run_node(
         note!("chiplog: {error}");
         return ExitCode::from(2);
     }
-    match web::serve_node(config, credentials, monitor) {
+    let ended = web::serve_node(config, credentials, monitor)
+        .inspect_err(|error| tracing::error!("the node ended: {error}"));
+    server::logging::output::flush();
+    match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!("the node ended: {error}");
             note!("chiplog: {error}");
             ExitCode::FAILURE
         }

@@ -30,6 +30,7 @@ pub fn check(shard: &Rc<Shard>, known: &mut usize) {
     }
     if let Some(reason) = directories.fatal_failure() {
         tracing::error!("[KafkaServer id={}] ends: {reason}", shard.node.broker_id.0);
+        crate::logging::output::flush();
         std::process::exit(1);
     }
     let Some(status) = shard.node.kraft_broker() else {

@@ -1,6 +1,7 @@
-//! Sets what applies to the whole process: signals, the handling of panics, and the limit on open files.
+//! Sets what applies to the whole process: signals, the handling of panics, the limit on open files, and the output of the log.
 
 use super::BrokerStartOrRunError;
+use crate::logging::output;
 
 /// Sets the signals and limits of the process. To be called before [`super::serve`], and before any thread is started:
 /// threads inherit blocked signals, and make it slow to reserve descriptors.
@@ -15,7 +16,10 @@ pub fn prepare_process() -> Result<(), BrokerStartOrRunError> {
     }
     abort_on_panic();
     raise_file_limit();
-    Ok(())
+    output::start().map_err(|source| BrokerStartOrRunError::System {
+        what: "could not start a thread",
+        source,
+    })
 }
 
 /// Raises the limit on open files, and reserves a quarter of it for closed segments. Their number
@@ -47,6 +51,7 @@ pub(super) fn raise_file_limit() {
 fn abort_on_panic() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        output::flush();
         print(panic);
         std::process::abort();
     }));
