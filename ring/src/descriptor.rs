@@ -7,6 +7,7 @@
 use crate::disk::MountedFileSystem;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 
 #[derive(Clone, Debug)]
@@ -18,19 +19,29 @@ pub(crate) struct CloseOnDropFd {
     /// `None` only while this is dropped.
     fd: Option<OwnedFd>,
     disk: Option<MountedFileSystem>,
+    /// The number of calls of [`crate::file::File::truncate_with`] in progress.
+    truncations: AtomicU32,
 }
 
 impl SharedFd {
     /// A descriptor whose calls never wait for a disk.
     pub(crate) fn new(fd: OwnedFd) -> Self {
         let (fd, disk) = (Some(fd), None);
-        Self(Arc::new(CloseOnDropFd { fd, disk }))
+        Self(Arc::new(CloseOnDropFd {
+            fd,
+            disk,
+            truncations: AtomicU32::new(0),
+        }))
     }
 
     /// The descriptor of a file.
     pub(crate) fn on_disk(fd: OwnedFd, disk: MountedFileSystem) -> Self {
         let (fd, disk) = (Some(fd), Some(disk));
-        Self(Arc::new(CloseOnDropFd { fd, disk }))
+        Self(Arc::new(CloseOnDropFd {
+            fd,
+            disk,
+            truncations: AtomicU32::new(0),
+        }))
     }
 
     pub(crate) fn raw(&self) -> RawFd {
@@ -39,6 +50,17 @@ impl SharedFd {
 
     pub(crate) fn disk(&self) -> Option<MountedFileSystem> {
         self.0.disk
+    }
+
+    pub(crate) fn truncate_with<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.0.truncations.fetch_add(1, Ordering::SeqCst);
+        let result = call();
+        self.0.truncations.fetch_sub(1, Ordering::SeqCst);
+        result
+    }
+
+    pub(crate) fn is_being_truncated(&self) -> bool {
+        self.0.truncations.load(Ordering::SeqCst) > 0
     }
 
     /// A reference that does not keep the descriptor open.

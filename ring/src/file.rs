@@ -147,7 +147,9 @@ impl File {
     /// Reads from the page cache without blocking. `None` if the data is not cached, and perhaps if
     /// the file ends before.
     pub fn try_read_at(&self, into: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        if !page_cache::has_pages(&self.descriptor, position, into.len() as u64) {
+        if self.descriptor.is_being_truncated()
+            || !page_cache::has_pages(&self.descriptor, position, into.len() as u64)
+        {
             return Ok(None);
         }
         page_cache::read_without_waiting(&self.descriptor, into, position)
@@ -160,10 +162,10 @@ impl File {
     }
 
     /// Loads the range into the page cache without blocking the thread. Returns false if the file
-    /// is never cached (ZFS, DAX, FUSE without a cache); this is remembered.
+    /// is never cached (ZFS, DAX, FUSE without a cache), which is remembered, or is being truncated.
     pub(crate) async fn ensure_cached(&self, position: u64, len: u64) -> io::Result<bool> {
         let cache = &*self.cache;
-        if cache.never_cached.load(Ordering::Relaxed) {
+        if cache.never_cached.load(Ordering::Relaxed) || self.descriptor.is_being_truncated() {
             return Ok(false);
         }
         let mut is_cached = self.is_cached(position, len);
@@ -182,6 +184,12 @@ impl File {
             cache.never_cached.store(!is_cached, Ordering::Relaxed);
         }
         Ok(is_cached)
+    }
+
+    /// Runs a blocking `call` that truncates the file. Meanwhile runtimes leave all reads to workers: even one of
+    /// cached pages may start readahead, which waits for the truncation, and that may wait for the device.
+    pub fn truncate_with<T>(&self, call: impl FnOnce() -> T) -> T {
+        self.descriptor.truncate_with(call)
     }
 
     /// Announces a read. If it is not cached, it and what follows it are loaded in the background (`read_ahead`).

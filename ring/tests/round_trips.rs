@@ -251,3 +251,18 @@ fn a_stream_that_was_handed_over_is_not_watched_until_it_returns() {
         }
     });
 }
+
+#[test]
+fn a_file_that_is_being_truncated_is_read_by_workers() {
+    let mut file = tempfile::tempfile().unwrap();
+    std::io::Write::write_all(&mut file, b"cached").unwrap();
+    let file = ring::file::File::from_std(file);
+    file.truncate_with(|| {
+        assert_eq!(file.try_read_at(&mut [0; 6], 0).unwrap(), None);
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        let (read, buffer) = runtime.block_on(file.read_exact_at(PooledBuffer::new(), 6, 0));
+        read.unwrap();
+        assert_eq!(&buffer[..], b"cached");
+    });
+    assert_eq!(file.try_read_at(&mut [0; 6], 0).unwrap(), Some(6));
+}

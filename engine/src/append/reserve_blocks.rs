@@ -74,11 +74,12 @@ pub(super) fn reserve(file: &File, range: Range<u64>, directory: &Path) -> io::R
 
 /// Frees the blocks after `end`. Blocking; with the mount option `discard` it waits for the device.
 pub(super) fn release(file: &File, end: u64) {
-    let released =
-        disk::second_descriptor(file).and_then(|file| match disk::has_blocks_behind_end(&file)? {
-            true => disk::trim(&file, end),
+    let released = disk::second_descriptor(file).and_then(|second| {
+        match disk::has_blocks_behind_end(&second)? {
+            true => file.truncate_with(|| disk::trim(&second, end)),
             false => Ok(()),
-        });
+        }
+    });
     if let Err(error) = released {
         tracing::debug!(%error, "reserved blocks stay until their segment is deleted");
     }

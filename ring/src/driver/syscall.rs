@@ -74,7 +74,7 @@ pub(super) fn read_if_cached(descriptor: &SharedFd, call: Syscall) -> Option<i32
         return None;
     };
     // The kernel would start to load missing pages on this thread, which may block it.
-    if !page_cache::has_pages(descriptor, position, len.into()) {
+    if descriptor.is_being_truncated() || !page_cache::has_pages(descriptor, position, len.into()) {
         return None;
     }
     let vector = libc::iovec {
