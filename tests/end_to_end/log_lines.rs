@@ -1,5 +1,7 @@
-//! Shows: rebalances are logged with their reasons, text from clients cannot forge log lines, and each logger
-//! has its effect.
+//! Shows: rebalances are logged with their reasons, text from clients cannot forge log lines, each logger
+//! has its effect, and no request waits for the output.
+
+use std::io::{BufRead, BufReader};
 
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::{Node, Setup, Target};
@@ -172,4 +174,31 @@ fn each_logger_has_its_effect() {
         form_group(&node, logger, 60_000);
         node.wait_for_line(&[line]);
     }
+}
+
+#[test]
+fn an_output_that_is_not_read_delays_no_append() {
+    const ROLLS: i64 = 200;
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("output");
+    rustix::fs::mkfifoat(rustix::fs::CWD, &path, rustix::fs::Mode::RWXU).unwrap();
+    let script = format!("exec \"$@\" 1<>'{}'", path.display());
+    let node = Node::start_with(setup().through(&["sh", "-c", &script, "sh"]));
+    let output = BufReader::new(std::fs::File::open(&path).unwrap());
+    // With this name, the lines about the rolls are more than a pipe holds.
+    let topic = "t".repeat(249);
+    node.create_topic_with(&topic, 1, &[("segment.bytes", "100")]);
+    let mut client = node.connect();
+    for offset in 0..=ROLLS {
+        assert_eq!(
+            produce_to(&mut client, &topic, &batch(&[b"v"])).unwrap(),
+            (0, offset)
+        );
+    }
+    node.signal(rustix::process::Signal::TERM);
+    let rolls = output
+        .lines()
+        .map(Result::unwrap)
+        .filter(|line| line.contains("created a new segment") && line.contains(&topic));
+    assert_eq!(rolls.count() as i64, ROLLS);
 }
