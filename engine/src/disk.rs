@@ -261,6 +261,17 @@ pub(crate) fn list(directory: &Path) -> io::Result<Vec<DirEntry>> {
         .map_err(DiskError::at("list", directory))
 }
 
+/// Loads the blocks that a new name changes: those of a directory's names and, by setting its access time, of its inode.
+#[track_caller]
+pub(crate) fn load_directory(directory: &Path, names_max: usize) -> io::Result<()> {
+    let accessed = std::fs::FileTimes::new().set_accessed(SystemTime::now());
+    let opened = open_to_read(directory)?;
+    std::fs::read_dir(directory)
+        .map(|names| names.take(names_max).for_each(drop))
+        .and_then(|()| opened.set_times(accessed))
+        .map_err(DiskError::at("list", directory))
+}
+
 /// Writes all of `bytes` at a position.
 #[track_caller]
 pub(crate) fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {

@@ -6,7 +6,7 @@
 use crate::append::reserve_blocks;
 use crate::disk;
 use crate::segment::file_name::{self, SegmentFileKind};
-use protocol::ids::Offset;
+use protocol::ids::{Offset, TimestampMs};
 use ring::file::File;
 use ring::{DiskCallKind, MountedFileSystem};
 use std::fs::OpenOptions;
@@ -14,9 +14,18 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+/// Under a limit on memory, a busy log replaces the page cache within seconds.
+const LOAD_INTERVAL_MS: i64 = 500;
+/// A larger directory is loaded only in part.
+const LOADED_NAMES_MAX: usize = 8192;
+
 /// A segment that a helper thread prepares. If it is not ready in time, the roll creates the files itself.
-#[derive(Clone, Debug)]
-pub(crate) struct NextSegment(Arc<OnceLock<UnnamedFiles>>);
+#[derive(Debug)]
+pub(crate) struct NextSegment {
+    /// Shared with the helper's call that is in progress.
+    files: Arc<OnceLock<UnnamedFiles>>,
+    loaded_at: TimestampMs,
+}
 
 /// The empty files of a segment.
 #[derive(Debug)]
@@ -34,8 +43,11 @@ impl NextSegment {
         directory: Arc<Path>,
         reserved_bytes: u64,
     ) -> Self {
-        let next = Self(Arc::default());
-        let files = next.0.clone();
+        let next = Self {
+            files: Arc::default(),
+            loaded_at: TimestampMs::NONE,
+        };
+        let files = next.files.clone();
         let create = move || match UnnamedFiles::create(&directory, reserved_bytes) {
             Ok(created) => drop(files.set(created)),
             Err(error) => tracing::debug!(%error, "the next segment is not prepared"),
@@ -45,8 +57,29 @@ impl NextSegment {
         next
     }
 
+    /// Keeps the directory in memory, so that the roll can add names without reading the device.
+    pub(crate) fn keep_loaded(
+        &mut self,
+        on: MountedFileSystem,
+        directory: &Arc<Path>,
+        now: TimestampMs,
+    ) {
+        if (now.0 - self.loaded_at.0).abs() < LOAD_INTERVAL_MS || Arc::strong_count(&self.files) > 1
+        {
+            return;
+        }
+        self.loaded_at = now;
+        let (directory, running) = (directory.clone(), self.files.clone());
+        drop(disk::offload(on, DiskCallKind::Sync, move || {
+            if let Err(error) = disk::load_directory(&directory, LOADED_NAMES_MAX) {
+                tracing::debug!(%error, "the directory is not loaded before the roll");
+            }
+            drop(running);
+        }));
+    }
+
     pub(crate) fn ready(&self) -> Option<&UnnamedFiles> {
-        self.0.get()
+        self.files.get()
     }
 }
 

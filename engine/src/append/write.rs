@@ -21,7 +21,7 @@ use crate::segment::active_file::FileWrite;
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
-use protocol::ids::{Offset, Position};
+use protocol::ids::{Offset, Position, TimestampMs};
 use ring::DiskCallKind;
 use ring::file::File;
 use std::fs::OpenOptions;
@@ -113,7 +113,7 @@ impl PlannedLogWrite {
                 None,
             ),
             None => (
-                log.begin_file_write(pieces, recent_bytes),
+                log.begin_file_write(pieces, recent_bytes, in_flight.now),
                 ActiveSegmentIndexWrites::due(log),
             ),
         };
@@ -291,7 +291,12 @@ impl Caller {
 
 impl Log {
     /// Also begins to prepare the next segment, if the active one will be full within seconds.
-    fn begin_file_write(&mut self, pieces: Vec<Bytes>, recent_bytes: u64) -> FileWrite {
+    fn begin_file_write(
+        &mut self,
+        pieces: Vec<Bytes>,
+        recent_bytes: u64,
+        now: TimestampMs,
+    ) -> FileWrite {
         let end_max = u64::from(self.config.segment_bytes_max);
         let write = self
             .segments
@@ -306,6 +311,9 @@ impl Log {
                 self.directory.clone(),
                 bytes,
             ));
+        }
+        if let Some(next) = &mut self.next_segment {
+            next.keep_loaded(write.file.disk(), &self.directory, now);
         }
         write
     }
@@ -338,8 +346,11 @@ impl LogWriteFailure {
 impl ActiveSegmentIndexWrites {
     fn due(log: &Log) -> Option<Box<Self>> {
         let active = &log.segments.active;
-        let offsets = active.offset_index.pending_if_due()?;
-        let times = active.time_index.pending();
+        let offsets = active.offset_index.pending_pages();
+        if offsets.bytes.is_empty() {
+            return None;
+        }
+        let times = active.time_index.pending_pages();
         Some(Box::new(Self {
             base_offset: active.base_offset,
             offsets,

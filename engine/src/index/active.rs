@@ -12,8 +12,8 @@ use crate::index::entry::{IndexEntry, is_valid};
 /// look-ups, which are near the end of the log.
 pub(crate) const WARM_ENTRIES: usize = 512;
 
-/// Minimum number of entries worth a write.
-pub(crate) const STORE_ENTRIES_MIN: usize = 512;
+/// The file grows by whole pages. A write into a part of one would first have to read it, if it was evicted.
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 const _: () = assert!(WARM_ENTRIES > 0);
 
@@ -83,15 +83,20 @@ impl<E: IndexEntry> ActiveSegmentIndex<E> {
         self.tail.push(entry);
     }
 
-    /// The entries missing in the file, if there are enough for a write.
-    pub(crate) fn pending_if_due(&self) -> Option<PendingIndexEntries> {
-        (self.len() - self.stored >= STORE_ENTRIES_MIN).then(|| self.pending())
+    /// The missing entries up to the last one that ends a page.
+    pub(crate) fn pending_pages(&self) -> PendingIndexEntries {
+        let step = PAGE_BYTES >> E::BYTES.trailing_zeros();
+        self.pending_below((self.len() - self.len() % step).max(self.stored))
     }
 
     /// All entries missing in the file.
     pub(crate) fn pending(&self) -> PendingIndexEntries {
-        let mut bytes = Vec::with_capacity((self.len() - self.stored) * E::BYTES);
-        for entry in &self.tail[self.stored - self.tail_from..] {
+        self.pending_below(self.len())
+    }
+
+    fn pending_below(&self, end: usize) -> PendingIndexEntries {
+        let mut bytes = Vec::with_capacity((end - self.stored) * E::BYTES);
+        for entry in &self.tail[self.stored - self.tail_from..end - self.tail_from] {
             entry.encode(&mut bytes);
         }
         PendingIndexEntries {
@@ -191,9 +196,11 @@ mod tests {
                     count += 1;
                     index.push(entry(count));
                 }
-                if let Some(pending) = index.pending_if_due().filter(|_| store) {
+                if store {
+                    let pending = index.pending_pages();
                     apply(&mut file, &pending);
                     index.mark_stored(&pending);
+                    prop_assert_eq!(file.len() % PAGE_BYTES, 0);
                     prop_assert!(index.tail.len() <= WARM_ENTRIES);
                 }
                 prop_assert_eq!(index.len(), count as usize);

@@ -9,7 +9,7 @@ use crate::compact::KEY_BYTES;
 use crate::directory::LogDirectory;
 use crate::directory::checkpoint::{EpochStart, write_epochs, write_offsets};
 use crate::directory::partition_name::PartitionDirectoryKind;
-use crate::index::active::{STORE_ENTRIES_MIN, WARM_ENTRIES};
+use crate::index::active::{PAGE_BYTES, WARM_ENTRIES};
 use crate::index::entry::RELATIVE_OFFSET_MAX;
 use crate::index::transactions;
 use crate::metadata_log_files::snapshot;
@@ -611,8 +611,8 @@ fn documented_numbers_match_the_code() {
             WARM_ENTRIES as i64,
         ),
         (
-            "entries of an index that wait for a write",
-            STORE_ENTRIES_MIN as i64,
+            "an index grows by multiples of these bytes",
+            PAGE_BYTES as i64,
         ),
         (
             "recent bytes of a busy log, at least",
