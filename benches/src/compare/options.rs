@@ -16,11 +16,11 @@ const WARMUP_SECONDS_MAX: f64 = 180.0;
 /// The options of a comparison.
 #[derive(Args, Clone, Debug)]
 pub struct BrokerComparisonBenchOptions {
-    /// Scenario to measure; startup to open-loop by default.
-    #[arg(long = "scenario", value_enum)]
+    /// Scenarios to measure; startup to open-loop by default.
+    #[arg(long = "scenario", value_enum, value_delimiter = ',')]
     pub scenarios: Vec<BenchScenario>,
-    /// Participant to measure; in run chiplog, kafka and floor by default.
-    #[arg(long = "side", value_enum)]
+    /// Participants to measure; in run chiplog, kafka and floor by default.
+    #[arg(long = "side", value_enum, value_delimiter = ',')]
     pub sides: Vec<BrokerComparisonBenchParticipant>,
     /// Client that sends the loads; the generator by default, and java in headline.
     #[arg(long, value_enum)]
