@@ -14,10 +14,9 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-/// Under a limit on memory, a busy log replaces the page cache within seconds.
-const LOAD_INTERVAL_MS: i64 = 500;
+const LOAD_INTERVAL_MS_MIN: i64 = 20;
 /// A larger directory is loaded only in part.
-const LOADED_NAMES_MAX: usize = 8192;
+const LOADED_NAMES_MAX: usize = 4096;
 
 /// A segment that a helper thread prepares. If it is not ready in time, the roll creates the files itself.
 #[derive(Debug)]
@@ -57,14 +56,17 @@ impl NextSegment {
         next
     }
 
-    /// Keeps the directory in memory, so that the roll can add names without reading the device.
+    /// Keeps the directory in memory, so that the roll can add names without reading the device. When memory is
+    /// short it may be evicted at any time, so it is loaded more often as the roll gets closer.
     pub(crate) fn keep_loaded(
         &mut self,
         on: MountedFileSystem,
         directory: &Arc<Path>,
         now: TimestampMs,
+        roll_in_ms: i64,
     ) {
-        if (now.0 - self.loaded_at.0).abs() < LOAD_INTERVAL_MS || Arc::strong_count(&self.files) > 1
+        if (now.0 - self.loaded_at.0).abs() < (roll_in_ms / 2).max(LOAD_INTERVAL_MS_MIN)
+            || Arc::strong_count(&self.files) > 1
         {
             return;
         }

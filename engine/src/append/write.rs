@@ -9,7 +9,7 @@ use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::next_segment::NextSegment;
 use crate::append::preallocate::PreallocationRange;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::{preallocate, reserve_blocks};
+use crate::append::{preallocate, reserve_blocks, write_rate};
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
@@ -304,16 +304,19 @@ impl Log {
             .file
             .begin_write(pieces, end_max, recent_bytes);
         let end = write.position + write.pieces.iter().map(Bytes::len).sum::<usize>() as u64;
-        if self.next_segment.is_none() && end_max.saturating_sub(end) < recent_bytes {
+        let left = end_max.saturating_sub(end);
+        if left < recent_bytes {
+            let (on, directory) = (write.file.disk(), &self.directory);
             let bytes = end_max.min(recent_bytes * preallocate::RESERVED_PER_RECENT_BYTE);
-            self.next_segment = Some(NextSegment::prepare(
-                self.disk(),
-                self.directory.clone(),
-                bytes,
-            ));
-        }
-        if let Some(next) = &mut self.next_segment {
-            next.keep_loaded(write.file.disk(), &self.directory, now);
+            let next = self
+                .next_segment
+                .get_or_insert_with(|| NextSegment::prepare(on, directory.clone(), bytes));
+            next.keep_loaded(
+                on,
+                directory,
+                now,
+                write_rate::WINDOW_MS * left as i64 / recent_bytes as i64,
+            );
         }
         write
     }

@@ -2,7 +2,7 @@
 
 use protocol::ids::TimestampMs;
 
-const WINDOW_MS: i64 = 5_000;
+pub(crate) const WINDOW_MS: i64 = 5_000;
 /// A log is busy while its last two windows have this much.
 pub(crate) const BUSY_BYTES_MIN: u64 = 1 << 20;
 /// A log that was not busy for this time gives its reserved space back.
