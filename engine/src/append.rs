@@ -19,7 +19,7 @@ pub(crate) mod flush;
 pub(crate) mod next_segment;
 pub(crate) mod preallocate;
 pub(crate) mod record_rules;
-mod reserve_blocks;
+pub(crate) mod reserve_blocks;
 pub(crate) mod roll;
 pub(crate) mod up_conversion;
 pub(crate) mod validate_and_convert;

@@ -161,6 +161,9 @@ impl LogDirectory {
         let identity = MetaProperties::read(&path).map_err(io)?;
         let marker = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN));
         let (clean, clean_shutdown_epoch) = marker.map_err(io)?;
+        if !clean && space::DiskSpace::of(&path).is_ok_and(|space| space.is_short()) {
+            crate::append::reserve_blocks::release_all(&path);
+        }
         Ok(Self {
             identity: Mutex::new(identity),
             clean,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use chiplog_tests::batch::{Batch, Record};
 use chiplog_tests::command_line::chiplog;
+use chiplog_tests::loop_disk::LoopDisk;
 use chiplog_tests::node::{Disk, FailedStart, Node, Setup, Target};
 use chiplog_tests::paths::remove_directory_atomically;
 use chiplog_tests::raw::{batch, end_offset, produce_to};
@@ -15,6 +16,7 @@ use chiplog_tests::state::{SOON, reach};
 use rdkafka::Offset;
 use rdkafka::consumer::Consumer;
 use rdkafka::message::Message;
+use rustix::fs::{FallocateFlags, fallocate};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use crate::librdkafka::{consumer, read_to_ends};
@@ -142,6 +144,53 @@ fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
         (!has_reserved_blocks()).then_some(())
     });
     assert_holds_values(&node, acknowledged);
+    Ok(())
+}
+
+#[test]
+fn a_start_on_a_full_disk_uses_the_blocks_that_a_crash_left_reserved() -> io::Result<()> {
+    let Some(disk) = LoopDisk::mount() else {
+        return Ok(());
+    };
+    let directory = disk.log_directory();
+    let setup = Setup::new().of(Target::Chiplog);
+    let mut node = Node::start_with(setup.set("log.dirs", &directory.display().to_string()));
+    node.create_topic(TOPIC, 1);
+    assert_eq!(
+        produce_to(&mut node.connect(), TOPIC, &batch(&[&value(0)]))?,
+        (0, 0)
+    );
+    node.kill();
+    let segment = directory.join(format!("{TOPIC}-0/{:020}.log", 0));
+    let segment = fs::File::options().write(true).open(segment)?;
+    let mut reserved = 0;
+    rustix::fs::syncfs(&segment)?;
+    for step in [MIB as u64, 1024] {
+        while fallocate(&segment, FallocateFlags::KEEP_SIZE, reserved, step).is_ok() {
+            reserved += step;
+        }
+    }
+    node.start_again();
+    assert_holds_values(&node, 1);
+    Ok(())
+}
+
+#[test]
+fn busy_partitions_roll_under_a_low_limit_on_open_files() -> io::Result<()> {
+    let limit = ["sh", "-c", "ulimit -n 128 && exec \"$0\" \"$@\""];
+    let setup = Setup::new().of(Target::Chiplog).set("num.shards", "2");
+    let node = Node::start_with(setup.through(&limit));
+    let topics: Vec<_> = (0..30).map(|number| format!("t{number}")).collect();
+    let (mut client, records) = (node.connect(), batch(&[&vec![7; 600_000]]));
+    for topic in &topics {
+        node.create_topic_with(topic, 1, &[("segment.bytes", "1500000")]);
+        for offset in 0..2 {
+            assert_eq!(produce_to(&mut client, topic, &records)?, (0, offset));
+        }
+    }
+    for topic in &topics {
+        assert_eq!(produce_to(&mut client, topic, &records)?, (0, 2));
+    }
     Ok(())
 }
 

@@ -6,6 +6,7 @@
 use crate::append::reserve_blocks;
 use crate::disk;
 use crate::segment::file_name::{self, SegmentFileKind};
+use crate::segment::open_files::{self, PreparedSegmentPermit};
 use protocol::ids::{Offset, TimestampMs};
 use ring::file::File;
 use ring::{DiskCallKind, MountedFileSystem};
@@ -34,6 +35,7 @@ pub(crate) struct UnnamedFiles {
     time_index: File,
     snapshot: File,
     pub(crate) reserved_bytes: u64,
+    _permit: PreparedSegmentPermit,
 }
 
 impl NextSegment {
@@ -87,6 +89,9 @@ impl NextSegment {
 
 impl UnnamedFiles {
     fn create(directory: &Path, reserved_bytes: u64) -> io::Result<Self> {
+        let permit = open_files::of_process().reserve_prepared();
+        let permit =
+            permit.ok_or_else(|| io::Error::other("the limit on open files is too low"))?;
         let create = || disk::create_unnamed(directory).map(File::from_std);
         let log = create()?;
         reserve_blocks::reserve(&log, 0..reserved_bytes, directory)?;
@@ -96,6 +101,7 @@ impl UnnamedFiles {
             time_index: create()?,
             snapshot: create()?,
             reserved_bytes,
+            _permit: permit,
         })
     }
 

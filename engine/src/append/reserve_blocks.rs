@@ -8,8 +8,10 @@ use crate::append::write::PlannedLogWrite;
 use crate::directory::space::DiskSpace;
 use crate::disk;
 use crate::log::Log;
+use crate::segment::file_name::SegmentFileName;
 use protocol::ids::TimestampMs;
 use ring::file::File;
+use std::fs::OpenOptions;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
@@ -82,5 +84,25 @@ pub(super) fn release(file: &File, end: u64) {
     });
     if let Err(error) = released {
         tracing::debug!(%error, "reserved blocks stay until their segment is deleted");
+    }
+}
+
+/// Frees what a crash has left reserved in a log directory. Recovery does that too, but needs free space before. Blocking.
+pub(crate) fn release_all(log_directory: &Path) {
+    let list = |path: &Path| disk::list(path).unwrap_or_default();
+    let files = list(log_directory)
+        .into_iter()
+        .flat_map(|partition| list(&partition.path()));
+    for entry in files.filter(|it| {
+        it.file_name()
+            .to_str()
+            .and_then(SegmentFileName::parse)
+            .is_some()
+    }) {
+        if let Ok(file) = disk::open(OpenOptions::new().write(true), &entry.path())
+            && let Ok(end) = disk::length(&file)
+        {
+            release(&File::from_std(file), end);
+        }
     }
 }

@@ -14,7 +14,7 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Larger slices are cheaper to send from the file.
+/// From about half of this size on, a slice costs as little from the file.
 pub(crate) const SLICE_BYTES_MAX: u32 = 32 << 10;
 /// The limit of all caches of the process. Beyond it readers get slices of files.
 pub(crate) const TOTAL_BYTES_MAX: usize = 32 << 20;

@@ -26,6 +26,9 @@ const DEFAULT_MAX: usize = if cfg!(test) { 4096 } else { 256 };
 /// after a crash.
 const UNFLUSHED_MAX: usize = 1024;
 
+/// A prepared segment (`append/next_segment`) has four files, so all of them add a quarter to the limit.
+const OPEN_PER_PREPARED: usize = 16;
+
 static OPEN: OpenSegmentCache = OpenSegmentCache::new(DEFAULT_MAX);
 
 /// The open segments, in the order in which they are checked.
@@ -35,11 +38,22 @@ pub(crate) struct OpenSegmentCache {
     order: Mutex<VecDeque<Weak<SealedSegment>>>,
     unflushed_max: AtomicUsize,
     unflushed: AtomicUsize,
+    prepared: AtomicUsize,
 }
 
 /// Permission to keep one unflushed sealed segment open; released on drop.
 #[derive(Debug)]
 pub(crate) struct UnflushedSegmentPermit(&'static OpenSegmentCache);
+
+/// Permission to keep the files of one prepared segment open; released on drop.
+#[derive(Debug)]
+pub(crate) struct PreparedSegmentPermit(&'static OpenSegmentCache);
+
+impl Drop for PreparedSegmentPermit {
+    fn drop(&mut self) {
+        self.0.prepared.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 /// Sets the maximum number of open sealed segments in this process.
 pub fn set_open_segments_max(max: usize) {
@@ -71,6 +85,7 @@ impl OpenSegmentCache {
             order: Mutex::new(VecDeque::new()),
             unflushed_max: AtomicUsize::new(unflushed),
             unflushed: AtomicUsize::new(0),
+            prepared: AtomicUsize::new(0),
         }
     }
 
@@ -81,12 +96,15 @@ impl OpenSegmentCache {
             return None;
         }
         let max = self.unflushed_max.load(Ordering::Relaxed);
-        let taken = self
-            .unflushed
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |taken| {
-                (taken < max).then_some(taken + 1)
-            });
-        taken.ok().map(|_| UnflushedSegmentPermit(self))
+        count_below(&self.unflushed, max).then(|| UnflushedSegmentPermit(self))
+    }
+
+    /// The same for a segment that is about to be prepared.
+    pub(crate) fn reserve_prepared(&'static self) -> Option<PreparedSegmentPermit> {
+        let open_max =
+            self.max.load(Ordering::Relaxed) + self.unflushed_max.load(Ordering::Relaxed);
+        count_below(&self.prepared, open_max / OPEN_PER_PREPARED)
+            .then(|| PreparedSegmentPermit(self))
     }
 
     /// Registers an opened segment, and closes others if there are too many.
@@ -142,6 +160,14 @@ impl OpenSegmentCache {
     fn lock(&self) -> std::sync::MutexGuard<'_, VecDeque<Weak<SealedSegment>>> {
         self.order.lock().expect("lock poisoned")
     }
+}
+
+/// Adds one, unless the count has reached `max`.
+fn count_below(count: &AtomicUsize, max: usize) -> bool {
+    let add = |taken| (taken < max).then_some(taken + 1);
+    count
+        .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+        .is_ok()
 }
 
 fn out_of_descriptors(error: &io::Error) -> bool {

@@ -34,6 +34,7 @@ pub(super) fn roll_and_release(world: &mut World) -> Result<(), Stop> {
     }
     world.flush(&mut log, LogFlushScope::WholeLog)?;
     release(&mut log);
+    crate::append::reserve_blocks::release_all(world.path("busy").parent().unwrap());
     world.close(log).map(drop)
 }
 

@@ -143,7 +143,7 @@ impl PartitionMutableState {
 
 /// The number of appends that the next flush waits for, after one that completed `completed` appends and ended
 /// when `waiting` others had arrived: half of all, since some producers append to another partition next, or
-/// stop (benches/README.md, "Group commit", has measurements). Producers that do not wait
+/// stop. Producers that do not wait
 /// for responses are not delayed: as many appends arrive during a flush as it completes, so that enough of
 /// them wait when it ends.
 fn enough_to_flush(completed: usize, waiting: usize) -> usize {
