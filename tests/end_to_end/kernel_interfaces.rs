@@ -77,7 +77,7 @@ fn an_empty_read_that_must_not_wait_is_not_the_end_of_a_file() {
 
 #[test]
 fn the_container_profile_allows_all_system_calls() {
-    let path = tests_directory().join("../deploy/seccomp.json");
+    let path = tests_directory().join("../tools/deploy/seccomp.json");
     let profile = std::fs::read_to_string(path).expect("the profile can be read");
     let profile: serde_json::Value = serde_json::from_str(&profile).expect("it is JSON");
     let rules = profile["syscalls"].as_array().expect("a list of rules");

@@ -36,9 +36,9 @@ fn on_shards(source: &Source) -> bool {
     [
         "server/src/",
         "replication/src/",
-        "raft/src/",
+        "controller/raft/src/",
         "controller/src/",
-        "coordinator/src/",
+        "server/coordinator/src/",
     ]
     .iter()
     .any(|folder| source.path.starts_with(folder))
@@ -48,9 +48,9 @@ fn on_shards(source: &Source) -> bool {
 fn pure(source: &Source) -> bool {
     [
         "replication/src/",
-        "raft/src/",
+        "controller/raft/src/",
         "controller/src/",
-        "coordinator/src/",
+        "server/coordinator/src/",
     ]
     .iter()
     .any(|folder| source.path.starts_with(folder))
@@ -58,7 +58,7 @@ fn pure(source: &Source) -> bool {
 
 /// Code of the node, which logs instead of printing.
 fn in_node(source: &Source) -> bool {
-    ["protocol/src/", "ring/src/", "engine/src/"]
+    ["protocol/src/", "engine/ring/src/", "engine/src/"]
         .iter()
         .any(|folder| source.path.starts_with(folder))
         || on_shards(source)
@@ -190,7 +190,7 @@ fn banned_calls_are_not_used() {
     assert_none("banned words and calls", &faults);
 }
 
-/// Files outside ring/ that may contain `unsafe`.
+/// Files outside engine/ring/ that may contain `unsafe`.
 const UNSAFE: &[&str] = &[
     // Event loops that use system calls directly, as a baseline for `ring`.
     "benches/runtime/src/cpu_time.rs",
@@ -207,7 +207,7 @@ fn unsafe_is_in_ring_only() {
     let mut faults = Vec::new();
     let mut used = Vec::new();
     for source in all(".rs") {
-        if source.path.starts_with("ring/") {
+        if source.path.starts_with("engine/ring/") {
             continue;
         }
         for (number, code) in Source::code(&source.text) {

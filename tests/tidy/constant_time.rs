@@ -5,12 +5,24 @@ use crate::sources::{Source, all, assert_none};
 
 /// Each function that compares a secret: its file, its name, and the call that compares.
 const COMPARISONS: [(&str, &str, &str); 6] = [
-    ("security/src/sasl/plain.rs", "verify", ".ct_eq("),
-    ("security/src/sasl/scram/server.rs", "is_proof", ".ct_eq("),
-    ("security/src/sasl/scram/client.rs", "on_message", ".ct_eq("),
-    ("security/src/oauth/key_set.rs", "verify", "hmac::verify("),
+    ("protocol/security/src/sasl/plain.rs", "verify", ".ct_eq("),
     (
-        "security/src/delegation_token.rs",
+        "protocol/security/src/sasl/scram/server.rs",
+        "is_proof",
+        ".ct_eq(",
+    ),
+    (
+        "protocol/security/src/sasl/scram/client.rs",
+        "on_message",
+        ".ct_eq(",
+    ),
+    (
+        "protocol/security/src/oauth/key_set.rs",
+        "verify",
+        "hmac::verify(",
+    ),
+    (
+        "protocol/security/src/delegation_token.rs",
         "verify",
         "hmac::verify(",
     ),

@@ -1,19 +1,19 @@
 //! Checks the dependencies between crates and between parts of the server.
 
-use crate::sources::{Source, all, assert_none};
+use crate::sources::{Source, all, assert_none, crate_name};
 
 /// The folders of the crates, each with the workspace's crates that it may depend on.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("text", &[]),
+    ("protocol/text", &[]),
     ("protocol", &[]),
-    ("security", &["text", "protocol"]),
-    ("ring", &[]),
+    ("protocol/security", &["text", "protocol"]),
+    ("engine/ring", &[]),
     ("engine", &["text", "protocol", "ring"]),
     ("replication", &["protocol"]),
-    ("raft", &["protocol"]),
-    ("coordinator", &["protocol"]),
+    ("controller/raft", &["protocol"]),
+    ("server/coordinator", &["protocol"]),
     ("controller", &["protocol"]),
-    ("metrics", &[]),
+    ("server/metrics", &[]),
     (
         "server",
         &[
@@ -29,9 +29,12 @@ const LAYERS: &[(&str, &[&str])] = &[
             "controller",
         ],
     ),
-    ("client", &["text", "protocol", "security", "controller"]),
     (
-        "console",
+        "protocol/client",
+        &["text", "protocol", "security", "controller"],
+    ),
+    (
+        "server/console",
         &[
             "protocol",
             "security",
@@ -41,7 +44,10 @@ const LAYERS: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("web", &["security", "ring", "metrics", "server", "console"]),
+    (
+        "server/web",
+        &["security", "ring", "metrics", "server", "console"],
+    ),
     // The load harness uses the protocol; micro-benchmarks measure single layers.
     (
         "benches",
@@ -83,7 +89,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     // Kafka's znodes are compared with what this code writes.
     ("tests/znodes", &["protocol", "controller", "tests"]),
     // Only its tests do.
-    ("xtask", &["tests"]),
+    ("tools/xtask", &["tests"]),
 ];
 
 /// Folders with a crate that only their tests may use: `bench-compare` is given the command and Kafka's jars,
@@ -99,7 +105,7 @@ const FOR_TESTS: &[(&str, &str)] = &[
 const NESTED: &[(&str, &str)] = &[
     ("protocol/fuzz", "protocol"),
     ("engine/fuzz", "engine"),
-    ("security/fuzz", "security"),
+    ("protocol/security/fuzz", "protocol/security"),
     ("benches/runtime", "benches"),
     ("benches/engine", "benches"),
 ];
@@ -187,12 +193,12 @@ fn crates_depend_only_on_lower_layers() {
         };
         let without_tests = dependencies(&manifest.text.replace("[dev-dependencies]", "[tests]"));
         for dependency in dependencies(&manifest.text) {
-            let Some(name) = workspace_folder(&dependency) else {
+            let Some(name) = workspace_crate(&dependency) else {
                 continue;
             };
             let is_for_tests =
                 FOR_TESTS.contains(&(folder, name)) && !without_tests.contains(&dependency);
-            if !is_for_tests && !allowed.contains(&name) && owner != Some(name) {
+            if !is_for_tests && !allowed.contains(&name) && owner.map(crate_name) != Some(name) {
                 faults.push(format!("{}: must not depend on {name}", manifest.path));
             }
         }
@@ -219,12 +225,12 @@ fn dependencies(manifest: &str) -> Vec<String> {
     names
 }
 
-/// Returns the folder of a dependency that is in the workspace.
-fn workspace_folder(dependency: &str) -> Option<&'static str> {
+/// Returns the name of a dependency that is in the workspace.
+fn workspace_crate(dependency: &str) -> Option<&'static str> {
     let name = dependency.strip_prefix("chiplog-").unwrap_or(dependency);
     let name = if name == "chiplog" { "tools" } else { name };
     LAYERS
         .iter()
-        .map(|(folder, _)| *folder)
-        .find(|folder| *folder == name)
+        .map(|(folder, _)| crate_name(folder))
+        .find(|known| *known == name)
 }

@@ -1,6 +1,6 @@
 //! Checks the name, the description and the length of each source file.
 
-use crate::sources::{Source, all, assert_none};
+use crate::sources::{Source, all, assert_none, crate_name};
 
 /// The maximum length of a file without its tests.
 const LINES_MAX: usize = 500;
@@ -84,5 +84,5 @@ fn repeats_its_crate(source: &Source) -> bool {
         .next()
         .unwrap_or(inside)
         .trim_end_matches(".rs");
-    stem.split('_').any(|word| word == crate_folder)
+    stem.split('_').any(|word| word == crate_name(crate_folder))
 }

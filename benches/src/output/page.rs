@@ -14,7 +14,7 @@ use crate::output::tables::{
 
 const PAGE_STYLE: &str = include_str!("../../assets/page.css");
 const SCRIPT: &str = include_str!("../../assets/page.js");
-const ICON: &str = include_str!("../../../console/assets/icon.svg");
+const ICON: &str = include_str!("../../../server/console/assets/icon.svg");
 const PLOT_WIDTH: f64 = 560.0;
 const PLOT_HEIGHT: f64 = 270.0;
 

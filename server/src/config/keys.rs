@@ -230,7 +230,7 @@ mod tests {
         let mut code = String::new();
         add_readers(&here.join("src"), &mut code);
         add_readers(&here.join("../controller/src"), &mut code);
-        add_readers(&here.join("../security/src"), &mut code);
+        add_readers(&here.join("../protocol/security/src"), &mut code);
         let is_read = |name: &str| code.contains(&format!("\"{name}\""));
         let topic_keys = TOPIC_KEYS.iter();
         let read = topic_keys.clone().filter(|row| is_read(row.key.name));

@@ -81,7 +81,7 @@ browserTest("values are shown as they are", async () => {
 
 browserTest("indenting mutated JSON changes nothing but blanks between tokens", async () => {
   const { validCount, changed } = await page.evaluate(async (module) => {
-    /** @type {typeof import("../../../console/assets/records/content.js")} */
+    /** @type {typeof import("../../../server/console/assets/records/content.js")} */
     const { indentedJson, isJson } = await import(module);
     /** @type {(view: View) => string} */
     const text = (view) =>

@@ -1,10 +1,10 @@
-//! The alerts of `deploy/prometheus/alerts.yml`: they are valid, and each fires and clears.
+//! The alerts of `tools/deploy/prometheus/alerts.yml`: they are valid, and each fires and clears.
 
 use std::process::Command;
 
 use super::project_path;
 
-const ALERTS: &str = "deploy/prometheus/alerts.yml";
+const ALERTS: &str = "tools/deploy/prometheus/alerts.yml";
 
 #[test]
 fn promtool_accepts_the_rules() {

@@ -1,4 +1,4 @@
-//! Evaluates every expression of the dashboards in `deploy/grafana`.
+//! Evaluates every expression of the dashboards in `tools/deploy/grafana`.
 
 use std::fs;
 
@@ -31,7 +31,7 @@ mod long {
 }
 
 fn expressions_of_dashboards(has_uid: impl Fn(&str) -> bool) -> Vec<String> {
-    let files = fs::read_dir(project_path("deploy/grafana")).expect("readable");
+    let files = fs::read_dir(project_path("tools/deploy/grafana")).expect("readable");
     let texts = files.map(|file| fs::read(file.expect("readable").path()).expect("readable"));
     let dashboards = texts.map(|text| serde_json::from_slice::<Value>(&text).expect("JSON"));
     let chosen = dashboards.filter(|it| has_uid(it["uid"].as_str().expect("a text")));

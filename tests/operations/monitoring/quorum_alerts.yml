@@ -1,5 +1,5 @@
 # For `promtool test rules`: the quorum's alerts with their real thresholds and durations.
-rule_files: [../../../deploy/prometheus/alerts.yml]
+rule_files: [../../../tools/deploy/prometheus/alerts.yml]
 evaluation_interval: 1m
 
 tests:

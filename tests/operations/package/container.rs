@@ -300,7 +300,7 @@ fn broker_of_the_compose_file_joins_zookeeper_with_a_login() {
 fn prometheus_accepts_the_files_of_the_compose_file() {
     let (directory, deploy) = (
         TempDir::new().expect("writable"),
-        tests_directory().join("../deploy"),
+        tests_directory().join("../tools/deploy"),
     );
     for (from, to) in [
         ("compose/prometheus.yml", "prometheus.yml"),

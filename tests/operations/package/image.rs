@@ -35,14 +35,14 @@ pub struct TestContainerProcess {
 
 impl ContainerTestImage {
     /// Like [`OverlayRootFileSystem::enter`]. This machine's programs stand for the base image, and the command
-    /// and `deploy/container` for the context.
+    /// and `tools/deploy/container` for the context.
     pub fn enter(test: &str) -> Option<ContainerTestImage> {
         let root = OverlayRootFileSystem::enter(test, || "/".into())?;
         let workspace = tests_directory().join("..");
         Some(ContainerTestImage::build(root, |name| match name {
             "chiplog" => chiplog_command(),
             "copyright" => workspace.join("LICENSE"),
-            _ => workspace.join("deploy/container").join(name),
+            _ => workspace.join("tools/deploy/container").join(name),
         }))
     }
 

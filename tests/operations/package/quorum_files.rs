@@ -11,7 +11,7 @@ use super::image::{ContainerTestImage, assert_round_trip};
 use crate::health::SystemdNotifySocket;
 
 pub fn deployed_file(path: &str) -> String {
-    fs::read_to_string(tests_directory().join("../deploy").join(path)).expect("readable")
+    fs::read_to_string(tests_directory().join("../tools/deploy").join(path)).expect("readable")
 }
 
 /// The shared variables of a compose file, and those of one service.

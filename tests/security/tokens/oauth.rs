@@ -19,8 +19,8 @@ use super::assert_not_logged;
 use crate::sasl::{SaslListener, assert_rejected, authenticate};
 
 /// By jose4j. The tokens are ann's, one for each algorithm.
-const KEYS: &str = include_str!("../../../security/samples/oauth/keys.json");
-const TOKENS: &str = include_str!("../../../security/samples/oauth/tokens.txt");
+const KEYS: &str = include_str!("../../../protocol/security/samples/oauth/keys.json");
+const TOKENS: &str = include_str!("../../../protocol/security/samples/oauth/tokens.txt");
 /// `{"alg":"none"}` and the claims of the signed tokens.
 const UNSIGNED: &str =
     "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbm4iLCJpYXQiOjEwMDAsImV4cCI6NDAwMDAwMDAwMH0.";

@@ -100,7 +100,7 @@ fn a_key_with_another_password_is_left_out() {
 #[test]
 fn pkcs12_may_be_in_ber() {
     let pki = Pki::new("");
-    let store = include_bytes!("../../../security/samples/key_stores/bouncy_castle.p12");
+    let store = include_bytes!("../../../protocol/security/samples/key_stores/bouncy_castle.p12");
     fs::write(pki.path("ber.p12"), store).unwrap();
     let node = with_store(&pki, "ber.p12", "PKCS12");
     assert!(pki.serves(node.port, ""));

@@ -2,21 +2,21 @@
 
 #![allow(dead_code, reason = "some steps are only for the schedules of `raft`")]
 
-#[path = "../../../../raft/tests/quorum_simulation/broker.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/broker.rs"]
 pub mod broker;
-#[path = "../../../../raft/tests/quorum_simulation/cluster.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/cluster.rs"]
 pub mod cluster;
-#[path = "../../../../raft/tests/quorum_simulation/coverage.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/coverage.rs"]
 pub mod coverage;
-#[path = "../../../../raft/tests/quorum_simulation/disk.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/disk.rs"]
 pub mod disk;
-#[path = "../../../../raft/tests/quorum_simulation/faults.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/faults.rs"]
 pub mod faults;
-#[path = "../../../../raft/tests/quorum_simulation/invariants.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/invariants.rs"]
 pub mod invariants;
-#[path = "../../../../raft/tests/quorum_simulation/lost_records.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/lost_records.rs"]
 pub mod lost_records;
-#[path = "../../../../raft/tests/quorum_simulation/network.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/network.rs"]
 pub mod network;
-#[path = "../../../../raft/tests/quorum_simulation/node.rs"]
+#[path = "../../../../controller/raft/tests/quorum_simulation/node.rs"]
 pub mod node;

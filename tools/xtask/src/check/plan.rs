@@ -1,0 +1,282 @@
+//! Decides which programs a check runs, with which tests and variables, and in which order.
+
+use std::process::Command;
+
+use super::StandardOrFullTestSuite;
+use super::build::{CargoTestExecutable, cargo_for_check};
+use super::jobs::{XtaskCheckJob, XtaskCheckJobSchedule};
+use crate::step::{XtaskError, workspace_root};
+
+/// It reads the source tree, in which tests of `ring` create and delete files.
+const TIDY: &str = "tests:tidy";
+const END_TO_END: &str = "tests:end_to_end";
+const CLUSTER: &str = "tests/cluster:cluster";
+const MIXED: &str = "tests/cluster:mixed";
+const CHAOS: &str = "tests/chaos:chaos";
+const CLIENTS: &str = "tests/clients:clients";
+
+/// The tests that wait for a node's cleaner, which uses only idle time. They run before all others.
+const WITH_CLEANER: &[(&str, &str)] = &[(MIXED, "stale_logs::"), (END_TO_END, "compaction")];
+
+/// The programs that take long. They start first, so that none of them runs alone at the end.
+const LONGEST_FIRST: &[&str] = &[
+    MIXED,
+    END_TO_END,
+    CLUSTER,
+    CLIENTS,
+    "tests/operations:operations",
+    "tests:security",
+    "tests/crowd:crowd",
+    CHAOS,
+    "engine",
+];
+
+/// The directories whose tests only compute or use files, and pass however little CPU time they get.
+const WITHOUT_DEADLINES: &[&str] = &[
+    "controller",
+    "controller/raft",
+    "engine",
+    "protocol",
+    "replication",
+    "server/coordinator",
+];
+
+/// The end-to-end tests that every check repeats with epoll, one group for each use of the ring:
+/// sockets and reads from disk, timers, flushes, offloaded calls, stop and kill -9.
+const EPOLL_END_TO_END: &[&str] = &[
+    "compaction::",
+    "fetch_wait::",
+    "librdkafka::",
+    "metadata_durability::",
+    "record_durability::",
+    "zero_padding::",
+];
+/// Those that a full check repeats too.
+const EPOLL_END_TO_END_FULL: &[&str] = &["groups::", "moves::", "round_trip::"];
+/// The engine's tests that only a full check repeats with epoll: they replace the results of the
+/// disk's calls, damage files or compact them by blocking calls, which is the same with both interfaces.
+const EPOLL_ENGINE_SKIPPED: &[&str] = &[
+    "--skip=tests::call_sites::",
+    "--skip=tests::compaction::",
+    "--skip=tests::crash::",
+    "--skip=tests::damage::",
+    "--skip=tests::power_loss::",
+];
+
+/// The variables with which a full check runs the random tests of a program for longer.
+const LONG_RUNS: &[(&str, &str, &str)] = &[
+    ("controller", "CHIPLOG_CONTROL_SEEDS", "3000"),
+    (
+        "server/coordinator:groups",
+        "CHIPLOG_COORDINATOR_SEEDS",
+        "2000",
+    ),
+    ("engine", "CHIPLOG_CRASH_RUNS", "100"),
+    ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
+    (
+        "controller/raft:quorum_simulation",
+        "CHIPLOG_RAFT_SEEDS",
+        "5000",
+    ),
+    ("controller/raft:simulation", "CHIPLOG_RAFT_SEEDS", "5000"),
+    ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
+    (CHAOS, ALL_FAULTS.0, ALL_FAULTS.1),
+];
+
+/// The secured tests need the controllers to have the brokers' authorizer and token key, as only combined nodes do.
+/// The test of older releases uses no cluster.
+const CLIENTS_IN_CLUSTER: &[&str] = &["--test-threads=1", "--skip=secured::", "--skip=releases::"];
+const WITH_CLUSTER: EnvVariable = ("CHIPLOG_TEST_CLUSTER", "1");
+const ALL_FAULTS: EnvVariable = ("CHIPLOG_CHAOS_FAULTS", "all");
+
+/// The runs that a full check repeats under other KRaft controllers: the program, the value of `CHIPLOG_TEST_KRAFT`,
+/// arguments and more variables.
+const KRAFT_RUNS: &[(&str, &str, &[&str], &[EnvVariable])] = &[
+    (CHAOS, "3.9,three", &[], &[ALL_FAULTS]),
+    (CHAOS, "chiplog,combined,dynamic", &[], &[ALL_FAULTS]),
+    (CLIENTS, "4.3,dynamic", CLIENTS_IN_CLUSTER, &[WITH_CLUSTER]),
+    (
+        CLIENTS,
+        "chiplog,combined,dynamic",
+        &["--test-threads=1", "--skip=at_kafka"],
+        &[WITH_CLUSTER],
+    ),
+    (
+        END_TO_END,
+        "chiplog,combined,dynamic",
+        &["java_clients::"],
+        &[WITH_CLUSTER],
+    ),
+    (CLUSTER, "chiplog", &["kraft::operator_errors::"], &[]),
+];
+
+/// The long simulations of replication, also that of a KRaft cluster, with only the simulated crates optimised.
+const REPLICATION_SIMULATION: &[&str] = &[
+    "test",
+    "--workspace",
+    "--locked",
+    "--config=profile.dev.package.chiplog-replication.opt-level=2",
+    "--config=profile.dev.package.chiplog-controller.opt-level=1",
+    "--config=profile.dev.package.chiplog-raft.opt-level=1",
+    "--config=profile.dev.package.chiplog-protocol.opt-level=1",
+    "--test=simulation",
+    "random_schedules_keep",
+];
+const REPLICATION_SEEDS: EnvVariable = ("CHIPLOG_REPLICATION_SEEDS", "100000");
+
+type EnvVariable = (&'static str, &'static str);
+
+/// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
+/// additional runs would be lost.
+pub fn schedule(
+    programs: &[CargoTestExecutable],
+    coverage: StandardOrFullTestSuite,
+) -> Result<XtaskCheckJobSchedule, XtaskError> {
+    let named = LONG_RUNS.iter().map(|(name, ..)| *name);
+    for name in named.chain([TIDY, END_TO_END, CLUSTER, MIXED, "engine/ring"]) {
+        if !programs.iter().any(|program| program.name() == name) {
+            return Err(XtaskError::new(format!("no test program is named {name}")));
+        }
+    }
+    let mut programs: Vec<_> = programs.iter().collect();
+    if coverage == StandardOrFullTestSuite::Standard {
+        programs.retain(|program| program.name() != CLIENTS);
+    }
+    programs.sort_by_cached_key(|program| {
+        let name = program.name();
+        let rank = LONGEST_FIRST.iter().position(|long| *long == name);
+        (rank.unwrap_or(LONGEST_FIRST.len()), name)
+    });
+    let (mut runs, mut background, mut with_cleaner) = (Vec::new(), Vec::new(), Vec::new());
+    for program in &programs {
+        let mut run = first_run(program, coverage);
+        for (name, tests) in WITH_CLEANER.iter().filter(|(of, _)| *of == program.name()) {
+            run.command.arg(format!("--skip={tests}"));
+            with_cleaner.push(test_job(format!("{name} {tests}"), program, &[tests], &[]));
+        }
+        let jobs = match WITHOUT_DEADLINES.contains(&program.directory.as_str()) {
+            true => &mut background,
+            false => &mut runs,
+        };
+        jobs.push(run);
+        jobs.extend(epoll_run(program, coverage));
+        if coverage == StandardOrFullTestSuite::Full {
+            jobs.extend(kraft_runs(program));
+        }
+    }
+    let (mut exclusive, mut queued): (_, Vec<_>) =
+        runs.into_iter().partition(|job| job.name == TIDY);
+    exclusive.extend(with_cleaner);
+    if programs.iter().any(|program| program.has_doc_tests) {
+        let arguments = ["test", "--workspace", "--doc", "--locked"];
+        queued.push(cargo_job("doc tests", &arguments, &[]));
+    }
+    if coverage == StandardOrFullTestSuite::Full {
+        let name = "long simulation of replication";
+        background.push(cargo_job(
+            name,
+            REPLICATION_SIMULATION,
+            &[REPLICATION_SEEDS],
+        ));
+    }
+    Ok(XtaskCheckJobSchedule {
+        exclusive,
+        queued,
+        background,
+    })
+}
+
+fn first_run(program: &CargoTestExecutable, coverage: StandardOrFullTestSuite) -> XtaskCheckJob {
+    let name = program.name();
+    if coverage == StandardOrFullTestSuite::Standard {
+        return test_job(name, program, &["--skip=long::"], &[]);
+    }
+    let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
+    let mut variables: Vec<_> = long_runs.map(|(_, key, value)| (*key, *value)).collect();
+    variables.push(("CHIPLOG_FULL", "1"));
+    // Most tests of clients start several programs.
+    let arguments = (name == CLIENTS).then_some("--test-threads=1");
+    test_job(name, program, arguments.as_slice(), &variables)
+}
+
+/// The second run of a program that uses the ring, with epoll instead of io_uring.
+fn epoll_run(
+    program: &CargoTestExecutable,
+    coverage: StandardOrFullTestSuite,
+) -> Option<XtaskCheckJob> {
+    let name = program.name();
+    let (mut arguments, mut variables) = (Vec::new(), vec![("CHIPLOG_IO", "epoll")]);
+    match (name.as_str(), coverage) {
+        (END_TO_END, StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_END_TO_END),
+        (END_TO_END, StandardOrFullTestSuite::Full) => {
+            arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
+        }
+        ("engine", StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        // Compaction makes blocking calls.
+        ("engine:compaction_memory", StandardOrFullTestSuite::Standard) => return None,
+        // With this variable every call of the disk fails once.
+        ("engine", StandardOrFullTestSuite::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
+        _ if ["engine/ring", "engine"].contains(&program.directory.as_str()) => {}
+        _ => return None,
+    }
+    match coverage {
+        StandardOrFullTestSuite::Standard => arguments.push("--skip=long::"),
+        StandardOrFullTestSuite::Full => variables.push(("CHIPLOG_FULL", "1")),
+    }
+    let name = format!("{name} with epoll");
+    Some(test_job(name, program, &arguments, &variables))
+}
+
+fn kraft_runs(program: &CargoTestExecutable) -> impl Iterator<Item = XtaskCheckJob> {
+    let runs = KRAFT_RUNS.iter().filter(|(of, ..)| *of == program.name());
+    runs.map(|(name, quorum, arguments, more)| {
+        let variables = [&[("CHIPLOG_TEST_KRAFT", *quorum)], *more].concat();
+        test_job(
+            format!("{name} with KRaft {quorum}"),
+            program,
+            arguments,
+            &variables,
+        )
+    })
+}
+
+/// Runs `program` in the directory of its package, as `cargo test` does.
+fn test_job(
+    name: String,
+    program: &CargoTestExecutable,
+    arguments: &[&str],
+    variables: &[EnvVariable],
+) -> XtaskCheckJob {
+    let package = workspace_root().join(&program.directory);
+    let mut command = Command::new(&program.path);
+    command
+        .args(arguments)
+        .envs(variables.iter().copied())
+        .env("CARGO_MANIFEST_DIR", &package)
+        .current_dir(package);
+    let manifest = format!("--manifest-path={}/Cargo.toml", program.directory);
+    let selection = ["test", &manifest, &program.selection, "--"];
+    XtaskCheckJob {
+        name,
+        command,
+        repeat_with: cargo_line(&[&selection, arguments].concat(), variables),
+    }
+}
+
+fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> XtaskCheckJob {
+    let mut command = cargo_for_check(arguments);
+    command.envs(variables.iter().copied());
+    XtaskCheckJob {
+        name: name.to_owned(),
+        command,
+        repeat_with: cargo_line(arguments, variables),
+    }
+}
+
+fn cargo_line(arguments: &[&str], variables: &[EnvVariable]) -> String {
+    let assignments = variables
+        .iter()
+        .map(|(key, value)| format!("{key}={value} "));
+    let assignments: String = assignments.collect();
+    format!("{assignments}cargo {}", arguments.join(" "))
+}
