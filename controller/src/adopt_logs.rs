@@ -11,7 +11,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, Uuid};
+use protocol::topic_name;
 
+use crate::RandomSource;
 use crate::decision::draw_uuid;
 use crate::image::{ConfigResourceType, MetadataImage};
 use crate::record::{
@@ -19,7 +21,6 @@ use crate::record::{
     topic_record,
 };
 use crate::topics::internal::{self, InternalTopicSettings};
-use crate::{RandomSource, topic_name};
 
 /// The first producer id that this node gives out. ZooKeeper's counter, which is not known here,
 /// never gets that far, so no id is given to two producers.
@@ -180,9 +181,10 @@ fn partitions(
 
 #[cfg(test)]
 mod tests {
+    use protocol::ids::ProducerId;
+
     use super::*;
     use crate::testing::{apply, counted, image_with};
-    use protocol::ids::ProducerId;
 
     const NODE: BrokerId = BrokerId(0);
 

@@ -2,15 +2,16 @@
 //!
 //! The table of broker keys is the caller's: [`BrokerConfigRules`] gives access to it.
 
+use protocol::config_key::{ConfigKey, ConfigType};
 use protocol::error::ErrorCode;
+use protocol::topic_name;
 
 use crate::client_metrics;
-use crate::config_key::{ConfigKey, ConfigType};
 use crate::config_source::BrokerConfigSources;
 use crate::decision::ApiError;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::record::{MetadataRecord, config_record};
-use crate::{tiered, topic_config, topic_name};
+use crate::{tiered, topic_config};
 
 /// The change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -190,8 +191,9 @@ fn listed(
 
 #[cfg(test)]
 mod tests {
+    use protocol::config_key::{ConfigUpdateMode, ConfigValidator};
+
     use super::*;
-    use crate::config_key::{ConfigUpdateMode, ConfigValidator};
     use crate::testing::{apply as apply_records, image_with};
 
     const LIST: ConfigKey = ConfigKey {

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use protocol::config_key::{ConfigKey, ConfigType, ConfigValue};
 use protocol::ids::BrokerId;
 
-use crate::config_key::{ConfigKey, ConfigType, ConfigValue};
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::topic_config::{ConfigUnitConversion, TOPIC_KEYS, TopicConfigKey};
 

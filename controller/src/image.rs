@@ -34,10 +34,11 @@ pub use replay::MetadataRecordReplayError;
 pub(crate) use snapshot::{broker_record, partition_record};
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage};
 
+use protocol::topic_name;
+
 use crate::acls::AclIndex;
 use crate::delegation_tokens::DelegationToken;
 use crate::record::RegisterControllerRecord;
-use crate::topic_name;
 
 /// The type of a resource that has a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,11 +8,10 @@ pub mod levels;
 pub mod mutations;
 
 use core::net::IpAddr;
+use protocol::config_key::ConfigType;
+use protocol::error::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::error::ErrorCode;
-
-use crate::config_key::ConfigType;
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::record::{ClientQuotaRecord, EntityData, MetadataRecord};

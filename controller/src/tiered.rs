@@ -5,10 +5,10 @@
 
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
+use protocol::topic_name;
 
 use crate::decision::ApiError;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
-use crate::topic_name;
 
 const ENABLE: &str = "remote.storage.enable";
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config_key::{
+use protocol::config_key::{
     ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator, ConfigValue, InvalidConfig,
 };
 

@@ -56,8 +56,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use controller::config_values::ValidatedConfigValues;
 use controller::topics::internal::InternalTopicSettings;
+pub(crate) use protocol::config_values::ValidatedConfigValues;
 use protocol::ids::{BrokerId, Uuid};
 use security::properties_file::ConfigKeySourceLocations;
 

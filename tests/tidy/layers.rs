@@ -29,10 +29,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "controller",
         ],
     ),
-    (
-        "protocol/client",
-        &["text", "protocol", "security", "controller"],
-    ),
+    ("protocol/client", &["text", "protocol", "security"]),
     (
         "server/console",
         &[

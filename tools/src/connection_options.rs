@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use controller::config_values::ValidatedConfigValues;
+use protocol::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
 use server::config::is_known_key;
 

@@ -17,8 +17,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use controller::config_values::ValidatedConfigValues;
 use protocol::batch::Compression;
+use protocol::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
 
 use crate::connection_options::{key_values, required, settings};

@@ -8,9 +8,9 @@ use clap::{Args, Subcommand};
 use client::join::join;
 use client::{ClientResult, ToolClientError, ToolClusterClient};
 use controller::image::METADATA_VERSION;
-use controller::metadata_version::MetadataVersion;
 use protocol::error::ErrorCode;
 use protocol::messages::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
+use protocol::metadata_version::MetadataVersion;
 use serde_json::{Value, json};
 
 use crate::connection_options::{

@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use controller::config_key::InvalidConfig;
+use protocol::config_key::InvalidConfig;
 
 use client::{note, terminal};
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 pub use protocol::ids::PartitionEpoch;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, Uuid};
+use protocol::topic_name;
 
 use super::{CopyOnWriteSortedMap, DIRECTORY_LOST};
-use crate::topic_name;
 
 /// Whether the leader is recovering from an unclean election.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

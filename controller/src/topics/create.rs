@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
+use protocol::topic_name;
 
 use super::{
     CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, new_partition,
@@ -14,7 +15,7 @@ use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource, draw_u
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::placement::place;
 use crate::record::{MetadataRecord, config_record, topic_record};
-use crate::{topic_config, topic_name};
+use crate::topic_config;
 
 /// A topic to create. The partition count and replication factor are -1 for the broker's default,
 /// and with `assignments`.

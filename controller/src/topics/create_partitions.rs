@@ -2,6 +2,7 @@
 
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
+use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 
 use super::{
     CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, new_partition,
@@ -11,7 +12,6 @@ use crate::decision::{ApiError, MetadataRecordsAndResponse, RandomSource};
 use crate::image::MetadataImage;
 use crate::placement::place;
 use crate::record::MetadataRecord;
-use crate::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 
 /// The new partition count of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

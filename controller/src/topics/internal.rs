@@ -1,6 +1,7 @@
 //! The internal topics, which are created when a client first needs them.
 
-use crate::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+
 use crate::topics::create::NewTopic;
 
 /// The broker's settings for internal topics.

@@ -1,9 +1,9 @@
 //! The settings of users, clients and IP addresses: quotas and SCRAM credentials.
 
 use protocol::base64;
+use protocol::config_key::{ConfigType, java_double};
 use protocol::scram_formatter::ScramMechanism;
 
-use crate::config_key::{ConfigType, java_double};
 use crate::quotas::value_type;
 use crate::record::UserScramCredentialRecord;
 use crate::scram::StoredScramCredential;

@@ -14,13 +14,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
+use protocol::topic_name;
 
 use super::{
     ControllerEpoch, EntityConfigs, PartitionState, ProducerIdBlock, ReplicaAssignment,
     TopicAssignment, ZkRebuildReplicaLogSummary,
 };
 use crate::image::LeaderRecoveryState;
-use crate::topic_name;
 
 /// Clients ignore metadata with a lower leader epoch than they have seen, and a log does not know every epoch.
 const EPOCHS_SKIPPED: i32 = 1000;

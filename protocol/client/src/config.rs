@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use controller::config_values::ValidatedConfigValues;
+use protocol::config_values::ValidatedConfigValues;
 use security::connector::{ClientSecurityConnector, is_security_key};
 
 use super::{ClientResult, ToolClientError};

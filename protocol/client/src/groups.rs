@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use controller::topic_name;
 use protocol::error::ErrorCode;
 use protocol::messages::delete_groups::DeleteGroupsRequest;
 use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -12,6 +11,7 @@ use protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use protocol::records::consumer_protocol::ConsumerProtocolAssignment;
+use protocol::topic_name;
 use protocol::wire::WireDecoder;
 
 use super::{

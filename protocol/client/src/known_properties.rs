@@ -1,9 +1,9 @@
 //! The known properties of Kafka's clients, with Kafka's types, defaults and limits. Values that
 //! Kafka rejects are rejected, even of properties without effect.
 
-use controller::config_key::ConfigType::{self, Boolean, Class, Int, List, Long, String as Text};
-use controller::config_key::ConfigValidator::{self, Any, AtLeast, NonEmpty, OneOf, OneOfAnyCase};
-use controller::config_key::{ConfigKey, ConfigUpdateMode};
+use protocol::config_key::ConfigType::{self, Boolean, Class, Int, List, Long, String as Text};
+use protocol::config_key::ConfigValidator::{self, Any, AtLeast, NonEmpty, OneOf, OneOfAnyCase};
+use protocol::config_key::{ConfigKey, ConfigUpdateMode};
 
 const fn row(
     name: &'static str,

@@ -1,12 +1,12 @@
 //! The requests that describe a KRaft cluster, through a broker or directly on the controllers' listener (KIP-919).
 
-use controller::topic_name::CLUSTER_METADATA;
 use protocol::error::ErrorCode;
 use protocol::messages::api_versions::ApiVersionsResponse;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use protocol::messages::describe_quorum::{
     DescribeQuorumRequest, Node, ReplicaState, RequestPartitionData, RequestTopicData,
 };
+use protocol::topic_name::CLUSTER_METADATA;
 
 use super::connection::api_versions_request;
 use super::{ClientResult, ToolClientError, ToolClientRequest, ToolClusterClient, host_and_port};

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use controller::MetadataImage;
-use controller::config_key::{ConfigKey, ConfigUpdateMode, ConfigValue};
 use controller::config_source::{
     BrokerConfigSources, ConfigEntry, ConfigKeyDoc, ConfigSource, broker_synonyms, value_text,
 };
 use controller::image::ConfigOverrides;
+use protocol::config_key::{ConfigKey, ConfigUpdateMode, ConfigValue};
 
 use super::{ServerConfig, dynamic, keys};
 

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use controller::MetadataImage;
-use controller::config_key::{ConfigKey, ConfigUpdateMode};
 use controller::config_source::{broker_synonyms, dynamic_overrides};
 use controller::image::ConfigOverrides;
+use protocol::config_key::{ConfigKey, ConfigUpdateMode};
 use protocol::ids::BrokerId;
 
 use super::listeners::parse_protocol_map;

@@ -22,7 +22,7 @@ mod zookeeper;
 
 use std::sync::LazyLock;
 
-use controller::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
+use protocol::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
 
 const READ_ONLY: ConfigUpdateMode = ConfigUpdateMode::ReadOnly;
 const PER_BROKER: ConfigUpdateMode = ConfigUpdateMode::PerBroker;

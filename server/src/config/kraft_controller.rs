@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use controller::config_values::ValidatedConfigValues;
-use controller::topic_name::CLUSTER_METADATA;
 use engine::QuorumStateFileContents;
+use protocol::config_values::ValidatedConfigValues;
 use protocol::ids::BrokerId;
+use protocol::topic_name::CLUSTER_METADATA;
 
 use super::kraft::{
     BOOTSTRAP_SERVERS, KraftControllerAddress, LISTENER_NAMES, VOTERS, parse_address,

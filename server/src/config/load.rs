@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use controller::config_key::{ConfigValue, InvalidConfig};
+use protocol::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
 use security::properties_file::ConfigKeySourceLocations;
 

@@ -5,7 +5,7 @@
 //! version since 2.8, the oldest supported protocol. For AlterPartition and AddPartitionsToTxn the version is
 //! negotiated with ApiVersions.
 
-use controller::metadata_version::MetadataVersion;
+use protocol::metadata_version::MetadataVersion;
 
 pub const CONTROLLED_SHUTDOWN: i16 = 3;
 pub const ALLOCATE_PRODUCER_IDS: i16 = 0;

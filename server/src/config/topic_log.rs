@@ -1,12 +1,12 @@
 //! Derives the configuration of a topic's logs from the topic's overrides and the broker's
 //! settings.
 
-use controller::config_key::ConfigValue;
 use controller::config_source::BrokerConfigSources;
 use controller::image::ConfigOverrides;
 use controller::topic_config::topic_key;
 use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, TopicCompressionConfig};
 use protocol::compression::{CodecAndLevel, Compression};
+use protocol::config_key::ConfigValue;
 
 use super::describe::BrokerConfigDescriber;
 use super::throttled_replicas::{ThrottledPartitions, ThrottledReplicas};

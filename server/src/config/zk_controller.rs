@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use controller::metadata_version::MetadataVersion;
 use controller::zookeeper::FeatureZnodeFormatVersion;
+use protocol::metadata_version::MetadataVersion;
 
 use super::ValidatedConfigValues;
 

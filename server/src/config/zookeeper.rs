@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use controller::metadata_version::MetadataVersion;
 use protocol::ids::BrokerId;
+use protocol::metadata_version::MetadataVersion;
 
 use super::load::{configured_id, log_dirs, reject};
 use super::{

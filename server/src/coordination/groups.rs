@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use controller::topic_name::CONSUMER_OFFSETS;
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::GroupCoordinatorSettings;
 use coordinator::group::logged_events::GroupRebalanceLogMessage;
@@ -10,6 +9,7 @@ use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorRespo
 use coordinator::transaction::TxnTopicPartition;
 use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
+use protocol::topic_name::CONSUMER_OFFSETS;
 
 use super::internal_topic::partition_of;
 use super::{

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use controller::topic_name::TRANSACTION_STATE;
 use coordinator::state_machine::ProducerIdAndEpoch;
 pub use coordinator::transaction::TransactionCoordinator as Transactions;
 use coordinator::transaction::{
@@ -13,6 +12,7 @@ use coordinator::transaction::{
 };
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
+use protocol::topic_name::TRANSACTION_STATE;
 
 use super::internal_topic::{leader_of, partition_of};
 use super::{

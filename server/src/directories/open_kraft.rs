@@ -9,12 +9,12 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use controller::topic_name;
 use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::log::Log;
 use engine::{KraftBrokerRunCheckpoint, LogOpenError, MetadataLogPresenceOnDisk, TopicPartition};
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
+use protocol::topic_name;
 
 use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, ScannedLogDir};
 use super::missing_logs::FailedLogOpensToRetry;

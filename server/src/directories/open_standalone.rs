@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex};
 
 use controller::image::MetadataImage;
 use controller::replica_directories::directory_of;
-use controller::topic_name;
 use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::log::Log;
@@ -21,6 +20,7 @@ use engine::{
     TopicPartition, identity_file,
 };
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
+use protocol::topic_name;
 
 use super::locate_metadata_log::{
     LogDirContentsSummaryText, LogDirLayoutError, LogDirsScanResult, MetadataLogLocation,

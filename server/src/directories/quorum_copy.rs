@@ -6,13 +6,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::topic_name;
 use engine::directory::LogDirectory;
 use engine::log::Log;
 use engine::{
     MetaPropertiesVersion, MetadataLogPresenceOnDisk, QuorumStateFileContents, TopicPartition,
 };
 use protocol::ids::{LeaderEpoch, PartitionIndex, Uuid};
+use protocol::topic_name;
 
 use super::locate_metadata_log::{LogDirsScanResult, ScannedLogDir};
 use super::open_standalone::claim;

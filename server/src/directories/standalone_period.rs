@@ -6,10 +6,10 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use controller::topic_name;
 use engine::directory::LogDirectory;
 use engine::{MetadataLogPresenceOnDisk, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex};
+use protocol::topic_name;
 
 use super::locate_metadata_log::{LogDirLayoutError, ScannedLogDir};
 use super::{LogDirectories, LogDirectoriesError, at};

@@ -13,13 +13,13 @@ pub(crate) mod envelope;
 use std::cell::Cell;
 use std::time::Duration;
 
-use controller::topic_name::CLUSTER_METADATA;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
 };
+use protocol::topic_name::CLUSTER_METADATA;
 use protocol::wire::{EncodeError, WireEncoder};
 use ring::timer::timeout;
 

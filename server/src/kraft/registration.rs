@@ -4,7 +4,6 @@
 use std::time::{Duration, Instant};
 
 use controller::image::{AdvertisedEndpoint, KRAFT_VERSION, METADATA_VERSION};
-use controller::metadata_version::MetadataVersion;
 use controller::standalone_bootstrap::METADATA_VERSION_LEVEL;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -12,6 +11,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use protocol::messages::broker_registration::{
     BrokerRegistrationRequest, BrokerRegistrationResponse, Feature, Listener,
 };
+use protocol::metadata_version::MetadataVersion;
 
 use super::lifecycle_connection::KraftLifecycleConnection;
 use crate::config::kraft::KraftControllerAddress;

@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use controller::topic_name;
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
+use protocol::topic_name;
 use ring::event::{LocalNotify, first_of};
 use ring::{DiskCallKind, MountedFileSystem};
 

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use controller::image::TransactionalMetadataImageReplayer;
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
-use controller::{ApiError, MetadataImage, MetadataRecord, producer_ids, topic_name};
+use controller::{ApiError, MetadataImage, MetadataRecord, producer_ids};
 use engine::TopicPartition;
 use engine::directory::LogDirectory;
 use engine::log::Log;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
+use protocol::topic_name;
 
 use crate::clock;
 use crate::config::MetadataLogSettings;

@@ -8,9 +8,9 @@
 
 use std::time::{Duration, Instant};
 
-use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use engine::append::AppendError;
 use protocol::error::ErrorCode;
+use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use replication::LocalLeaderReplicaState;
 
 use super::{AppendOutcome, Partition, PartitionMutableState, kafka_error};

@@ -7,8 +7,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use controller::zookeeper::{TopicAssignment, ZnodeContent, ZnodePath};
+use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use ring::event::first_of;
 
 use super::PAUSE_AFTER_ERROR;

@@ -4,8 +4,8 @@
 use controller::MetadataImage;
 use controller::image::{ConfigOverrides, ConfigResourceType};
 use controller::topic_config::topic_key;
-use controller::topic_name;
 use controller::zookeeper::{ConfigEntity, EntityConfigs, ZnodeContent};
+use protocol::topic_name;
 
 /// The settings of an entity whose znode has `data`, and what is wrong with it. `image` has those that were
 /// read last.

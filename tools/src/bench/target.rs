@@ -8,7 +8,7 @@ use benches::workload::BenchWorkloadTopics;
 use client::{
     ClientResult, ToolClientError, ToolClientSettings, ToolClusterClient, known_properties, note,
 };
-use controller::config_values::ValidatedConfigValues;
+use protocol::config_values::ValidatedConfigValues;
 use protocol::error::ErrorCode;
 use protocol::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use protocol::messages::create_topics::{

@@ -3,8 +3,8 @@
 
 use std::io::{self, Write};
 
-use controller::config_values::ValidatedConfigValues;
 use protocol::batch::TimestampType;
+use protocol::config_values::ValidatedConfigValues;
 use serde_json::{Value, json};
 
 use super::fetcher::ConsumerRecord;
@@ -241,7 +241,7 @@ impl FormatterDeserializer {
             }
             FormatterDeserializer::Double => {
                 let value = f64::from_be_bytes(bytes.try_into().ok()?);
-                controller::config_key::java_double(value)
+                protocol::config_key::java_double(value)
             }
             FormatterDeserializer::Boolean => match bytes {
                 [0] => "false".to_owned(),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use controller::config_values::ValidatedConfigValues;
+use protocol::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
 
 use super::{ConsoleConsumerOptions, ConsoleConsumerStartOffset};

@@ -1,6 +1,6 @@
 //! Parses a line of input into a record: optional headers, an optional key, and the value.
 
-use controller::config_values::ValidatedConfigValues;
+use protocol::config_values::ValidatedConfigValues;
 use regex::Regex;
 
 use crate::tool_error::{ToolError, ToolResult};

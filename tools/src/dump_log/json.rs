@@ -232,7 +232,7 @@ impl fmt::Display for OrderedJsonValue {
             Self::Null => f.write_str("null"),
             Self::Bool(value) => write!(f, "{value}"),
             Self::Integer(value) => write!(f, "{value}"),
-            Self::Double(value) => f.write_str(&controller::config_key::java_double(*value)),
+            Self::Double(value) => f.write_str(&protocol::config_key::java_double(*value)),
             Self::Text(text) => write_text(f, text),
             Self::Bytes(bytes) => write!(f, "\"{}\"", protocol::base64::encode(bytes)),
             Self::Array(elements) => {

@@ -1,8 +1,8 @@
 //! Chooses the `metadata.version` of a new cluster, and checks the levels of `--feature` as Kafka 3.9 does.
 
 use controller::image::{KRAFT_VERSION, METADATA_VERSION};
-use controller::metadata_version::MetadataVersion;
 use controller::standalone_bootstrap::METADATA_VERSION_LEVEL;
+use protocol::metadata_version::MetadataVersion;
 
 use crate::features::{level_name, metadata_version_level, name_and_level};
 use crate::tool_error::{ToolError, ToolResult};

@@ -1,10 +1,10 @@
 //! The KRaft quorum as its leader describes it.
 
 use client::{ClientResult, ToolClientError};
-use controller::topic_name::CLUSTER_METADATA;
 use protocol::messages::describe_quorum::{
     DescribeQuorumRequest, ReplicaState, RequestPartitionData, RequestTopicData,
 };
+use protocol::topic_name::CLUSTER_METADATA;
 use serde_json::{Value, json};
 use server::monitor::WebConsoleClusterMode;
 

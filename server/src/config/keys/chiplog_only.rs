@@ -1,8 +1,8 @@
 //! Broker keys that only chiplog has.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Int, List, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, OneOf, OneOfAnyCase};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Int, List, Long, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, OneOf, OneOfAnyCase};
 
 use super::{READ_ONLY, row};
 

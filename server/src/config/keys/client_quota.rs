@@ -1,8 +1,8 @@
 //! Broker keys for the quotas of clients.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Class, Int};
-use controller::config_key::ConfigValidator::{Any, AtLeast};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Class, Int};
+use protocol::config_key::ConfigValidator::{Any, AtLeast};
 
 use super::{READ_ONLY, row};
 

@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use controller::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
 use controller::topic_config::{TOPIC_KEYS, topic_key};
+use protocol::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
 
 use super::*;
 use crate::tests::assert_current;

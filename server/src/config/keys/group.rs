@@ -1,8 +1,8 @@
 //! Broker keys for consumer groups, committed offsets and share groups.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Int, List, Long, Short, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, Between, ListOf, OneOfAnyCase};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Int, List, Long, Short, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, Between, ListOf, OneOfAnyCase};
 
 use super::{READ_ONLY, row};
 

@@ -1,8 +1,8 @@
 //! Broker keys for the identity of the node and the storage of metadata.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Int, List, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, ListOf, NonEmptyList};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Int, List, Long, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, ListOf, NonEmptyList};
 
 use super::{READ_ONLY, row};
 

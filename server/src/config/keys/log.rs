@@ -1,8 +1,8 @@
 //! Broker keys for logs and the defaults of topics.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Class, Double, Int, List, Long, String as Text};
-use controller::config_key::ConfigValidator::{
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Class, Double, Int, List, Long, String as Text};
+use protocol::config_key::ConfigValidator::{
     Any, AtLeast, Between, BetweenOr, ListOf, MetadataVersion, OneOf,
 };
 

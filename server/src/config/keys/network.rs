@@ -1,8 +1,8 @@
 //! Broker keys for listeners, sockets and connections.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Int, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, OneOf};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Int, Long, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, OneOf};
 
 use super::{CLUSTER_WIDE, PER_BROKER, READ_ONLY, row};
 

@@ -1,8 +1,8 @@
 //! Broker keys for the throttles of replicas, metrics and plug-ins.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Class, Int, List, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, ClassOf};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Class, Int, List, Long, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, ClassOf};
 
 use super::{CLUSTER_WIDE, PER_BROKER, READ_ONLY, row};
 

@@ -1,8 +1,8 @@
 //! Broker keys for replication, elections and shutdown.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Int, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Int, Long, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast};
 
 use super::{CLUSTER_WIDE, READ_ONLY, row};
 

@@ -1,10 +1,10 @@
 //! Broker keys for SASL.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{
     Class, Double, Int, List, Long, Password, Short, String as Text,
 };
-use controller::config_key::ConfigValidator::Any;
+use protocol::config_key::ConfigValidator::Any;
 
 use super::{PER_BROKER, READ_ONLY, row};
 

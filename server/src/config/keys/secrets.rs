@@ -1,8 +1,8 @@
 //! Broker keys for delegation tokens and for the encryption of dynamic passwords.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Int, Long, Password, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Int, Long, Password, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast};
 
 use super::{READ_ONLY, row};
 

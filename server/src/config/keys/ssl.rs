@@ -1,8 +1,8 @@
 //! Broker keys for TLS.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Class, List, Password, String as Text};
-use controller::config_key::ConfigValidator::{Any, OneOf};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Class, List, Password, String as Text};
+use protocol::config_key::ConfigValidator::{Any, OneOf};
 
 use super::{PER_BROKER, READ_ONLY, row};
 

@@ -1,8 +1,8 @@
 //! Broker keys for tiered storage.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Double, Int, Long, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, Between, NonEmpty};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Double, Int, Long, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, Between, NonEmpty};
 
 use super::{CLUSTER_WIDE, READ_ONLY, row};
 

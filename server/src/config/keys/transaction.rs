@@ -1,8 +1,8 @@
 //! Broker keys for transactions and idempotent producers.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Int, Short};
-use controller::config_key::ConfigValidator::{Any, AtLeast};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Int, Short};
+use protocol::config_key::ConfigValidator::{Any, AtLeast};
 
 use super::{CLUSTER_WIDE, READ_ONLY, row};
 

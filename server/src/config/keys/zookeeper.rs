@@ -1,8 +1,8 @@
 //! Broker keys for ZooKeeper mode.
 
-use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Boolean, Int, List, Password, String as Text};
-use controller::config_key::ConfigValidator::{Any, AtLeast, MetadataVersion};
+use protocol::config_key::ConfigKey;
+use protocol::config_key::ConfigType::{Boolean, Int, List, Password, String as Text};
+use protocol::config_key::ConfigValidator::{Any, AtLeast, MetadataVersion};
 
 use super::{READ_ONLY, row};
 

@@ -5,13 +5,13 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::image::RegisteredBroker;
-use controller::topic_name;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
     RequestPartitionData, ResponsePartitionData, ResponseTopicData,
 };
+use protocol::topic_name;
 
 use crate::clock;
 use crate::metadata::change::MetadataChangeQueue;

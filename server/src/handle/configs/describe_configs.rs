@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use controller::config_source::{ConfigEntry, ConfigKeyDoc, ConfigSource};
 use controller::image::ConfigResourceType;
-use controller::{ApiError, MetadataImage, topic_name};
+use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_configs::in_frame::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -16,6 +16,7 @@ use protocol::messages::describe_configs::{
     DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
     DescribeConfigsSynonym,
 };
+use protocol::topic_name;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::config::describe::BrokerConfigDescriber;

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::topic_name::CLUSTER_METADATA;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::describe_cluster::{
@@ -14,6 +13,7 @@ use protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
     ResponsePartitionData, ResponseTopicData,
 };
+use protocol::topic_name::CLUSTER_METADATA;
 use raft::{RaftQuorumDescription, RaftReplicaDescription, RaftRequest, RaftVoterEntry};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};

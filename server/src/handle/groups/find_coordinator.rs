@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
+use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::internal_topic;

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use controller::topic_name::CONSUMER_OFFSETS;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, ListGroupsFilter,
 };
 use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use protocol::topic_name::CONSUMER_OFFSETS;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups::GroupCoordinator;

@@ -4,7 +4,6 @@
 use std::rc::Rc;
 
 use controller::MetadataImage;
-use controller::topic_name::CONSUMER_OFFSETS;
 use coordinator::group::request::{
     GroupCoordinatorRequest, GroupCoordinatorResponse, OffsetCommitWithSizeLimit,
 };
@@ -15,6 +14,7 @@ use protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
+use protocol::topic_name::CONSUMER_OFFSETS;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;

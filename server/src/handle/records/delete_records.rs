@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::topic_name;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::messages::delete_records::in_frame::{DeleteRecordsRequest, DeleteRecordsTopic};
@@ -12,6 +11,7 @@ use protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsResponse,
     DeleteRecordsTopicResult,
 };
+use protocol::topic_name;
 use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};

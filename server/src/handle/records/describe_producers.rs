@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use controller::{ApiError, ErrorMessageBudget, MetadataImage, topic_name};
+use controller::{ApiError, ErrorMessageBudget, MetadataImage};
 use engine::ActiveProducer;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
@@ -13,6 +13,7 @@ use protocol::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
+use protocol::topic_name;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::duplicates::REPEATS_BYTES_MAX;

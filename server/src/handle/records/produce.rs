@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::image::TopicImage;
-use controller::topic_name;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::append::{AppendOrigin, RecordError};
 use protocol::batch::{BatchError, BatchHeader, Compression};
@@ -27,6 +26,7 @@ use protocol::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceResponse,
     TopicProduceResponse,
 };
+use protocol::topic_name;
 use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};

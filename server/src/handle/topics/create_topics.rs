@@ -5,18 +5,19 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
+use controller::ApiError;
 use controller::config_source::ConfigEntry;
 use controller::topics::create::{
     CreateTopicsResults, CreatedTopic, NewTopic, too_many_partitions,
 };
 use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
-use controller::{ApiError, topic_name};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::create_topics::in_frame::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::create_topics::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
 };
+use protocol::topic_name;
 use protocol::wire::LazilyDecodedWireArray;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use controller::image::{PartitionImage, TopicImage};
-use controller::topic_name;
 use controller::zk_broker::wire_topic_id;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
@@ -14,6 +13,7 @@ use protocol::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, ResponseCursor,
 };
+use protocol::topic_name;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;

@@ -7,7 +7,6 @@ use std::hash::Hash;
 use std::rc::Rc;
 
 use controller::image::{MetadataImage, PartitionImage, TopicImage};
-use controller::topic_name;
 use controller::topics::CommitOrValidate;
 use controller::topics::internal::new_topic;
 use controller::zk_broker::wire_topic_id;
@@ -19,6 +18,7 @@ use protocol::messages::metadata::{
     MetadataRequestTopic, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
+use protocol::topic_name;
 use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};

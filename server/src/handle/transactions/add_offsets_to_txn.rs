@@ -3,10 +3,10 @@
 
 use std::rc::Rc;
 
-use controller::topic_name::CONSUMER_OFFSETS;
 use coordinator::transaction::{TxnCoordinatorRequest, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use protocol::topic_name::CONSUMER_OFFSETS;
 
 use super::init_producer_id::supported_error;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::topic_name;
 use coordinator::transaction::{TxnCoordinatorRequest, TxnCoordinatorResponse, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
@@ -16,6 +15,7 @@ use protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
+use protocol::topic_name;
 
 use super::init_producer_id::supported_error;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};

@@ -2,7 +2,6 @@
 
 use std::rc::Rc;
 
-use controller::topic_name::TRANSACTION_STATE;
 use coordinator::transaction::{
     ListTransactionsFilter, TxnCoordinatorRequest, TxnCoordinatorResponse,
 };
@@ -11,6 +10,7 @@ use protocol::ids::ProducerId;
 use protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
+use protocol::topic_name::TRANSACTION_STATE;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::transactions::Transactions;

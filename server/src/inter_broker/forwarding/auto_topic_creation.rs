@@ -11,7 +11,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::topic_name::{self, CONSUMER_OFFSETS, TRANSACTION_STATE};
 use controller::topics::internal::new_topic;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -19,6 +18,7 @@ use protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
 use protocol::messages::header::RequestHeader;
+use protocol::topic_name::{self, CONSUMER_OFFSETS, TRANSACTION_STATE};
 use protocol::wire::{EncodeError, WireDecoder, WireEncoder};
 use ring::event::oneshot;
 

@@ -10,7 +10,7 @@ use controller::record::{
     EndTransactionRecord, FeatureLevelRecord, NoOpRecord, RegisterBrokerRecord, RemoveTopicRecord,
     TopicRecord,
 };
-use controller::{MetadataImage, MetadataRecord, topic_name};
+use controller::{MetadataImage, MetadataRecord};
 use engine::TopicPartition;
 use engine::directory::LogDirectory;
 use engine::metadata_log_files::snapshot::{self, MetadataSnapshotId};
@@ -18,6 +18,7 @@ use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid,
 };
+use protocol::topic_name;
 use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 
 use super::errors::{KraftMetadataLogCopyError, KraftObserverError};

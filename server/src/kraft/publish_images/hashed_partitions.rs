@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use controller::MetadataImage;
-use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 
 /// Returns `image` with the numbers of partitions that were in use `before`. It is only copied if a topic has grown.
 pub(super) fn keep(before: &MetadataImage, mut image: Arc<MetadataImage>) -> Arc<MetadataImage> {
