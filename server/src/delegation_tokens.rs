@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
+use config::ServerConfig;
+use config::delegation_tokens::DelegationTokenSettings;
 use controller::MetadataImage;
 use controller::delegation_tokens::{expires_at, is_expired};
 use protocol::scram_formatter::{ScramKeys, ScramMechanism};
 use security::principal::KafkaPrincipal;
 
 use crate::clock;
-use crate::config::ServerConfig;
-use crate::config::delegation_tokens::DelegationTokenSettings;
 
 /// The SCRAM credential of a token, and the session that it opens.
 pub struct DelegationTokenScramCredential {

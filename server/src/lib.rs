@@ -11,7 +11,6 @@
 
 mod authorizer;
 mod clock;
-pub mod config;
 mod connection;
 mod coordination;
 mod delegation_tokens;
@@ -35,8 +34,6 @@ mod shard;
 mod shard_requests;
 mod start;
 mod stop;
-#[cfg(test)]
-mod tests;
 mod transport;
 mod zk;
 

@@ -29,15 +29,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, SystemTime};
 
+use config::ServerConfig;
+use config::describe::BrokerConfigDescriber;
+use config::topic_log::topic_settings;
 use controller::MetadataImage;
 use protocol::ids::BrokerId;
 use ring::mailbox::MailboxSender;
 use ring::{KernelIoInterfaceKind, RuntimeHeartbeat};
 use security::tls::TlsServerContext;
 
-use crate::config::ServerConfig;
-use crate::config::describe::BrokerConfigDescriber;
-use crate::config::topic_log::topic_settings;
 use crate::directories::load_progress::LogLoadCounters;
 pub use crate::directories::load_progress::StartupLogLoadProgress;
 pub use crate::metrics::{NodeTrafficTotals, TopicTrafficTotals};

@@ -16,7 +16,6 @@ pub(crate) mod move_slots;
 pub(crate) mod moved_producers;
 pub(crate) mod partition_owners;
 pub(crate) mod published_metadata;
-pub(crate) mod recent_durations;
 pub(crate) mod rejected_first_batches;
 pub(crate) mod replica_comparisons;
 pub(crate) mod shard_placement;
@@ -27,15 +26,15 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use config::ServerConfig;
+use config::describe::BrokerConfigDescriber;
+use config::topic_log::{TopicSettings, topic_settings};
 use controller::image::{MetadataImage, PartitionImage, RegisteredBroker};
 use controller::topics::create::NewTopicDefaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::throttle::ReplicationThrottle;
 use ring::rate_limiter::RateLimiter;
 
-use crate::config::ServerConfig;
-use crate::config::describe::BrokerConfigDescriber;
-use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimiter;
 use crate::node::event_counters::NodeReplicaEventCounters;

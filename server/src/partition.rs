@@ -47,6 +47,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::topic_log::{DownConversionSettings, TopicSettings};
 use controller::image::{MetadataImage, PartitionImage};
 use controller::partition_change::TopicIdPartition;
 use controller::replica_directories::AssignedDirectory;
@@ -58,7 +59,6 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, 
 use replication::ReplicaRole;
 use ring::event::LocalNotify;
 
-use crate::config::topic_log::{DownConversionSettings, TopicSettings};
 use crate::metrics::topics::TopicCounters;
 use crate::partition::result_collector::PerPartitionResultCollector;
 use crate::partition::unflushed_writes::LogWritesAwaitingFlush;

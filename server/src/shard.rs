@@ -23,6 +23,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::{ReplicaFetcherRequestVersions, ServerConfig};
 use controller::MetadataImage;
 use controller::acls::AclIndex;
 use controller::image::METADATA_VERSION;
@@ -30,7 +31,6 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::LocalNotify;
 
-use crate::config::{ReplicaFetcherRequestVersions, ServerConfig};
 use crate::metrics::topics::forget_deleted_topics;
 use crate::node::SharedNodeState;
 use crate::node::integer_hash_map::TrustedKeyMap;

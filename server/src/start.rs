@@ -30,10 +30,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use config::ServerConfig;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
 
-use crate::config::ServerConfig;
 use crate::listeners::accept::BoundListener;
 use crate::listeners::reconfigure;
 use crate::maintenance::{checkpoints, cleaner, directory_presence};

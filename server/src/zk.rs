@@ -35,15 +35,15 @@ pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
 mod unreadable_settings;
 pub(crate) mod update_endpoints;
-mod zookeeper;
 
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::shard::Shard;
 use zookeeper::ZooKeeperClient;
 pub use zookeeper::statistics::ZkClientStatistics;
+
+use crate::shard::Shard;
 
 /// The pause of a background task after an error.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);

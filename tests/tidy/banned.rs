@@ -35,6 +35,8 @@ fn in_tests(source: &Source) -> bool {
 fn on_shards(source: &Source) -> bool {
     [
         "server/src/",
+        "server/config/src/",
+        "server/zookeeper/src/",
         "replication/src/",
         "controller/raft/src/",
         "controller/src/",
@@ -100,8 +102,8 @@ fn bans() -> Vec<Ban> {
             // Calls may block before the shards run, on the control and helper threads and in a scrape.
             except: &[
                 "server/src/directories/vanished_directories.rs",
-                "server/src/zk/zookeeper/security.rs",
-                "server/src/config/file.rs",
+                "server/zookeeper/src/security.rs",
+                "server/config/src/file.rs",
                 "server/src/node/memory_budget.rs",
                 "server/src/start/pin_shards/process_cpus.rs",
                 "server/src/monitor/process_samples.rs",
@@ -197,7 +199,7 @@ const UNSAFE: &[&str] = &[
     "benches/runtime/src/serve_epoll.rs",
     "benches/runtime/src/serve_tokio_uring.rs",
     // The ZooKeeper client marks connections that do not check names, which concerns no memory.
-    "server/src/zk/zookeeper/security/tls.rs",
+    "server/zookeeper/src/security/tls.rs",
 ];
 
 #[test]

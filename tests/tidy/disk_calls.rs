@@ -20,9 +20,9 @@ const EXCEPT: &[(&str, &str)] = &[
     // Calls the layer.
     ("engine/src/segment/sealed.rs", "self.file_state.open("),
     // Reads certificates and logins at start.
-    ("server/src/zk/zookeeper/security.rs", "std::fs::read("),
+    ("server/zookeeper/src/security.rs", "std::fs::read("),
     // Reads server.properties at start.
-    ("server/src/config/file.rs", "std::fs::read"),
+    ("server/config/src/file.rs", "std::fs::read"),
     // Reads the memory limits from the kernel.
     ("server/src/node/memory_budget.rs", "fs::read_to_string("),
     // Only looks whether a file exists, on a helper thread.

@@ -15,9 +15,34 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("controller", &["protocol"]),
     ("server/metrics", &[]),
     (
+        "server/config",
+        &[
+            "text",
+            "protocol",
+            "security",
+            "ring",
+            "engine",
+            "controller",
+        ],
+    ),
+    (
+        "server/zookeeper",
+        &[
+            "text",
+            "protocol",
+            "security",
+            "ring",
+            "controller",
+            "metrics",
+            "config",
+        ],
+    ),
+    (
         "server",
         &[
             "metrics",
+            "config",
+            "zookeeper",
             "text",
             "protocol",
             "security",
@@ -37,13 +62,14 @@ const LAYERS: &[(&str, &[&str])] = &[
             "security",
             "replication",
             "controller",
+            "config",
             "server",
             "client",
         ],
     ),
     (
         "server/web",
-        &["security", "ring", "metrics", "server", "console"],
+        &["security", "ring", "metrics", "config", "server", "console"],
     ),
     // The load harness uses the protocol; micro-benchmarks measure single layers.
     (
@@ -61,6 +87,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "replication",
             "coordinator",
             "controller",
+            "config",
             "server",
             "client",
             "web",
@@ -81,7 +108,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tests/cluster", &["tests"]),
     ("tests/crowd", &["tests"]),
     ("tests/operations", &["tests"]),
-    // The tests of any crate may use it.
+    // The tests of any crate may use these.
+    ("tests/documents", &[]),
     ("tests/rng", &[]),
     // Kafka's znodes are compared with what this code writes.
     ("tests/znodes", &["protocol", "controller", "tests"]),
@@ -110,11 +138,9 @@ const NESTED: &[(&str, &str)] = &[
 /// The parts of the server. Each may use the parts before it. Those up to `node` do not depend on
 /// shards, so that a test can run a single partition.
 const SERVER_PARTS: &[&str] = &[
-    "tests",
     "clock",
     "entropy",
     "logging",
-    "config",
     "metrics",
     "delegation_tokens",
     "directories",

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use config::is_known_key;
 use protocol::config_values::ValidatedConfigValues;
 use security::properties_file::ConfigKeySourceLocations;
-use server::config::is_known_key;
 
 use crate::input_file;
 use crate::tool_error::{ToolError, ToolResult};

@@ -28,9 +28,9 @@ use std::time::Duration;
 
 use clap::Args;
 use client::note;
+use config::{NodeStorageSettings, ServerConfig};
 use rustix::fs::{MemfdFlags, memfd_create};
 use server::BootstrapScramCredentials;
-use server::config::{NodeStorageSettings, ServerConfig};
 use server::monitor::NodeHealthAndMetricsSource;
 use text::jvm_options::JAAS_FILE;
 

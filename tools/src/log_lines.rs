@@ -9,7 +9,7 @@ mod json;
 use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use server::config::LogLineFormat;
+use config::LogLineFormat;
 use server::logging::text::one_line;
 use server::logging::{levels, output, repeated};
 use tracing::{Event, Level, Subscriber};

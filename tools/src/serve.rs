@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
+use config::ServerConfig;
 use security::jvm::Jvm;
 use server::BootstrapScramCredentials;
-use server::config::ServerConfig;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::log_lines;

@@ -11,7 +11,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use server::config::NodeStorageSettings;
+use config::NodeStorageSettings;
 
 use crate::tool_error::{ToolError, ToolResult};
 

@@ -13,10 +13,10 @@ mod topics;
 
 use std::time::Instant;
 
+use config::http::{WebConsoleRecordReadPolicy, WebConsoleSettings};
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use server::config::http::{WebConsoleRecordReadPolicy, WebConsoleSettings};
 use server::monitor::WebConsoleKafkaListener;
 
 use crate::cluster::WebConsoleClusterAccessContext;

@@ -25,7 +25,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use server::config::ServerConfig;
+use config::ServerConfig;
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::logging::text::QuotedTextForLogging;
 use server::monitor::NodeHealthAndMetricsSource;

@@ -9,6 +9,7 @@ mod histogram;
 mod label_value;
 mod naming;
 mod prometheus_text;
+mod rare_events;
 mod samples;
 mod series;
 #[cfg(test)]
@@ -19,5 +20,6 @@ pub use histogram::{DurationHistogram, DurationHistogramSnapshot};
 pub use label_value::{LABEL_VALUE_BYTES_MAX, MetricLabelValue};
 pub use naming::PrometheusExporterNamingScheme;
 pub use prometheus_text::{PROMETHEUS_TEXT_CONTENT_TYPE, write_prometheus_text};
+pub use rare_events::{RareEventCounter, RareEventDurationRecorder, RecentAndTotalDurations};
 pub use samples::{MetricSample, MetricSamplesOfScrape, MetricValue};
 pub use series::MetricSeries;

@@ -2,13 +2,7 @@
 //!
 //! With `CHIPLOG_WRITE_DOCS=1` the test writes them; otherwise it fails if they are not current.
 
-use std::path::Path;
-use std::{env, fs};
-
 use crate::{MetricKind, MetricSeries, PrometheusExporterNamingScheme};
-
-const BEGIN: &str = "<!-- series: begin -->\n";
-const END: &str = "<!-- series: end -->";
 
 /// The first series of each table, with its heading.
 const HEADINGS: [(MetricSeries, &str); 11] = [
@@ -27,18 +21,7 @@ const HEADINGS: [(MetricSeries, &str); 11] = [
 
 #[test]
 fn the_documented_series_are_current() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
-    let text = fs::read_to_string(&path).expect("the document is readable");
-    let (before, rest) = text.split_once(BEGIN).expect("the part has its begin");
-    let (_, after) = rest.split_once(END).expect("the part has its end");
-    let current = format!("{before}{BEGIN}{}{END}{after}", tables());
-    if env::var_os("CHIPLOG_WRITE_DOCS").is_some() {
-        return fs::write(&path, current).expect("the document can be written");
-    }
-    assert!(
-        text == current,
-        "docs/metrics.md is not current: CHIPLOG_WRITE_DOCS=1 cargo test -p chiplog-metrics current"
-    );
+    test_documents::assert_current("metrics.md", "series", &tables());
 }
 
 fn tables() -> String {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use config::request_versions::ADD_PARTITIONS_TO_TXN;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TxnTopicPartition;
 use protocol::api::ApiKey;
@@ -16,7 +17,6 @@ use protocol::messages::add_partitions_to_txn::{
 
 use super::ShardCoordinators;
 use super::broker_connections::CoordinatorToBrokerRequestError;
-use crate::config::request_versions::ADD_PARTITIONS_TO_TXN;
 use crate::inter_broker::broker_connection::error_of;
 use crate::shard::Shard;
 

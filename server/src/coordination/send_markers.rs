@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use config::request_versions::WRITE_TXN_MARKERS;
 use coordinator::transaction::{TxnMarkersToWrite, TxnTopicPartition};
 use protocol::api::ApiKey;
 use protocol::batch::control::TransactionResult;
@@ -15,7 +16,6 @@ use protocol::messages::write_txn_markers::{
 use super::ShardCoordinators;
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
-use crate::config::request_versions::WRITE_TXN_MARKERS;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::shard::Shard;
 

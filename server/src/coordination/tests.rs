@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use config::ServerConfig;
 use controller::image::PartitionImage as Assignment;
 use controller::record::{PartitionRecord, TopicRecord};
 use controller::{MetadataImage, MetadataRecord};
@@ -24,7 +25,6 @@ use protocol::messages::txn_offset_commit::{
 
 use super::append_markers::TxnMarker;
 use super::*;
-use crate::config::ServerConfig;
 use crate::directories::StandaloneLogDirOpener;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};

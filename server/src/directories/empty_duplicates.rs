@@ -56,11 +56,11 @@ mod tests {
     use std::fs;
     use std::sync::Arc;
 
+    use config::ServerConfig;
     use protocol::ids::PartitionIndex;
 
     use super::*;
     use crate::clock;
-    use crate::config::ServerConfig;
     use crate::directories::KraftLogDirOpener;
 
     const FIRST_SEGMENT: &str = "00000000000000000000.log";

@@ -9,6 +9,7 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use config::ServerConfig;
 use engine::config::LogConfig;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::log::Log;
@@ -21,7 +22,6 @@ use super::missing_logs::FailedLogOpensToRetry;
 use super::open_standalone::{claim, survey};
 use super::{LogDirectories, LogDirectoriesError};
 use crate::clock;
-use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 
 /// Why the directories are not those of this broker.

@@ -10,6 +10,8 @@ use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
+use config::ServerConfig;
+use config::zk_mode_hints::SettingsSuggestingZkMode;
 use controller::image::MetadataImage;
 use controller::replica_directories::directory_of;
 use engine::config::LogConfig;
@@ -30,8 +32,6 @@ use super::missing_directories::{MissingLogDirCheckInput, ReplicasInMissingDirs,
 use super::missing_logs::FailedLogOpensToRetry;
 use super::{LogDirectories, LogDirectoriesError, at};
 use crate::clock;
-use crate::config::ServerConfig;
-use crate::config::zk_mode_hints::SettingsSuggestingZkMode;
 use crate::entropy::random_uuid;
 
 /// Opens the directories of a starting standalone node, before its metadata is known.

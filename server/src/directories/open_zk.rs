@@ -5,6 +5,7 @@
 
 use std::sync::Mutex;
 
+use config::ServerConfig;
 use controller::zk_broker::LastSeenZkClusterAndCounter;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogPresenceOnDisk};
@@ -15,7 +16,6 @@ use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, ScannedLo
 use super::missing_logs::FailedLogOpensToRetry;
 use super::open_standalone::{claim, survey};
 use super::{LeftoverStandaloneMetadataLog, LogDirectories, LogDirectoriesError};
-use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 
 /// Opens the directories of a starting broker in ZooKeeper mode, before it has an id.

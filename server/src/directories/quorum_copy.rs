@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use config::ServerConfig;
 use engine::directory::LogDirectory;
 use engine::log::Log;
 use engine::{
@@ -18,7 +19,6 @@ use super::locate_metadata_log::{LogDirsScanResult, ScannedLogDir};
 use super::open_standalone::claim;
 use super::{LogDirectories, LogDirectoriesError, at};
 use crate::clock;
-use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 
 /// An empty copy of the metadata log, for a migrating broker.

@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use config::zk_mode_hints::SettingsSuggestingZkMode;
 use engine::{PartitionDirectoryKind, TopicPartition, ZkBrokerChangeCountCheckpoint};
 
 use super::locate_metadata_log::{
     LogDirLayoutError, LogDirsScanResult, MetadataLogLocation, ScannedLogDir,
 };
-use crate::config::zk_mode_hints::SettingsSuggestingZkMode;
 
 impl LogDirsScanResult {
     /// Returns an error if the settings or the directories are those of a broker in ZooKeeper mode.

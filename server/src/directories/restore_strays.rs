@@ -111,13 +111,13 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
+    use config::ServerConfig;
     use controller::MetadataRecord;
     use controller::image::DIRECTORY_UNASSIGNED;
     use controller::record::{PartitionRecord, TopicRecord};
     use protocol::ids::{Offset, PartitionIndex};
 
     use super::*;
-    use crate::config::ServerConfig;
     use crate::directories::KraftLogDirOpener;
 
     const FORMER: Uuid = Uuid([1; 16]);

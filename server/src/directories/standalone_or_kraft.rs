@@ -4,15 +4,15 @@
 //! A standalone node records itself in `quorum-state` as the leader and the only voter. Blocks on the disk, and
 //! changes nothing.
 
+use config::ValidatedConfigValues;
+use config::kraft::why_no_controllers;
+use config::kraft_controller::may_mean_to_join;
 use engine::MetadataLogPresenceOnDisk;
 use engine::directory::format::BOOTSTRAP_CHECKPOINT;
 use protocol::ids::BrokerId;
 
 use super::locate_metadata_log::{LogDirLayoutError, LogDirsScanResult, MetadataLogLocation};
 use super::quorum_copy::quorum_state_in;
-use crate::config::ValidatedConfigValues;
-use crate::config::kraft::why_no_controllers;
-use crate::config::kraft_controller::may_mean_to_join;
 
 /// Why the settings and the directories are of different modes.
 #[derive(Debug, thiserror::Error)]

@@ -3,8 +3,7 @@
 use std::fmt::Write as _;
 
 use protocol::api::{API_TABLE, ApiKey, ApiSpec};
-
-use crate::tests::assert_current;
+use test_documents::assert_current;
 
 /// APIs that are supported in part.
 const NOTES: &[(&[ApiKey], &str)] = &[

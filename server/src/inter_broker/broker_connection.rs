@@ -28,7 +28,8 @@ use ring::event::{
 use ring::net::{BytesOrFileSliceToSend, TcpStream};
 
 pub use self::negotiate_versions::BrokerConnectionWithApiVersions;
-use crate::config::listeners::SecurityProtocol;
+use config::listeners::SecurityProtocol;
+
 use crate::inter_broker::broker_connection::login::InterBrokerReauthenticationState;
 use crate::logging::repeated;
 use crate::node::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
@@ -399,6 +400,7 @@ impl BrokerConnectionState {
 mod tests {
     use std::net::SocketAddr;
 
+    use config::ServerConfig;
     use protocol::messages::controlled_shutdown::{
         ControlledShutdownRequest, ControlledShutdownResponse,
     };
@@ -406,7 +408,6 @@ mod tests {
     use ring::net::TcpListener;
 
     use super::*;
-    use crate::config::ServerConfig;
 
     const VERSION: i16 = 0;
     const SOON: Duration = Duration::from_millis(20);

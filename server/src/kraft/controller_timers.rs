@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::kraft_controller::KraftControllerSettings;
 use controller::image::{AdvertisedEndpoint, METADATA_VERSION};
 use controller::kraft_control::registration::CONTROLLER_REGISTRATION_LEVEL_MIN;
 use controller::kraft_control::{KraftDecisionContext, heartbeat, leadership};
@@ -19,7 +20,6 @@ use protocol::messages::controller_registration::{
 
 use super::registration::{FIRST_ELECTION_MAX, supported_features};
 use super::voter::KraftVoterHandle;
-use crate::config::kraft_controller::KraftControllerSettings;
 use crate::entropy::random_uuid;
 use crate::inter_broker::broker_connection::{CONNECT_TIMEOUT, error_of};
 use crate::inter_broker::controller_client::ControllerRequestError;

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::KraftBrokerSettings;
 use protocol::ids::BrokerEpoch;
 use ring::event::first_of;
 
 use super::heartbeats;
 use super::lifecycle_connection::KraftLifecycleConnection;
 use super::registration::{KraftBrokerRegistration, KraftRegistrationError};
-use crate::config::KraftBrokerSettings;
 use crate::node::kraft_status::KraftBrokerStatus;
 
 /// How long a controlled shutdown may take while the controller responds, as in Kafka.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use config::KraftBrokerSettings;
 use protocol::api::ApiKey;
 use protocol::wire::{EncodeError, WireEncoder};
 
-use crate::config::KraftBrokerSettings;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::UndecodedInterBrokerResponse;
 use crate::inter_broker::controller_client::ControllerRequestError;

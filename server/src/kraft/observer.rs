@@ -36,11 +36,12 @@ use ring::{DiskCallKind, MountedFileSystem};
 
 use self::errors::{KraftMetadataLogCopyError, KraftObserverError, remedy_for_other_history};
 pub use self::last_served::ServedBrokerRegistration;
+use config::MetadataLogSettings;
+use config::kraft::{KraftBrokerSettings, KraftControllerAddress};
+
 use self::log_copy::{KraftMetadataLogCopy, KraftMetadataProgress};
 use self::maintenance::KraftMetadataLogMaintenance;
 use self::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
-use crate::config::MetadataLogSettings;
-use crate::config::kraft::{KraftBrokerSettings, KraftControllerAddress};
 use crate::inter_broker::broker_connection::UndecodedInterBrokerResponse;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::committed_image_feed::CommittedMetadataImageFeed;

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use config::KraftBrokerSettings;
 use controller::image::TransactionalMetadataImageReplayer;
 use controller::{MetadataImage, MetadataRecord, record_codec};
 use engine::directory::preview;
@@ -23,7 +24,6 @@ use raft::{
 
 use super::observer::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
 use super::observer::raft_settings;
-use crate::config::KraftBrokerSettings;
 use crate::node::kraft_status::KraftBrokerStatus;
 
 #[derive(Clone)]

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use config::kraft::KraftControllerAddress;
 use controller::image::{AdvertisedEndpoint, KRAFT_VERSION, METADATA_VERSION};
 use controller::standalone_bootstrap::METADATA_VERSION_LEVEL;
 use protocol::api::ApiKey;
@@ -14,7 +15,6 @@ use protocol::messages::broker_registration::{
 use protocol::metadata_version::MetadataVersion;
 
 use super::lifecycle_connection::KraftLifecycleConnection;
-use crate::config::kraft::KraftControllerAddress;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{BrokerConnectionError, error_of};
 use crate::inter_broker::controller_client::ControllerRequestError;

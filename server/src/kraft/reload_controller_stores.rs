@@ -6,8 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::ConfigError;
-use crate::config::listener_security::ListenerSecuritySettings;
+use config::ConfigError;
+use config::listener_security::ListenerSecuritySettings;
+
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_security::ListenerSecurity;
 use crate::shard::Shard;

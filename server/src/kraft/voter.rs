@@ -33,14 +33,15 @@ use ring::event::{OneshotSender, first_of};
 use self::connections::KraftVoterConnections;
 use self::handle::KraftVoterEvent;
 pub use self::handle::KraftVoterHandle;
+use config::ServerConfig;
+use config::kraft::KraftBrokerSettings;
+use config::kraft_controller::KraftControllerSettings;
+
 use super::observer::errors::KraftObserverError;
 use super::observer::log_copy::{KraftMetadataLogCopy, KraftMetadataProgress};
 use super::observer::maintenance::KraftMetadataLogMaintenance;
 use super::observer::{SharedKraftMetadataLogCopy, raft_settings};
 use crate::clock;
-use crate::config::ServerConfig;
-use crate::config::kraft::KraftBrokerSettings;
-use crate::config::kraft_controller::KraftControllerSettings;
 use crate::entropy::random_u64;
 use crate::metadata::committed_image_feed::CommittedMetadataImageFeed;
 use crate::metadata::kraft::snapshots::MetadataSnapshotGenerator;

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use config::{ListenerEndpoint, ServerConfig};
 use ring::net::{TcpListener, TcpStream};
 
-use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::ClientConnection;
 use crate::connection::registry::ConnectionRegistry;
 use crate::listeners::address_throttle::IpThrottledConnectionCloser;

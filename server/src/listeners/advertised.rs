@@ -7,9 +7,8 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
 
+use config::{ListenerEndpoint, ServerConfig};
 use controller::image::AdvertisedEndpoint;
-
-use crate::config::{ListenerEndpoint, ServerConfig};
 
 /// The time allowed for the resolver. An unavailable name server takes 10 s for each query.
 const RESOLVED_WITHIN: Duration = Duration::from_secs(30);

@@ -13,7 +13,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::{ListenerEndpoint, ServerConfig};
+use config::{ListenerEndpoint, ServerConfig};
+
 use crate::connection::registry::ConnectionRegistry;
 use crate::listeners::accept::{AcceptorHandle, BoundListener};
 use crate::listeners::{accept, advertised};

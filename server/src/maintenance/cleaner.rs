@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ServerConfig;
 use engine::compact::{
     CleanableRange, CompactionFailureRetryability, CompactionResources, CompactionStopSignal,
     CompactionThrottler, PlannedCompactionDirtyRangeCheck,
@@ -18,7 +19,6 @@ use engine::compact::{
 use ring::LowPriorityThreadPool;
 
 use crate::clock;
-use crate::config::ServerConfig;
 use crate::directories::disk_stalls::STALL;
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::shard::Shard;

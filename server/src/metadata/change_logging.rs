@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use config::dynamic;
 use controller::acls::{AclIndex, WILDCARD};
 use controller::image::{
     ConfigOverrides, ConfigResourceType, MetadataDelta, MetadataImage, PartitionImage,
 };
 use controller::topic_config::topic_key;
 
-use crate::config::dynamic;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;
 

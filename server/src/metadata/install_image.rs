@@ -13,13 +13,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use config::ServerConfig;
 use controller::MetadataImage;
 use controller::image::{PartitionImage, TopicImage};
 use controller::replica_directories::AssignedDirectory;
 use engine::TopicPartition;
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 
-use crate::config::ServerConfig;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metadata::assign_directories::{directory_due_for_controller, unreported_directory};
 use crate::partition::TopicIdAndPartitionIndex;

@@ -6,6 +6,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use config::ServerConfig;
 use controller::image::MetadataRecordReplayError;
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use controller::zookeeper::ConfigEntity;
@@ -15,7 +16,6 @@ use engine::append::AppendError;
 use engine::log::Log;
 use protocol::ids::{LeaderEpoch, Offset};
 
-use crate::config::ServerConfig;
 use crate::directories::StandaloneLogDirOpener;
 use crate::metadata::kraft::log::KraftMetadataLog;
 use crate::metadata::kraft::quorum::StandaloneQuorumTakeoverError;

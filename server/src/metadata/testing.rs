@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
 
+use config::MetadataLogSettings;
 use controller::image::TransactionalMetadataImageReplayer;
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
 use controller::{ApiError, MetadataImage, MetadataRecord, producer_ids};
@@ -14,7 +15,6 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, 
 use protocol::topic_name;
 
 use crate::clock;
-use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::log::KraftMetadataLog;
 use crate::metadata::kraft::quorum::start_records;
 use crate::metadata::store::{

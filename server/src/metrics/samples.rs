@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::metrics_collection::MetricsDetailLevel;
 use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 use protocol::api::ApiKey;
 use ring::RuntimeBusyTime;
@@ -19,7 +20,6 @@ use super::scalars::{ShardCounterKind, ShardGaugeKind};
 use super::snapshot::ShardCountersSnapshot;
 use super::topics::{TopicCounterKind, sum_by_topic};
 use super::windows::WindowedHistogramSnapshot;
-use crate::config::metrics_collection::MetricsDetailLevel;
 
 #[rustfmt::skip]
 const TOPIC_SERIES: [(TopicCounterKind, MetricSeries); 10] = [

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
 use controller::zk_control::ControllerPartitionCounts;
+use metrics::RecentAndTotalDurations;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
 use protocol::ids::BrokerId;
 
@@ -13,7 +14,6 @@ use super::hosted_replicas::HostedReplicasForMetrics;
 use crate::node::SharedNodeState;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::MetadataMode;
-use crate::node::recent_durations::RecentAndTotalDurations;
 use crate::zk::ZkClientStatistics;
 
 /// What an image says about the whole cluster.

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
+use config::listener_security::ListenerSecuritySettings;
+use config::{ListenerEndpoint, ServerConfig};
 use controller::acls::AclIndex;
 use security::principal::KafkaPrincipal;
 use security::sasl::SaslMechanism;
 use security::tls::{SslClientAuth, TlsServerContext};
 
 use super::{ConsoleTickets, NodeHealthAndMetricsSource};
-use crate::config::listener_security::ListenerSecuritySettings;
-use crate::config::{ListenerEndpoint, ServerConfig};
 
 /// A listener of Kafka's protocol, with what a client in this process needs to know.
 pub struct WebConsoleKafkaListener {

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
+use config::metrics_collection::{ConsumerLagDetailLevel, MetricsCollectionSettings};
 use controller::MetadataImage;
 use controller::image::TopicImage;
 use coordinator::group::summary::{GroupMemberCountAndOffsets, GroupTopicCommittedOffsets};
@@ -15,7 +16,6 @@ use protocol::ids::{Offset, PartitionIndex};
 
 use super::hosted_replicas::HostedReplicasForMetrics;
 use super::leader_offsets::PeerBrokerHighWatermarkCache;
-use crate::config::metrics_collection::{ConsumerLagDetailLevel, MetricsCollectionSettings};
 use crate::node::SharedNodeState;
 
 /// In kafka_exporter's series, for a partition without a commit.

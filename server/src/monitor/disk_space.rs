@@ -7,12 +7,12 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use config::ServerConfig;
 use engine::DiskSpace;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
 use ring::DiskCallKind;
 
 use super::NodeHealthAndMetricsSource;
-use crate::config::ServerConfig;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::node::SharedNodeState;
 use crate::shard::Shard;

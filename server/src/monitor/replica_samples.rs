@@ -1,10 +1,10 @@
 //! The samples of this node's replicas: of each partition and log, of the replica manager, and of the fetchers.
 
+use config::metrics_collection::MetricsDetailLevel;
 use metrics::{MetricLabelValue, MetricSamplesOfScrape, MetricSeries};
 
 use super::hosted_replicas::{HostedReplicaForMetrics, HostedReplicasForMetrics};
 use super::shard_snapshot::ShardStateMetricsSnapshot;
-use crate::config::metrics_collection::MetricsDetailLevel;
 use crate::node::SharedNodeState;
 use crate::partition::replica_metrics::{LeaderIsrMetrics, ReplicaMetricsSnapshot};
 

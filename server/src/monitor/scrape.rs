@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
+use config::http::HTTP_LISTENER_NAME;
 use metrics::{MetricSamplesOfScrape, MetricSeries};
 use ring::KernelIoInterfaceKind;
 
@@ -17,7 +18,6 @@ use super::{
     NodeHealthAndMetricsSource, ShardUnresponsiveError, coordinator_samples, disk_space,
     kafka_exporter_samples, kraft_samples, leader_offsets, process_samples, replica_samples,
 };
-use crate::config::http::HTTP_LISTENER_NAME;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::metrics::turn_budget::ShardTaskYieldBudget;
 use crate::metrics::{self as shard_counters, ShardCountersSnapshot};

@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::metrics_collection::ConsumerLagDetailLevel;
 use coordinator::group::summary::GroupStateCountsAndOffsets;
 use coordinator::transaction::OpenTransactionCountAndAge;
 
-use crate::config::metrics_collection::ConsumerLagDetailLevel;
 use crate::coordination::HostedCoordinatorStateMachine;
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::transactions::Transactions;

@@ -13,11 +13,10 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use config::connections::ConnectionCountAndRateLimits;
+use config::{ConnectionLimitSettings, QuotaWindowDurations};
 use ring::affinity::spawn_unpinned;
 use ring::rate_limiter::RateLimiter;
-
-use crate::config::connections::ConnectionCountAndRateLimits;
-use crate::config::{ConnectionLimitSettings, QuotaWindowDurations};
 
 /// The limits and the current connections.
 pub struct ConnectionLimiter {
@@ -171,12 +170,6 @@ impl ConnectionLimiter {
     }
 }
 
-impl ConnectionLimitSettings {
-    fn is_protected(&self, listener: &str) -> bool {
-        self.protected_listener.as_deref() == Some(listener)
-    }
-}
-
 impl ConnectionLimiterState {
     fn are_exceeded(&self) -> bool {
         self.broker.connections > self.settings.broker.connections
@@ -243,8 +236,9 @@ impl Drop for ConnectionPermit {
 
 #[cfg(test)]
 mod tests {
+    use config::ServerConfig;
+
     use super::*;
-    use crate::config::ServerConfig;
 
     const A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 1));
     const B: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 2));

@@ -2,27 +2,12 @@
 //! controller and its cleaner do. Events of the data path are counted by each shard, in `metrics`.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use controller::image::MetadataDelta;
 use controller::zk_control::ControllerPartitionCounts;
+use metrics::{RareEventCounter, RareEventDurationRecorder};
 use protocol::ids::TimestampMs;
-
-use super::recent_durations::RareEventDurationRecorder;
-
-/// A count since the start, which any thread may advance.
-#[derive(Debug, Default)]
-pub struct RareEventCounter(AtomicU64);
-
-impl RareEventCounter {
-    pub fn add(&self, events: usize) {
-        self.0.fetch_add(events as u64, Ordering::Relaxed);
-    }
-
-    pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
 
 /// What happened to the node's replicas.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, RwLock};
 
-use crate::config::ServerConfig;
+use config::ServerConfig;
 
 /// The names of all listeners that were ever open.
 pub struct ListenerNames(RwLock<Vec<Arc<str>>>);

@@ -7,13 +7,12 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, RwLock};
 
+use config::kraft::KraftBrokerSettings;
+use config::listener_security::ListenerSecuritySettings;
+use config::listeners::SecurityProtocol;
+use config::{ConfigError, ServerConfig};
 use security::sasl::{SaslMechanismAndCredentials, SharedSaslListenerMechanisms};
 use security::tls::{TlsClientContext, TlsServerContext};
-
-use crate::config::kraft::KraftBrokerSettings;
-use crate::config::listener_security::ListenerSecuritySettings;
-use crate::config::listeners::SecurityProtocol;
-use crate::config::{ConfigError, ServerConfig};
 
 /// What the connections of one listener need.
 #[derive(Clone)]

@@ -3,9 +3,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use config::ServerConfig;
 use controller::MetadataImage;
-
-use crate::config::ServerConfig;
 
 /// Replaced by the metadata shard. The lock is only held to copy a pointer.
 pub struct PublishedMetadataAndConfig(Mutex<(Arc<MetadataImage>, Arc<ServerConfig>)>);

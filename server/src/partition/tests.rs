@@ -11,6 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::throttled_replicas::ThrottledReplicas;
+use config::topic_log::{DownConversionSettings, TopicSettings};
 use controller::image::{self, LeaderRecoveryState, PartitionEpoch};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
@@ -27,8 +29,6 @@ use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 
 use crate::clock;
-use crate::config::throttled_replicas::ThrottledReplicas;
-use crate::config::topic_log::{DownConversionSettings, TopicSettings};
 use crate::partition::delete_records::DelayedDeleteRecords;
 use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
 use crate::partition::result_collector::PerPartitionResultCollector;

@@ -1,11 +1,11 @@
 //! Decides whether the replication of a partition is throttled. In-sync replicas never are, since they would
 //! fall out of sync.
 
+use config::throttled_replicas::ThrottledReplicas;
 use protocol::ids::BrokerId;
 use replication::ReplicaRole;
 
 use super::{Partition, TopicIdAndPartitionIndex};
-use crate::config::throttled_replicas::ThrottledReplicas;
 
 /// Whether this node's replica is throttled as a leader and as a follower.
 #[derive(Clone, Copy, Debug)]

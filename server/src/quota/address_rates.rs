@@ -8,13 +8,13 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use config::QuotaWindowDurations;
 use controller::MetadataImage;
 use controller::quotas::levels::connection_creation_rates;
 use ring::affinity::spawn_unpinned;
 
 use super::bucket::QuotaRateAndBurst;
 use super::bucket_registry::QuotaBucketRegistry;
-use crate::config::QuotaWindowDurations;
 use crate::logging::text::QuotedTextForLogging;
 
 /// The rates of all addresses, which the shards share.

@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use config::QuotaWindowDurations;
 use controller::MetadataImage;
 use controller::quotas::levels::{ClientQuotaKind, QuotasMatchingClient};
 
 use super::bucket::{QuotaBucketWithLimit, QuotaRateAndBurst};
 use super::bucket_registry::QuotaBucketRegistry;
 use super::request_time::RequestTimeQuota;
-use crate::config::QuotaWindowDurations;
 use crate::metrics::quota_usage::{QuotaMetricsKind, QuotaUsageRecorder};
 
 /// How long bytes beyond the quota delay other connections of the client. Clients that close a throttled

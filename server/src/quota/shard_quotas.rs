@@ -4,12 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Instant;
 
+use config::QuotaWindowDurations;
 use controller::MetadataImage;
 
 use super::bucket_registry::QuotaBucketRegistry;
 use super::client_quotas::ResolvedQuotasOfClient;
 use super::request_time::RequestTimeNotYetCharged;
-use crate::config::QuotaWindowDurations;
 
 /// The quotas on one shard.
 pub struct ShardQuotas {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
+use config::QuotaWindowDurations;
 use controller::quotas::{ClientQuotaAlteration, alter};
 use controller::record::{MetadataRecord, PartitionRecord, TopicRecord};
 use controller::topics::CommitOrValidate;
@@ -22,7 +23,6 @@ use super::connection_throttle::{
 use super::mutation_quota::ControllerMutationQuotaCharge;
 use super::request_quotas::{FetchThrottleDecision, QuotasOfRequest};
 use super::shard_quotas::ShardQuotas;
-use crate::config::QuotaWindowDurations;
 
 const SECOND: Duration = Duration::from_secs(1);
 const WINDOWS: QuotaWindowDurations = QuotaWindowDurations {

@@ -10,6 +10,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use config::topic_log::TopicSettings;
 use controller::image::PartitionImage;
 use engine::log::Log;
 use engine::{LogOpenError, TopicPartition};
@@ -18,7 +19,6 @@ use protocol::ids::{Offset, Uuid};
 use replication::role_change_effects::{ReplicaRoleChangeAction, ReplicaRoleKind};
 
 use super::Shard;
-use crate::config::topic_log::TopicSettings;
 use crate::partition::{OpenPartitionArgs, Partition, TopicIdAndPartitionIndex};
 
 /// Why a partition has no open log. The id is the one that a new log stores for its topic.

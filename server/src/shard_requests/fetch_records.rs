@@ -10,6 +10,7 @@ mod read_result;
 
 use std::rc::Rc;
 
+use config::topic_log::DownConversionSettings;
 use engine::LogReadRange;
 use engine::log::Log;
 use protocol::error::ErrorCode;
@@ -18,7 +19,6 @@ use replication::{
     FollowerFetchPosition, LeaderEpochAndEndOffset, ValidatedFollowerFetch, diverging_end,
 };
 
-use crate::config::topic_log::DownConversionSettings;
 use crate::metrics::topics::{TopicCounterKind, count_without_topic};
 use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
 use crate::partition::follower_next_step::end_of;

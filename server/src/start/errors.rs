@@ -21,7 +21,7 @@ pub enum BrokerStartOrRunError {
     #[error("{error}{}", if *.is_dynamic { DYNAMIC_SECURITY_HINT } else { "" })]
     ListenerSecurity {
         /// The listener, the key and the cause.
-        error: crate::config::ConfigError,
+        error: config::ConfigError,
         /// Whether some of the listener's settings are not those of the file.
         is_dynamic: bool,
     },
@@ -37,11 +37,11 @@ pub enum BrokerStartOrRunError {
         /// The dynamic settings of its listeners, separated by commas.
         keys: String,
         /// Why the dynamic listener settings are refused.
-        error: crate::config::ConfigError,
+        error: config::ConfigError,
     },
     /// A password in ZooKeeper that a listener needs cannot be decrypted.
     #[error(transparent)]
-    StoredPassword(crate::config::ConfigError),
+    StoredPassword(config::ConfigError),
     /// The node cannot serve its data.
     #[error("{0}. No file was changed")]
     Unsupported(#[from] super::unsupported::Unsupported),

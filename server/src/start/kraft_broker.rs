@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::{KraftBrokerSettings, ServerConfig};
 use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{BrokerEpoch, Offset, Uuid};
@@ -25,7 +26,6 @@ use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, compare_replicas, kraft_controller,
     load_listener_security, restored_directories, unsupported,
 };
-use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::directories::KraftLogDirOpener;
 use crate::entropy::random_uuid;
 use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;

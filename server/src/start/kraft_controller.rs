@@ -8,6 +8,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 
+use config::kraft_controller::KraftControllerSettings;
+use config::{KraftBrokerSettings, ServerConfig};
 use controller::MetadataRecord;
 use controller::image::AdvertisedEndpoint;
 use engine::log::Log;
@@ -17,8 +19,6 @@ use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use super::kraft_broker::{KraftThreadHandles, close_directories, new_status};
 use super::{BrokerStartOrRunError, shard_service_list, shard_threads};
-use crate::config::kraft_controller::KraftControllerSettings;
-use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::connection::registry;
 use crate::directories::{KraftLogDirOpener, LogDirectories};
 use crate::kraft::quorum_store::KraftQuorumStore;

@@ -1,12 +1,12 @@
 //! Loads the stores and logins of the listeners before the logs, so that a mistake ends the start early.
 
+use config::listeners::SecurityProtocol;
+use config::{ConfigError, ListenerEndpoint, ServerConfig};
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
 use security::sasl::JaasFile;
 
 use super::BrokerStartOrRunError;
-use crate::config::listeners::SecurityProtocol;
-use crate::config::{ConfigError, ListenerEndpoint, ServerConfig};
 use crate::listeners::accept::BoundListener;
 use crate::node::listener_security::ListenerSecurity;
 

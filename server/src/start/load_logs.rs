@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use config::ServerConfig;
+use config::describe::BrokerConfigDescriber;
+use config::topic_log::topic_settings;
 use controller::image::{DIRECTORY_UNASSIGNED, MetadataImage, PartitionImage};
 use controller::replica_directories::directory_of;
 use controller::zk_broker::{substitute_id, wire_topic_id};
@@ -12,9 +15,6 @@ use engine::log::Log;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
 
 use super::lost_logs::ReplicasWithMissingLogs;
-use crate::config::ServerConfig;
-use crate::config::describe::BrokerConfigDescriber;
-use crate::config::topic_log::topic_settings;
 use crate::directories::{LogDirectories, LogDirectoriesError};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;

@@ -14,9 +14,10 @@ use std::{io, process};
 use ring::affinity;
 
 pub(super) use self::choose_cpus::ShardCpuAssignment;
+use config::ShardPinningMode;
+
 use self::choose_cpus::{UnpinnedShardsReason, choose_cpus};
 use self::process_cpus::ProcessCpuFacts;
-use crate::config::ShardPinningMode;
 use crate::node::SharedNodeState;
 use crate::shard::{Shard, ShardId};
 

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::ServerConfig;
 use engine::log::Log;
 use engine::metadata_log_files::recovery_backup;
 use engine::metadata_log_files::voter_checkpoint::KraftVoterCheckpoint;
@@ -23,7 +24,6 @@ use protocol::wire::WireDecoder;
 use raft::{RECOVERY_EPOCH_STEP, RaftQuorumState};
 
 use crate::clock;
-use crate::config::ServerConfig;
 use crate::directories::KraftLogDirOpener;
 use crate::kraft::observer::errors::KraftMetadataLogCopyError;
 use crate::kraft::observer::log_copy::KraftMetadataLogCopy;

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use config::ServerConfig;
 use controller::MetadataImage;
 use controller::zookeeper::{ZkRebuildLogInventory, ZkRebuildReplicaLogSummary};
 use engine::TopicPartition;
@@ -11,7 +12,6 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::process_setup::raise_file_limit;
 use super::{kernel_interface, load_logs};
-use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkModeLogDirOpener};
 use crate::monitor::NodeHealthAndMetricsSource;
 use crate::zk::join_cluster::{JoinClusterError, StartupZkSession};

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::ServerConfig;
 use controller::MetadataRecord;
 use controller::image::{
     AdvertisedEndpoint, LeaderRecoveryState, MetadataImage, PartitionImage as Assignment,
@@ -48,7 +49,6 @@ use tempfile::TempDir;
 
 use super::load_logs::ShardAssignedLog;
 use super::shard_threads::{ShardThreadStartArgs, build, drain};
-use crate::config::ServerConfig;
 use crate::connection::ClientConnection;
 use crate::directories::StandaloneLogDirOpener;
 use crate::inter_broker;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use config::ServerConfig;
 use controller::image::MetadataImage;
 use controller::replica_directories::{AssignedDirectory, directory_of};
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
@@ -12,7 +13,6 @@ use super::load_logs::{self, ShardAssignedLog, is_replica};
 use super::{
     BrokerStartOrRunError, BrokerStateBeforeShardsStart, load_listener_security, unsupported,
 };
-use crate::config::ServerConfig;
 use crate::directories::StandaloneLogDirOpener;
 use crate::entropy::random_uuid;
 use crate::listeners::accept::{self, BoundListener};

@@ -6,6 +6,7 @@
 
 use std::path::PathBuf;
 
+use config::{KraftBrokerSettings, ServerConfig};
 use controller::image::METADATA_VERSION;
 use controller::{MetadataImage, features, tiered};
 use engine::MetaProperties;
@@ -14,7 +15,6 @@ use protocol::ids::BrokerId;
 
 use super::kraft_controller::new_runtime;
 use super::lost_logs::NAMED_MAX;
-use crate::config::{KraftBrokerSettings, ServerConfig};
 use crate::kraft::preview::{LeaderSearch, MetadataPreview};
 use crate::kraft::registration::unsupported_features;
 use crate::metadata::kraft::bootstrap;

@@ -13,6 +13,7 @@
 
 use std::sync::Arc;
 
+use config::{ServerConfig, ZooKeeperSettings};
 use controller::MetadataImage;
 use controller::image::AdvertisedEndpoint;
 use controller::zookeeper::{BrokerLogDataLossStatuses, ZkBrokerRegistration};
@@ -26,7 +27,6 @@ use super::{
     unsupported, zk_migration,
 };
 use crate::clock;
-use crate::config::{ServerConfig, ZooKeeperSettings};
 use crate::directories::ZkModeLogDirOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;

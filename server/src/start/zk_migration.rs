@@ -2,13 +2,13 @@
 //!
 //! The start does not wait for the quorum, which may not exist yet, or no longer.
 
+use config::ServerConfig;
+use config::zookeeper::ZkMigrationSettings;
 use controller::image::AdvertisedEndpoint;
 use protocol::ids::BrokerEpoch;
 
 use super::BrokerStartOrRunError;
 use super::kraft_broker::{KraftThreadHandles, KraftThreadStartArgs, start_thread};
-use crate::config::ServerConfig;
-use crate::config::zookeeper::ZkMigrationSettings;
 use crate::directories::{LogDirectories, MigrationMetadataLog};
 use crate::entropy::random_uuid;
 use crate::kraft::registration::KraftBrokerRegistration;

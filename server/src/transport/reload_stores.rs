@@ -12,10 +12,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::listener_security::ListenerSecuritySettings;
+use config::{ConfigError, ServerConfig};
 use security::tls::{KeyAndTrustStoreDigests, TlsSettings};
 
-use crate::config::listener_security::ListenerSecuritySettings;
-use crate::config::{ConfigError, ServerConfig};
 use crate::node::listener_security::ListenerSecurity;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};

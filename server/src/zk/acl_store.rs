@@ -22,16 +22,16 @@ use controller::zookeeper::{
     AclChangeNotification, ResourceAcls, ZnodeContent, ZnodePath, is_acl_znode_name,
 };
 use protocol::error::ErrorCode;
+use zookeeper::ZkChangeNotificationCursor;
+use zookeeper::{
+    VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient,
+    request_all,
+};
 
 use super::ZkModeBrokerComponents;
 use super::live_image::LiveMetadataImage;
 use super::metadata_store::with_retries;
 use super::migration::write_fence::write_metadata;
-use super::notifications::ZkChangeNotificationCursor;
-use super::zookeeper::{
-    VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient,
-    request_all,
-};
 use crate::entropy::random_u64;
 use crate::logging::rate_limit::LoggingRateLimiter;
 use crate::logging::text::QuotedTextForLogging;

@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use controller::zk_broker::LastSeenZkClusterAndCounter;
 use controller::zookeeper::{ZkRestoreDetectionCounter, ZnodeContent, ZnodePath};
 use ring::event::{LocalNotify, first_of};
+use zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 use super::{PAUSE_AFTER_ERROR, ZkModeBrokerComponents, cluster_and_broker_id};
 use crate::logging::repeated;
 use crate::shard::Shard;

@@ -3,8 +3,8 @@
 use controller::producer_ids::BLOCK_SIZE;
 use controller::zookeeper::{ClusterId, ProducerIdBlock, ZnodeContent, ZnodePath, read};
 use protocol::ids::BrokerId;
+use zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 use crate::entropy::random_uuid;
 
 /// Creates the znodes that each broker expects. Those that contain JSON are left to Kafka: it reads an
@@ -78,8 +78,9 @@ pub async fn generate_broker_id(
 
 #[cfg(test)]
 mod tests {
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
-    use super::super::zookeeper::read_valid;
+    use zookeeper::in_memory::InMemoryZooKeeper;
+    use zookeeper::read_valid;
+
     use super::*;
 
     #[test]

@@ -30,6 +30,7 @@ use protocol::ids::BrokerId;
 use protocol::messages::update_metadata::UpdateMetadataRequest;
 use replication::control_request::{ReplicaLogOnlineStatus, ReplicaTopicIdAndLogStatus};
 use ring::event::LocalNotify;
+use zookeeper::ZooKeeperClient;
 
 use crate::metadata::publish::publish;
 use crate::partition::TopicIdAndPartitionIndex;
@@ -39,7 +40,6 @@ use crate::shard::task_queue::SerialTaskQueue;
 use crate::zk::detect_wrong_zookeeper::WrongOrStaleZkDetector;
 use crate::zk::live_image::LiveMetadataImage;
 use crate::zk::migration;
-use crate::zk::zookeeper::ZooKeeperClient;
 use hosted_topics::HostedTopics;
 
 /// Serves the controller's requests one at a time, on the metadata shard.

@@ -42,11 +42,11 @@ mod znode_events;
 use std::io;
 use std::sync::Arc;
 
+use config::ServerConfig;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::mailbox::{MailboxReceiver, MailboxSender, channel};
+use zookeeper::ZooKeeperClient;
 
-use super::zookeeper::ZooKeeperClient;
-use crate::config::ServerConfig;
 use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::node::SharedNodeState;
 use crate::node::listener_security::ListenerSecurityRegistry;

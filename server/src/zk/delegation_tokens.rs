@@ -9,16 +9,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ServerConfig;
 use controller::MetadataRecord;
 use controller::delegation_tokens::{DelegationToken, removal};
 use controller::zookeeper::{ZkNotificationKind, ZnodeContent, ZnodePath};
+use zookeeper::{VersionedZnode, ZkResult};
 
 use super::PAUSE_AFTER_ERROR;
 use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{VersionedZnode, ZkResult};
-use crate::config::ServerConfig;
+use super::notifications::{delete_old, read_since};
 use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
@@ -82,16 +83,13 @@ async fn follow(shard: &Rc<Shard>, reader: &ZkMetadataReader<'_>) -> ZkResult<()
         let (found, next) = zookeeper.watch_notifications(&notifications).await?;
         changed = next;
         let parse = |data: &[u8]| str::from_utf8(data).ok().map(str::to_owned);
-        match found
-            .read_since(seen, zookeeper, reader.requests_max, parse)
-            .await?
-        {
+        match read_since(&found, seen, zookeeper, reader.requests_max, parse).await? {
             Some(ids) => read(reader, &ids).await?,
             None => read_all(reader).await?,
         }
         seen = found.position;
         publish(shard).await;
-        found.delete_old(zookeeper, reader.requests_max).await?;
+        delete_old(found, zookeeper, reader.requests_max).await?;
     }
     Ok(())
 }

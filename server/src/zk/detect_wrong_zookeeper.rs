@@ -12,12 +12,10 @@ use controller::zookeeper::{
     ProducerIdBlock, TopicAssignment, ZkRestoreDetectionCounter, ZnodePath,
 };
 use protocol::ids::BrokerId;
+use zookeeper::session::ZkSession;
+use zookeeper::{ZkReconnectValidator, ZkResult, ZooKeeperClient, ZooKeeperError, read_valid};
 
 use super::live_image::LiveMetadataImage;
-use super::zookeeper::session::ZkSession;
-use super::zookeeper::{
-    ZkReconnectValidator, ZkResult, ZooKeeperClient, ZooKeeperError, read_valid,
-};
 use super::{PAUSE_AFTER_ERROR, cluster_and_broker_id};
 use crate::logging::repeated;
 
@@ -214,9 +212,9 @@ mod tests {
     use controller::record::{PartitionRecord, ProducerIdsRecord, TopicRecord};
     use controller::zookeeper::{ClusterId, ReplicaAssignment, ZnodeContent};
     use protocol::ids::{PartitionIndex, Uuid};
+    use zookeeper::ZkWriteOp;
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
-    use super::super::zookeeper::ZkWriteOp;
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
     const TOPIC_ID: Uuid = Uuid([3; 16]);

@@ -20,10 +20,10 @@ use controller::zookeeper::{ZkRestoreDetectionCounter, ZnodeContent, ZnodePath};
 use protocol::ids::BrokerId;
 use ring::event::LocalNotify;
 use ring::timer::{sleep, timeout};
+use zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient, read_valid};
 
 use super::PAUSE_AFTER_ERROR;
 use super::detect_wrong_zookeeper::WrongOrStaleZkDetector;
-use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient, read_valid};
 use crate::logging::repeated;
 
 /// How long a shutdown waits for its count.
@@ -178,10 +178,10 @@ impl LogDirMetadataChangeCounter {
 mod tests {
     use controller::MetadataImage;
     use ring::event::first_of;
+    use zookeeper::ZnodeCreateMode;
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
     use super::super::live_image::LiveMetadataImage;
-    use super::super::zookeeper::ZnodeCreateMode;
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
     const ME: BrokerId = BrokerId(1);

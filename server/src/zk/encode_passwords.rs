@@ -1,6 +1,8 @@
 //! At a broker's start, encrypts its dynamic passwords with `password.encoder.secret` if ZooKeeper has them
 //! under the old secret, or in clear.
 
+use config::ServerConfig;
+use config::stored_passwords::is_password;
 use controller::MetadataImage;
 use controller::config_source::dynamic_overrides;
 use controller::zookeeper::{
@@ -8,11 +10,9 @@ use controller::zookeeper::{
     ZnodePath,
 };
 use protocol::ids::BrokerId;
+use zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 
 use super::join_cluster::{JoinClusterError, StartupZkSession};
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
-use crate::config::ServerConfig;
-use crate::config::stored_passwords::is_password;
 
 /// The name of a setting, its stored text, and the text that replaces it.
 type PasswordReplacement = (String, String, String);

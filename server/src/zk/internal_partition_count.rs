@@ -10,12 +10,12 @@ use std::sync::Arc;
 use controller::zookeeper::{TopicAssignment, ZnodeContent, ZnodePath};
 use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use ring::event::first_of;
+use zookeeper::{
+    VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient, ZooKeeperError,
+};
 
 use super::PAUSE_AFTER_ERROR;
 use super::live_image::LiveMetadataImage;
-use super::zookeeper::{
-    VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient, ZooKeeperError,
-};
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 
@@ -160,8 +160,8 @@ impl InternalTopicPartitionCountWriter {
 #[cfg(test)]
 mod tests {
     use controller::MetadataImage;
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
     async fn put_topic(zookeeper: &InMemoryZooKeeper, partitions: usize) {

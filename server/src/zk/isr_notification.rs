@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use controller::zookeeper::{IsrChangeNotification, ZkNotificationKind, ZnodeContent};
+use zookeeper::session::ZkSession;
+use zookeeper::{ZkWriteOp, ZooKeeperClient};
 
-use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkWriteOp, ZooKeeperClient};
 use crate::inter_broker::controller_client::alter_partition::ControllerIsrChangeNotifier;
 
 /// Writes notifications in this session.

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::{ServerConfig, ZooKeeperSettings};
 use controller::MetadataImage;
 use controller::zk_broker::{
     ControlRequestEpochFence, LastSeenZkClusterAndCounter, WrongOrStaleZooKeeperError,
@@ -18,6 +19,10 @@ use controller::zookeeper::{
 use protocol::ids::{BrokerEpoch, BrokerId};
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::signal::TerminationSignal;
+use zookeeper::session::{ZkSession, ZkStartupConnectError};
+use zookeeper::{
+    ZkResult, ZkSessionId, ZooKeeperClient, ZooKeeperError, read_valid, retry_until_response,
+};
 
 use super::ZkModeBrokerComponents;
 use super::acl_store::ZkAclStore;
@@ -31,11 +36,6 @@ use super::metadata_reader::ZkMetadataReader;
 use super::metadata_store::ZkMetadataStore;
 use super::offline_recovery::{self, ZkMetadataRebuildError};
 use super::registration::{self, BrokerRegistrationError};
-use super::zookeeper::session::{ZkSession, ZkStartupConnectError};
-use super::zookeeper::{
-    ZkResult, ZkSessionId, ZooKeeperClient, ZooKeeperError, read_valid, retry_until_response,
-};
-use crate::config::{ServerConfig, ZooKeeperSettings};
 use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};

@@ -9,11 +9,11 @@ use controller::MetadataImage;
 use controller::zookeeper::{PartitionState, TopicAssignment, ZnodeContent, ZnodePath};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, Uuid};
+use zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient};
 
 use super::join_cluster::{JoinClusterError, StartupZkSession};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient};
 
 /// The logs whose topic has another id in the image, unless one of its logs has that id.
 pub fn with_other_id(

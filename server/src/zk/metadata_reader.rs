@@ -18,10 +18,10 @@ use controller::zookeeper::{
 };
 use controller::{MetadataImage, MetadataRecord};
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
+use zookeeper::{VersionedZnode, ZkResult, ZooKeeperClient, ZooKeeperError, read_all};
 
 use super::live_image::LiveMetadataImage;
 use super::unreadable_settings;
-use super::zookeeper::{VersionedZnode, ZkResult, ZooKeeperClient, ZooKeeperError, read_all};
 use crate::logging::repeated;
 
 /// Reads the metadata of a ZooKeeper cluster.
@@ -293,9 +293,9 @@ mod tests {
     use controller::image::ConfigResourceType;
     use controller::zookeeper::{ReplicaAssignment, ZnodeContent};
     use protocol::ids::{BrokerId, PartitionIndex, ProducerId, TimestampMs};
+    use zookeeper::in_memory::InMemoryZooKeeper;
+    use zookeeper::{ZkWriteOp, ZnodeCreateMode};
 
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
-    use super::super::zookeeper::{ZkWriteOp, ZnodeCreateMode};
     use super::*;
 
     async fn create(zookeeper: &InMemoryZooKeeper, znode: ZnodePath, data: Vec<u8>) {

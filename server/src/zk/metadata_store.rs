@@ -18,14 +18,11 @@ use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
+use zookeeper::{RETRY_AFTER, ZkWriteOp, ZooKeeperClient, ZooKeeperError, retry_until_response};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::migration::write_fence::write_metadata;
-use super::zookeeper::{
-    RETRY_AFTER, ZkRejectionReason, ZkWriteOp, ZooKeeperClient, ZooKeeperError,
-    retry_until_response,
-};
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
 use plan::plan_writes;
 use write_tokens::token_changes;
@@ -245,27 +242,14 @@ pub(super) async fn with_retries<T>(
     })
 }
 
-impl From<ZooKeeperError> for ApiError {
-    fn from(error: ZooKeeperError) -> ApiError {
-        if let ZooKeeperError::Unknown(_) = error {
-            return ApiError::standard(ErrorCode::RequestTimedOut);
-        }
-        if error.rejected() == Some(&ZkRejectionReason::Migrated) {
-            return ApiError::standard(ErrorCode::NotController);
-        }
-        tracing::error!(%error, "could not write to ZooKeeper; the change is refused");
-        ApiError::standard(ErrorCode::UnknownServerError)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use controller::producer_ids::next_block;
     use controller::record::{ConfigRecord, PartitionRecord, TopicRecord};
     use controller::standalone_bootstrap;
     use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
     fn store() -> (InMemoryZooKeeper, ZkMetadataStore) {

@@ -6,10 +6,11 @@
 
 use controller::zookeeper::ZnodePath;
 use protocol::ids::TimestampMs;
-
-use super::zookeeper::{
-    VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZooKeeperClient, read_all,
+use zookeeper::{
+    VersionedZnode, ZkChangeNotificationCursor, ZkChangeNotificationList, ZkResult, ZkWriteOp,
+    ZooKeeperClient, read_all,
 };
+
 use crate::clock;
 use crate::logging::repeated;
 
@@ -18,101 +19,66 @@ const AGE_MAX_MS: i64 = 15 * 60 * 1000;
 /// The number of old notifications that one write deletes.
 const DELETED_TOGETHER_MAX: usize = 250;
 
-/// The position of a parent's notifications when they were listed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ZkChangeNotificationCursor {
-    pub session: ZkSessionId,
-    /// The transaction that created the parent; 0 if it does not exist.
-    pub parent_created_by: i64,
-    /// The number of the next notification, which is also the count of all that were created.
-    pub next: i32,
+/// Reads the notifications that were created since `seen`. Returns `None` if anything may have changed: in another
+/// session, or if one of them is gone or `parse` rejects it.
+pub async fn read_since<T>(
+    list: &ZkChangeNotificationList,
+    seen: ZkChangeNotificationCursor,
+    zookeeper: &dyn ZooKeeperClient,
+    requests_max: usize,
+    parse: impl Fn(&[u8]) -> Option<T>,
+) -> ZkResult<Option<Vec<T>>> {
+    if !seen.is_comparable(list.position) {
+        return Ok(None);
+    }
+    let created = seen.next..list.position.next;
+    let is_unseen = |znode: &&ZnodePath| number(znode).is_some_and(|it| created.contains(&it));
+    let unseen = list.existing.iter().filter(is_unseen).cloned().collect();
+    let mut changes = Vec::new();
+    let take = |_: &ZnodePath, stored: VersionedZnode| changes.extend(parse(&stored.data));
+    read_all(zookeeper, requests_max, unseen, take).await?;
+    if changes.len() == created.len() {
+        return Ok(Some(changes));
+    }
+    let parent = &list.parent;
+    if let Some(more) = repeated::due(format!("notifications in {parent}")) {
+        tracing::warn!(
+            %parent,
+            "a notification is gone or not valid; reading everything that it may concern{more}"
+        );
+    }
+    Ok(None)
 }
 
-/// The notifications of one parent at one moment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ZkChangeNotificationList {
-    pub parent: ZnodePath,
-    /// Those that exist, in any order.
-    pub existing: Vec<ZnodePath>,
-    pub position: ZkChangeNotificationCursor,
-}
-
-impl ZkChangeNotificationCursor {
-    /// The position after `listed` was read too. A list may be older than one that was read before it.
-    pub fn advanced_to(self, listed: ZkChangeNotificationCursor) -> ZkChangeNotificationCursor {
-        match self.is_comparable(listed) && self.next > listed.next {
-            true => self,
-            false => listed,
-        }
+/// Deletes some of the oldest notifications if they have expired. That ends the caller's watch, so the others follow.
+pub async fn delete_old(
+    list: ZkChangeNotificationList,
+    zookeeper: &dyn ZooKeeperClient,
+    requests_max: usize,
+) -> ZkResult<()> {
+    let mut oldest = list.existing;
+    oldest.sort_unstable_by_key(number);
+    oldest.truncate(DELETED_TOGETHER_MAX);
+    let now = clock::now_ms();
+    let Some(first) = oldest.first() else {
+        return Ok(());
+    };
+    let first = zookeeper.read(first).await?;
+    if !first.is_some_and(|first| is_old(&first, now)) {
+        return Ok(());
     }
-
-    fn is_comparable(self, other: ZkChangeNotificationCursor) -> bool {
-        (self.session, self.parent_created_by) == (other.session, other.parent_created_by)
+    let mut steps = Vec::new();
+    let take = |znode: &ZnodePath, stored: VersionedZnode| {
+        if is_old(&stored, now) {
+            steps.push(ZkWriteOp::Delete(znode.clone()));
+        }
+    };
+    read_all(zookeeper, requests_max, oldest, take).await?;
+    if !steps.is_empty() {
+        // Another broker may have deleted them.
+        let _ = zookeeper.write(steps).await;
     }
-}
-
-impl ZkChangeNotificationList {
-    /// Reads the notifications that were created since `seen`. Returns `None` if anything may have changed: in another
-    /// session, or if one of them is gone or `parse` rejects it.
-    pub async fn read_since<T>(
-        &self,
-        seen: ZkChangeNotificationCursor,
-        zookeeper: &dyn ZooKeeperClient,
-        requests_max: usize,
-        parse: impl Fn(&[u8]) -> Option<T>,
-    ) -> ZkResult<Option<Vec<T>>> {
-        if !seen.is_comparable(self.position) {
-            return Ok(None);
-        }
-        let created = seen.next..self.position.next;
-        let is_unseen = |znode: &&ZnodePath| number(znode).is_some_and(|it| created.contains(&it));
-        let unseen = self.existing.iter().filter(is_unseen).cloned().collect();
-        let mut changes = Vec::new();
-        let take = |_: &ZnodePath, stored: VersionedZnode| changes.extend(parse(&stored.data));
-        read_all(zookeeper, requests_max, unseen, take).await?;
-        if changes.len() == created.len() {
-            return Ok(Some(changes));
-        }
-        let parent = &self.parent;
-        if let Some(more) = repeated::due(format!("notifications in {parent}")) {
-            tracing::warn!(
-                %parent,
-                "a notification is gone or not valid; reading everything that it may concern{more}"
-            );
-        }
-        Ok(None)
-    }
-
-    /// Deletes some of the oldest notifications if they have expired. That ends the caller's watch, so the others follow.
-    pub async fn delete_old(
-        self,
-        zookeeper: &dyn ZooKeeperClient,
-        requests_max: usize,
-    ) -> ZkResult<()> {
-        let mut oldest = self.existing;
-        oldest.sort_unstable_by_key(number);
-        oldest.truncate(DELETED_TOGETHER_MAX);
-        let now = clock::now_ms();
-        let Some(first) = oldest.first() else {
-            return Ok(());
-        };
-        let first = zookeeper.read(first).await?;
-        if !first.is_some_and(|first| is_old(&first, now)) {
-            return Ok(());
-        }
-        let mut steps = Vec::new();
-        let take = |znode: &ZnodePath, stored: VersionedZnode| {
-            if is_old(&stored, now) {
-                steps.push(ZkWriteOp::Delete(znode.clone()));
-            }
-        };
-        read_all(zookeeper, requests_max, oldest, take).await?;
-        if !steps.is_empty() {
-            // Another broker may have deleted them.
-            let _ = zookeeper.write(steps).await;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 fn is_old(notification: &VersionedZnode, now: TimestampMs) -> bool {
@@ -129,9 +95,9 @@ fn number(notification: &ZnodePath) -> Option<i32> {
 #[cfg(test)]
 mod tests {
     use controller::zookeeper::ZkNotificationKind;
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
     use super::*;
-    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
     const KIND: ZkNotificationKind = ZkNotificationKind::ConfigChanges;
 
@@ -159,7 +125,7 @@ mod tests {
                 zookeeper.write(steps).await.unwrap();
                 let after = zookeeper.notifications(&parent).await.unwrap();
                 let read = async |list: &ZkChangeNotificationList, seen| {
-                    let read = list.read_since(seen, &zookeeper, 2, |data| data.first().copied());
+                    let read = read_since(list, seen, &zookeeper, 2, |data| data.first().copied());
                     read.await.unwrap()
                 };
                 let found = read(&after, before.position).await;

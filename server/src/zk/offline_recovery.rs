@@ -15,13 +15,13 @@ use controller::zookeeper::{
     ZnodePath, read,
 };
 use protocol::ids::BrokerId;
-
-use super::cluster_and_broker_id;
-use super::detect_wrong_zookeeper::read_count;
-use super::zookeeper::{
+use zookeeper::{
     VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient, ZooKeeperError,
     read_all, read_valid,
 };
+
+use super::cluster_and_broker_id;
+use super::detect_wrong_zookeeper::read_count;
 use crate::clock;
 
 /// The znodes in one write, each with a path of up to 300 bytes, and the concurrent reads.

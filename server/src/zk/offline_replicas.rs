@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use controller::zookeeper::{LogDirFailureNotification, ZkNotificationKind, ZnodeContent};
 use protocol::ids::BrokerId;
+use zookeeper::{ZkWriteOp, ZooKeeperClient};
 
-use super::zookeeper::{ZkWriteOp, ZooKeeperClient};
 use crate::partition::offline::OfflinePartitions;
 use crate::shard::Shard;
 
@@ -58,10 +58,10 @@ async fn report(
 #[cfg(test)]
 mod tests {
     use protocol::ids::{PartitionIndex, Uuid};
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
     use super::*;
     use crate::partition::TopicIdAndPartitionIndex;
-    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
     #[test]
     fn a_replica_that_was_offline_briefly_is_reported_once() {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use controller::zookeeper::{BrokerLogDataLossStatuses, ZkBrokerRegistration, ZnodePath, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
+use zookeeper::{VersionedZnode, ZkResult};
 
 use super::metadata_reader::ZkMetadataReader;
 use super::registration::{fitting_rack, replace};
-use super::zookeeper::{VersionedZnode, ZkResult};
 
 /// Reads the registrations in `znodes`, and corrects the own one if its rack does not fit; it then reports
 /// `logs`. Returns the newest epoch of this broker, if it is registered.
@@ -55,10 +55,10 @@ mod tests {
     use controller::MetadataImage;
     use controller::zookeeper::ZnodeContent;
     use protocol::ids::TimestampMs;
+    use zookeeper::in_memory::InMemoryZooKeeper;
+    use zookeeper::{ZkWriteOp, ZooKeeperClient};
 
     use super::super::live_image::LiveMetadataImage;
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
-    use super::super::zookeeper::{ZkWriteOp, ZooKeeperClient};
     use super::*;
 
     const ME: BrokerId = BrokerId(1);

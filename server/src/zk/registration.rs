@@ -9,8 +9,7 @@ use std::time::Duration;
 use controller::image::AdvertisedEndpoint;
 use controller::zookeeper::{ZkBrokerRegistration, ZnodeContent, ZnodePath};
 use protocol::ids::{BrokerEpoch, BrokerId};
-
-use super::zookeeper::{
+use zookeeper::{
     RETRY_AFTER, VersionedZnode, ZkRejectionReason, ZkResult, ZkSessionId, ZkWriteOp,
     ZnodeCreateMode, ZooKeeperClient, ZooKeeperError, read_all,
 };
@@ -264,8 +263,8 @@ fn addresses(found: &VersionedZnode) -> String {
 #[cfg(test)]
 mod tests {
     use protocol::ids::TimestampMs;
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
-    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
     const ID: BrokerId = BrokerId(7);

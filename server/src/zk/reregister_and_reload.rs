@@ -9,12 +9,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ZooKeeperSettings;
 use controller::MetadataImage;
 use controller::zookeeper::{
     BrokerLogDataLossStatuses, ConfigChangeNotification, ConfigEntity, ReplicaLogDataLossStatus,
     ZkBrokerRegistration, ZkNotificationKind, ZnodeContent, ZnodePath,
 };
 use ring::event::{FirstFinishedFutureOutput, first_of};
+use zookeeper::session::ZkSession;
+use zookeeper::{ZkChangeNotificationCursor, ZkChangeNotificationList};
+use zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeperClient};
 
 use super::change_count::{count_forever, follow_producer_ids};
 use super::control_requests::ControlRequestQueue;
@@ -23,13 +27,10 @@ use super::detect_wrong_zookeeper::watch_cluster_id;
 use super::join_cluster::{OwnZkSessionAndRegistration, registration_timeout};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
+use super::notifications::{delete_old, read_since};
 use super::registration::{BrokerRegistrationError, register, replace};
-use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeperClient};
 use super::{PAUSE_AFTER_ERROR, ZkModeBrokerComponents, offline_replicas, peer_registrations};
 use crate::clock;
-use crate::config::ZooKeeperSettings;
 use crate::metadata::publish::publish;
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
@@ -176,9 +177,7 @@ impl ZkReregisterAndReloadTask {
                     self.read_changed_settings(&found, seen).await?;
                     seen = found.position;
                     publish(shard).await;
-                    found
-                        .delete_old(&*self.session, self.settings.requests_max)
-                        .await?;
+                    delete_old(found, &*self.session, self.settings.requests_max).await?;
                 }
                 Ok(FirstFinishedFutureOutput::B(topics)) => {
                     let entities = topics.into_iter().map(ConfigEntity::Topic);
@@ -217,9 +216,8 @@ impl ZkReregisterAndReloadTask {
     ) -> ZkResult<()> {
         let parse = |data: &[u8]| Some(ConfigChangeNotification::parse(data).ok()?.0);
         let requests_max = self.settings.requests_max;
-        let Some(mut entities) = found
-            .read_since(seen, &*self.session, requests_max, parse)
-            .await?
+        let Some(mut entities) =
+            read_since(found, seen, &*self.session, requests_max, parse).await?
         else {
             return self.reader().read_all_settings().await;
         };

@@ -10,9 +10,9 @@ use std::collections::HashSet;
 use controller::zookeeper::{PartitionState, ZnodeContent, ZnodePath, read};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, LeaderEpoch};
+use zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 
 use super::join_cluster::{JoinClusterError, StartupZkSession};
-use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient};
 
 /// Whether a log keeps the records that it received on a standalone node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

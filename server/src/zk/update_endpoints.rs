@@ -6,9 +6,9 @@ use std::time::Duration;
 use controller::image::AdvertisedEndpoint;
 use controller::zookeeper::{ZkBrokerRegistration, ZnodeContent, ZnodePath, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
+use zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient};
 
 use super::ZkModeBrokerComponents;
-use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeperClient};
 use crate::logging::repeated;
 use crate::shard::Shard;
 

@@ -23,7 +23,7 @@ mod tls_stores;
 
 use std::sync::Arc;
 
-use server::config::ServerConfig;
+use config::ServerConfig;
 use server::monitor::NodeHealthAndMetricsSource;
 use server::{BootstrapScramCredentials, BrokerStartOrRunError};
 

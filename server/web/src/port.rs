@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use config::ServerConfig;
+use config::http::{HTTP_LISTENER_KEY, HttpListenerSettings};
 use security::tls::TlsConfigError;
-use server::config::ServerConfig;
-use server::config::http::{HTTP_LISTENER_KEY, HttpListenerSettings};
 use server::logging::rate_limit::LoggingRateLimiter;
 use server::monitor::NodeHealthAndMetricsSource;
 use tokio::net::{TcpListener, TcpSocket};

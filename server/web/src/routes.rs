@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::http::HttpPortSettings;
 use console::WebConsoleConnectionAddresses;
 use http::header::ALLOW;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
-use server::config::http::HttpPortSettings;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::connection_table::{HttpConnectionHandle, HttpUnreadResponsePool};

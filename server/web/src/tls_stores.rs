@@ -4,8 +4,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use config::http::HTTP_LISTENER_NAME;
 use security::tls::{KeyAndTrustStoreDigests, TlsConfigError, TlsServerContext, TlsSettings};
-use server::config::http::HTTP_LISTENER_NAME;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::blocking_limiter::off_thread;

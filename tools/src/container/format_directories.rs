@@ -3,8 +3,8 @@
 //! Invariant: a start never formats those of a controller, unlike in Kafka's images. A voter that has lost its volume
 //! would vote as if it still had its log, and could help to elect a leader that lacks committed records.
 
+use config::{CLUSTER_ID_KEY, NodeStorageSettings};
 use engine::{LogDirectoryContentsSummary, MetaProperties};
-use server::config::{CLUSTER_ID_KEY, NodeStorageSettings};
 
 use super::LOGGER;
 use super::variables::CLUSTER_ID;

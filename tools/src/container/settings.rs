@@ -5,10 +5,10 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use config::http::HTTP_LISTENER_KEY;
+use config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_in_kraft_mode, is_known_key};
 use security::config_providers;
 use security::properties_file::PropertiesFile;
-use server::config::http::HTTP_LISTENER_KEY;
-use server::config::{CLUSTER_ID_KEY, ConfigOverrideWithOrigin, is_in_kraft_mode, is_known_key};
 use text::jvm_options::JvmOptions;
 
 use super::logins::{self, ContainerJaasSource};

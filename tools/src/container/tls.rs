@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use server::config::http::HTTP_LISTENER_KEY;
+use config::http::HTTP_LISTENER_KEY;
 
 use super::settings::{BITNAMI_CONFIGS, ContainerNodeSettings, find_mounted};
 use super::variables::{ContainerEnvironmentVariables, read_mounted_file};

@@ -7,8 +7,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use config::{ConfigOverrideWithOrigin, is_known_key};
 use security::properties_file::PropertiesFile;
-use server::config::{ConfigOverrideWithOrigin, is_known_key};
 
 /// The options of Kafka's JVM. The node reads the name of its JAAS file there.
 pub const JVM_OPTIONS: &str = "KAFKA_OPTS";

@@ -7,11 +7,11 @@ use std::path::Path;
 use clap::Args;
 use client::join::join;
 use client::{ClientResult, ToolClusterClient, host_and_port};
+use config::KraftControllerAdvertisedListener;
 use engine::MetaProperties;
 use protocol::ids::{BrokerId, Uuid};
 use protocol::messages::add_raft_voter::{AddRaftVoterRequest, Listener};
 use protocol::messages::remove_raft_voter::RemoveRaftVoterRequest;
-use server::config::KraftControllerAdvertisedListener;
 
 use crate::connection_options::controller_timeout_ms;
 use crate::storage::read_settings;

@@ -12,9 +12,9 @@ use client::{
     BootstrapEndpointType, ClientResult, MetadataQuorumDescription, ToolClusterClient,
     host_and_port, note,
 };
+use config::KraftControllerAdvertisedListener;
 use protocol::ids::BrokerId;
 use protocol::messages::describe_quorum::{Listener, ReplicaState};
-use server::config::KraftControllerAdvertisedListener;
 
 use super::change_voters::NewQuorumVoter;
 use super::{CLIENT_ID, new_voters};

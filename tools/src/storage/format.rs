@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::note;
+use config::NodeStorageSettings;
 use controller::image::METADATA_VERSION;
 use engine::directory::format::FormattedLogDirectoryFiles;
 use engine::{MetaProperties, MetaPropertiesVersion, identity_file};
 use protocol::ids::{BrokerId, Uuid};
 use protocol::records::raft::VotersRecord;
 use server::BootstrapScramCredentials;
-use server::config::NodeStorageSettings;
 
 use super::initial_features::RequestedInitialFeatures;
 use super::{StorageToolConfigOption, initial_controllers, read_settings};

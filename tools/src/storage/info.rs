@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use client::join::join;
+use config::NodeStorageSettings;
 use engine::{MetaProperties, MetaPropertiesVersion, identity_file};
-use server::config::NodeStorageSettings;
 
 use crate::tool_error::{ToolError, ToolResult};
 

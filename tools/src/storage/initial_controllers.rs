@@ -1,8 +1,8 @@
 //! The first voters of a dynamic quorum (KIP-853), from `--initial-controllers` or `--standalone`.
 
+use config::{KraftControllerAdvertisedListener, NodeStorageSettings};
 use protocol::ids::{BrokerId, Uuid};
 use protocol::records::raft::{Endpoint, KRaftVersionFeature, VotersRecord, VotersRecordVoter};
-use server::config::{KraftControllerAdvertisedListener, NodeStorageSettings};
 
 use crate::tool_error::{ToolError, ToolResult};
 

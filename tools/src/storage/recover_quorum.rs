@@ -10,7 +10,7 @@ use clap::Args;
 use client::backoff::pause;
 use client::join::join;
 use client::note;
-use server::config::ServerConfig;
+use config::ServerConfig;
 use server::{KraftQuorumRecovery, StoppedMetadataLogSummary};
 
 use super::StorageToolConfigOption;

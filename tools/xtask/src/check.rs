@@ -37,6 +37,7 @@ const QUICK_TESTS: &[&str] = &[
     "--no-fail-fast",
     "--package=chiplog",
     "--package=chiplog-client",
+    "--package=chiplog-config",
     "--package=chiplog-console",
     "--package=chiplog-controller",
     "--package=chiplog-coordinator",
@@ -50,6 +51,7 @@ const QUICK_TESTS: &[&str] = &[
     "--package=chiplog-server",
     "--package=chiplog-text",
     "--package=chiplog-web",
+    "--package=chiplog-zookeeper",
     "--lib",
     "--bins",
 ];

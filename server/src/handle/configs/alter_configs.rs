@@ -11,6 +11,8 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use config::describe::BrokerConfigDescriber;
+use config::dynamic::{self, DynamicConfigScope};
 use controller::alter_configs::{
     AlterConfigOp as KeyChange, BrokerConfigRules, alter_broker, alter_client_metrics, alter_topic,
 };
@@ -26,8 +28,6 @@ use protocol::wire::{LazilyDecodedWireArray, WireEncoder};
 
 use self::log_levels::alter_log_levels;
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::config::describe::BrokerConfigDescriber;
-use crate::config::dynamic::{self, DynamicConfigScope};
 use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
+use config::describe::BrokerConfigDescriber;
 use controller::config_source::{ConfigEntry, ConfigKeyDoc, ConfigSource};
 use controller::image::ConfigResourceType;
 use controller::{ApiError, MetadataImage};
@@ -19,7 +20,6 @@ use protocol::messages::describe_configs::{
 use protocol::topic_name;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::config::describe::BrokerConfigDescriber;
 use crate::handle::error_fields::invalid_request;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::config_resource;

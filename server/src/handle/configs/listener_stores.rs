@@ -6,10 +6,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use config::listener_security::prefix_of;
+use config::listeners::SecurityProtocol;
 use controller::{ApiError, MetadataRecord};
 
-use crate::config::listener_security::prefix_of;
-use crate::config::listeners::SecurityProtocol;
 use crate::handle::error_fields::invalid_request;
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::transport::reload_stores::{self, ReloadTlsKeystoresShardRequest};

@@ -7,6 +7,8 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::rc::Rc;
 
+use config::delegation_tokens::DelegationTokenSettings;
+use config::listeners::SecurityProtocol;
 use controller::delegation_tokens::{
     self as decide, DelegationToken, DelegationTokenRenewOrExpire, NewDelegationToken, RENEWERS_MAX,
 };
@@ -28,8 +30,6 @@ use security::principal::KafkaPrincipal;
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::clock;
-use crate::config::delegation_tokens::DelegationTokenSettings;
-use crate::config::listeners::SecurityProtocol;
 use crate::delegation_tokens;
 use crate::entropy;
 use crate::handle::{error_responses, forward};

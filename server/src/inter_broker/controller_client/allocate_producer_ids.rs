@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use config::request_versions::ALLOCATE_PRODUCER_IDS;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
@@ -17,7 +18,6 @@ use protocol::messages::allocate_producer_ids::{
 use ring::event::LocalNotify;
 
 use super::{CHECK_INTERVAL, ControllerClient, ControllerRequestError};
-use crate::config::request_versions::ALLOCATE_PRODUCER_IDS;
 use crate::inter_broker::broker_connection::error_of;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};

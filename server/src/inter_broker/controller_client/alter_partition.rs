@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use config::request_versions::ALTER_PARTITION_MAX;
 use controller::zk_broker::wire_topic_id;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -24,7 +25,6 @@ use replication::{CommittedIsr, IsrProposal};
 use ring::event::LocalNotify;
 
 use super::{ControllerClient, ControllerRequestError, PAUSE_MAX, isr_updates};
-use crate::config::request_versions::ALTER_PARTITION_MAX;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
 use crate::node::integer_hash_map::TrustedKeyMap;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use config::request_versions::ASSIGN_REPLICAS_TO_DIRS;
 use controller::replica_directories::AssignedDirectory;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -14,7 +15,6 @@ use protocol::messages::assign_replicas_to_dirs::{
 };
 
 use super::{ControllerClient, ControllerRequestError, PAUSE_MAX};
-use crate::config::request_versions::ASSIGN_REPLICAS_TO_DIRS;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
 use crate::metadata::assign_directories::UnsentReplicaDirectoryAssignments;

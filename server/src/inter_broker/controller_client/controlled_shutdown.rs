@@ -1,6 +1,7 @@
 //! Before this node stops, the controller moves the leadership of its partitions to other brokers
 //! (ControlledShutdown). The node serves requests meanwhile.
 
+use config::request_versions::CONTROLLED_SHUTDOWN;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::messages::controlled_shutdown::{
@@ -8,7 +9,6 @@ use protocol::messages::controlled_shutdown::{
 };
 
 use super::{CHECK_INTERVAL, ControllerRequestError, find_controller};
-use crate::config::request_versions::CONTROLLED_SHUTDOWN;
 use crate::inter_broker::broker_connection::{BrokerConnection, CONNECT_TIMEOUT, error_of};
 use crate::shard::Shard;
 

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ServerConfig;
 use controller::topics::internal::new_topic;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -24,7 +25,6 @@ use ring::event::oneshot;
 
 use super::envelope::EnvelopedClientRequest;
 use super::{ForwardedRequestEffect, ForwardingError, RepeatableControllerRequest};
-use crate::config::ServerConfig;
 use crate::inter_broker::broker_connection::{
     BrokerConnectionError, UndecodedInterBrokerResponse, error_of,
 };

@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Mutex;
 
+use config::ServerConfig;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset, Uuid};
@@ -16,7 +17,6 @@ use protocol::messages::header::RequestHeader;
 use protocol::wire::{WireDecoder, WireEncoder};
 
 use super::*;
-use crate::config::ServerConfig;
 use crate::node::kraft_status::KraftActiveController;
 use crate::node::listener_security::ListenerSecurity;
 

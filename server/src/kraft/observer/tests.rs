@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::MetadataLogSettings;
 use controller::image::METADATA_VERSION;
 use controller::record::{
     AbortTransactionRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord,
@@ -24,7 +25,6 @@ use raft::{RaftLogSummary, RaftOffsetAndEpoch, RaftQuorumState};
 use super::errors::{KraftMetadataLogCopyError, KraftObserverError};
 use super::log_copy::{FetchedMetadataSnapshot, KraftMetadataLogCopy};
 use crate::clock;
-use crate::config::MetadataLogSettings;
 use crate::metadata::committed_image_feed::CommittedMetadataImage;
 use crate::metadata::kraft::batches;
 use crate::metadata::kraft::replay::{KraftVersionAndVoters, MetadataReplayError};

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use config::ServerConfig;
 use controller::image::{DIRECTORY_LOST, DIRECTORY_UNASSIGNED, METADATA_VERSION};
 use controller::record::{FeatureLevelRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
 use controller::standalone_bootstrap::{
@@ -14,7 +15,6 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, 
 use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use super::*;
-use crate::config::ServerConfig;
 use crate::directories::StandaloneLogDirOpener;
 use crate::inter_broker::controller_client::offline_replicas;
 use crate::metadata::assign_directories::UnsentReplicaDirectoryAssignments;

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::MetadataLogSettings;
 use controller::image::{METADATA_VERSION, TransactionalMetadataImageReplayer};
 use controller::kraft_control::activation;
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
@@ -22,7 +23,6 @@ use protocol::ids::{LeaderEpoch, Offset};
 use ring::DiskCallKind;
 
 use crate::clock;
-use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::batches::in_batches;
 use crate::metadata::kraft::bootstrap;
 use crate::metadata::kraft::quorum;

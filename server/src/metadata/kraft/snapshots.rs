@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use config::metadata_log::MetadataLogSettings;
 use controller::MetadataImage;
 use engine::metadata_log_files::snapshot;
 use engine::metadata_log_files::snapshot::MetadataSnapshotId;
@@ -16,7 +17,6 @@ use protocol::wire::WireDecoder;
 use ring::{DiskCallKind, MountedFileSystem};
 
 use crate::clock;
-use crate::config::metadata_log::MetadataLogSettings;
 use crate::metadata::kraft::batches;
 use crate::metadata::kraft::replay::KraftVersionAndVoters;
 

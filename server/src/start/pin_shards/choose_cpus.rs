@@ -3,8 +3,9 @@
 //! A pinned shard cannot leave a CPU that another process keeps busy, and two nodes would choose the same CPUs. So
 //! `auto` pins only if the CPUs were set aside for this process.
 
+use config::ShardPinningMode;
+
 use super::process_cpus::{CpuTopologyEntry, ProcessCpuFacts};
-use crate::config::ShardPinningMode;
 
 /// The CPUs of a node whose shards are pinned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,9 +118,10 @@ fn earlier_siblings(cpu: &CpuTopologyEntry, among: &[CpuTopologyEntry]) -> usize
 
 #[cfg(test)]
 mod tests {
+    use config::ShardPinningMode::{Always, Auto, Never};
+
     use super::UnpinnedShardsReason::*;
     use super::*;
-    use crate::config::ShardPinningMode::{Always, Auto, Never};
 
     /// These CPUs of a machine with 16. Siblings are neighbours, the cores alternate between two NUMA nodes, and
     /// 12 to 15 are isolated.

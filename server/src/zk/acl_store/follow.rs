@@ -10,14 +10,15 @@ use std::rc::Rc;
 
 use controller::acls::{PatternType, ResourcePattern, ResourceType};
 use controller::zookeeper::{AclChangeNotification, ZnodeContent, ZnodePath};
+use zookeeper::ZkChangeNotificationList;
+use zookeeper::ZkResult;
 
 use super::ZkAclStore;
 use crate::logging::repeated;
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 use crate::zk::PAUSE_AFTER_ERROR;
-use crate::zk::notifications::ZkChangeNotificationList;
-use crate::zk::zookeeper::ZkResult;
+use crate::zk::notifications::{delete_old, read_since};
 
 /// Follows the ACLs until the node stops, if it has an authorizer.
 pub fn follow_acls(shard: &Rc<Shard>) {
@@ -66,9 +67,7 @@ impl ZkAclStore {
             let (notifications, changed) = watched.await?;
             self.catch_up(pattern_type, &notifications).await?;
             publish().await;
-            notifications
-                .delete_old(&*self.zookeeper, self.requests_max)
-                .await?;
+            delete_old(notifications, &*self.zookeeper, self.requests_max).await?;
             changed.await;
         }
     }
@@ -94,9 +93,14 @@ impl ZkAclStore {
         let parse = |data: &[u8]| Some(AclChangeNotification::parse(data).ok()?.0);
         let notified = match seen {
             Some(seen) => {
-                notifications
-                    .read_since(seen, &*self.zookeeper, self.requests_max, parse)
-                    .await?
+                read_since(
+                    notifications,
+                    seen,
+                    &*self.zookeeper,
+                    self.requests_max,
+                    parse,
+                )
+                .await?
             }
             None => None,
         };

@@ -4,9 +4,9 @@ use controller::MetadataImage;
 use controller::acls::{AccessControlEntry, AclFilter, AclOperation, AclPermissionType};
 use controller::zookeeper::ZkNotificationKind;
 use ring::event::first_of;
+use zookeeper::in_memory::InMemoryZooKeeper;
 
 use super::*;
-use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
 /// A name that ends in `-` is a prefix.
 fn reading(user: &str, topic: &str) -> AclBinding {

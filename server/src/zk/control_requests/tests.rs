@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::ServerConfig;
 use controller::zk_broker::{assigned_records, assigned_topics, stopped_partitions};
 use controller::zookeeper::{ConfigEntity, EntityConfigs, ZnodeContent, ZnodePath};
 use engine::TopicPartition;
@@ -22,9 +23,10 @@ use protocol::messages::stop_replica::{
 use protocol::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataTopicState,
 };
+use zookeeper::in_memory::InMemoryZooKeeper;
+use zookeeper::{ZkWriteOp, ZnodeCreateMode};
 
 use super::*;
-use crate::config::ServerConfig;
 use crate::directories::ZkModeLogDirOpener;
 use crate::metadata::change::MetadataChangeQueue;
 use crate::node::SharedNodeState;
@@ -36,8 +38,6 @@ use crate::shard::services::PerShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId, unwritable_partitions};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::zk::metadata_store::ZkMetadataStore;
-use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
-use crate::zk::zookeeper::{ZkWriteOp, ZnodeCreateMode};
 
 const ME: i32 = 0;
 const OTHER: i32 = 1;

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ServerConfig;
 use controller::zk_control::{
     BrokerControlRequests, ControllerEvent, LiveBroker, ReplicaLogEndOffsetsRequest,
 };
@@ -26,7 +27,6 @@ use super::epoch_fence::{ControllerLoopError, ControllerLoopResult};
 use super::input::{ControllerEventLoopInput, ControllerInputQueue};
 use super::scoped_task::CancelOnDropTaskHandle;
 use super::single_reader_queue::SingleReaderQueue;
-use crate::config::ServerConfig;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
 use crate::node::listener_security::ListenerSecurityRegistry;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use config::ServerConfig;
 use controller::zk_control::{
     BrokerControlRequests, ControlRequestPartitionState, LeaderAndIsrEntry, LiveBroker,
     ReplicaLogEnd, ReplicaLogEndOffsetsRequest, UpdateMetadataContent, ZkTopicPartition,
@@ -24,7 +25,6 @@ use protocol::messages::update_metadata::{
     UpdateMetadataRequest, UpdateMetadataTopicState,
 };
 
-use crate::config::ServerConfig;
 use crate::inter_broker::broker_connection::error_of;
 
 /// The leader of a partition whose topic is being deleted.

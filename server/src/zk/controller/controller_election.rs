@@ -7,13 +7,13 @@ use controller::zookeeper::{
     ControllerEpoch, ControllerZnodeContent, ZnodeContent, ZnodePath, read,
 };
 use protocol::ids::BrokerId;
-
-use super::epoch_fence::ControllerEpochCheckedZkWriter;
-use crate::clock;
-use crate::zk::zookeeper::{
+use zookeeper::{
     RETRY_AFTER, VersionedZnode, ZkResult, ZkWriteOp, ZnodeCreateMode, ZooKeeperClient,
     ZooKeeperError,
 };
+
+use super::epoch_fence::ControllerEpochCheckedZkWriter;
+use crate::clock;
 
 /// A broker that takes part in elections.
 pub struct ControllerCandidate<'a> {

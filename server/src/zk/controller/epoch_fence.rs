@@ -3,8 +3,7 @@
 
 use controller::zookeeper::{ControllerEpoch, ZnodePath};
 use protocol::ids::BrokerId;
-
-use crate::zk::zookeeper::{
+use zookeeper::{
     RETRY_AFTER, VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResponseFuture, ZkWriteOp,
     ZooKeeperClient, ZooKeeperError, request_all,
 };

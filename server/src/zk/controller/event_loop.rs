@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use config::ServerConfig;
 use controller::zk_control::{
     ActiveZkControllerStateMachine, ControllerAction, ControllerEvent, PartitionZnodeWriteId,
     PendingControllerRequestId, StateChangeLogEntry, ZkClusterMetadataSnapshot,
@@ -19,6 +20,7 @@ use controller::zookeeper::{
 };
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use ring::mailbox::{MailboxReceiver, MailboxSender};
+use zookeeper::ZkWriteOp;
 
 use super::broker_channels::ControllerChannelManager;
 use super::epoch_fence::{
@@ -35,10 +37,8 @@ use super::single_reader_queue::SingleReaderQueue;
 use super::state_znodes::{PartitionStateZnodeWrite, read_states, write_states};
 use super::znode_events::{ControllerZnodeWatches, TASKS};
 use super::{report_decisions, topic_removal};
-use crate::config::ServerConfig;
 use crate::node::event_counters::ZkControllerStatistics;
 use crate::node::listener_security::ListenerSecurityRegistry;
-use crate::zk::zookeeper::ZkWriteOp;
 
 /// The time from an election to the first look at the balance of leaders, as in Kafka.
 const FIRST_BALANCE_AFTER: Duration = Duration::from_secs(5);

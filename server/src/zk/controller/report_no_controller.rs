@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use controller::zookeeper::ZnodePath;
 use ring::timer::{sleep, timeout};
+use zookeeper::ZooKeeperClient;
 
 use crate::zk::PAUSE_AFTER_ERROR;
-use crate::zk::zookeeper::ZooKeeperClient;
 
 /// An election takes far less than this.
 const WARN_AFTER: Duration = Duration::from_secs(10);

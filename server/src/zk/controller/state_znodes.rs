@@ -9,13 +9,13 @@ use controller::zk_control::{
 };
 use controller::zookeeper::{PartitionState, ZnodeContent, ZnodePath, read};
 use protocol::ids::PartitionEpoch;
+use zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeperError};
 
 use super::epoch_fence::{
     ControllerEpochCheckedZkWriter, ControllerLoopError, ControllerLoopResult,
     PARTITIONS_PER_WRITE_MAX, retry_until_response,
 };
 use super::input::{ControllerEventLoopInput, ControllerInputQueue, push_later};
-use crate::zk::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeperError};
 
 /// A new state of a partition.
 pub struct PartitionStateZnodeWrite {

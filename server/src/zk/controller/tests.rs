@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use controller::zookeeper::{PartitionState, TopicAssignment, ZnodeContent, ZnodePath};
 use protocol::ids::{BrokerEpoch, BrokerId};
+use zookeeper::in_memory::InMemoryZooKeeper;
+use zookeeper::{ZkWriteOp, ZnodeCreateMode};
 
 use super::epoch_fence::{ControllerLoopError, PARTITIONS_PER_WRITE_MAX};
 use super::scoped_task::CancelOnDropTaskHandle;
 use super::*;
-use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
-use crate::zk::zookeeper::{ZkWriteOp, ZnodeCreateMode};
 
 const REGISTRATION: &str = r#"{"version":5,"jmx_port":-1,"endpoints":["OTHER://localhost:1"],
     "listener_security_protocol_map":{"OTHER":"PLAINTEXT"}}"#;

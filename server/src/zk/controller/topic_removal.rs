@@ -2,12 +2,12 @@
 
 use controller::zk_control::TopicDeletionSkipReason;
 use controller::zookeeper::{ConfigEntity, ZnodePath};
+use zookeeper::ZkWriteOp;
 
 use super::epoch_fence::{
     ControllerEpochCheckedZkWriter, ControllerLoopResult, PARTITIONS_PER_WRITE_MAX,
     retry_until_response,
 };
-use crate::zk::zookeeper::ZkWriteOp;
 
 /// Removes the topic whose znode has this czxid. The last write removes its name, its settings and the
 /// request together, so a new topic of this name inherits nothing.

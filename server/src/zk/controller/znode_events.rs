@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use config::ServerConfig;
 use controller::zk_control::{
     ControllerEvent, ElectionType, LiveBroker, ReassignmentZnodeSnapshot, RequestedDeletions,
     TopicZnodeSnapshot, ZkTopicPartition,
@@ -16,6 +17,7 @@ use controller::zookeeper::{
     read,
 };
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
+use zookeeper::{VersionedZnode, ZkWriteOp, ZnodeChangeFuture};
 
 use super::epoch_fence::{
     ControllerEpochCheckedZkWriter, ControllerLoopResult, retry_until_response,
@@ -23,9 +25,7 @@ use super::epoch_fence::{
 use super::input::{ControllerEventLoopInput, ControllerInputQueue, push_later};
 use super::scoped_task::CancelOnDropTaskHandle;
 use super::state_znodes::read_states;
-use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
-use crate::zk::zookeeper::{VersionedZnode, ZkWriteOp, ZnodeChangeFuture};
 
 const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";

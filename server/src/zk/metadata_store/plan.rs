@@ -11,10 +11,10 @@ use controller::zookeeper::{
 use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
+use zookeeper::{VersionedZnode, WRITE_BYTES_MAX, ZkResult, ZkWriteOp, ZooKeeperError};
 
 use crate::zk::metadata_reader::ZkMetadataReader;
 use crate::zk::unreadable_settings;
-use crate::zk::zookeeper::{VersionedZnode, WRITE_BYTES_MAX, ZkResult, ZkWriteOp, ZooKeeperError};
 
 /// The size at which a request is complete.
 const REQUEST_BYTES: usize = 512 << 10;

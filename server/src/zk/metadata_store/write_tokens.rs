@@ -6,12 +6,12 @@
 use controller::delegation_tokens::DelegationToken;
 use controller::zookeeper::{ZkNotificationKind, ZnodeContent, ZnodePath};
 use controller::{ApiError, MetadataImage, MetadataRecord};
+use zookeeper::ZkWriteOp;
 
 use super::ZkMetadataStore;
 use crate::metadata::store::MetadataWriteOutcome;
 use crate::zk::delegation_tokens::{read, read_stored};
 use crate::zk::migration::write_fence::write_metadata;
-use crate::zk::zookeeper::ZkWriteOp;
 
 /// A token's id, and what it becomes; `None` removes it.
 pub type TokenChange<'a> = (&'a str, Option<&'a DelegationToken>);
@@ -87,11 +87,11 @@ mod tests {
     use std::sync::Arc;
 
     use controller::delegation_tokens::removal;
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
     use super::*;
     use crate::metadata::store::MetadataStore;
     use crate::zk::live_image::LiveMetadataImage;
-    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
     fn token(expiration_timestamp: i64) -> [MetadataRecord; 1] {
         [MetadataRecord::DelegationToken(DelegationToken {

@@ -5,11 +5,11 @@
 //! So a write that checks the version of `/controller_epoch` is either copied or rejected.
 
 use controller::zookeeper::{ControllerZnodeContent, ZnodePath};
-
-use crate::logging::repeated;
-use crate::zk::zookeeper::{
+use zookeeper::{
     ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient, ZooKeeperError, read_valid,
 };
+
+use crate::logging::repeated;
 
 /// Writes a change of the cluster's metadata. During a migration an election of any controller is a conflict, after
 /// which the caller decides again.
@@ -50,9 +50,9 @@ async fn same_controller(zookeeper: &dyn ZooKeeperClient) -> ZkResult<Option<ZkW
 mod tests {
     use controller::zookeeper::{ControllerEpoch, ZnodeContent};
     use protocol::ids::{BrokerId, TimestampMs};
+    use zookeeper::in_memory::InMemoryZooKeeper;
 
     use super::*;
-    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 
     #[test]
     fn no_write_follows_the_take_over() {

@@ -1,8 +1,9 @@
 //! The part of AlterConfigs that encrypts a broker's new passwords for ZooKeeper, before anything is decided.
 
+use config::ServerConfig;
+use config::stored_passwords::{PASSWORDS_MAX, is_password};
+
 use super::{FullOrIncrementalConfigs, ResourceConfigChanges};
-use crate::config::ServerConfig;
-use crate::config::stored_passwords::{PASSWORDS_MAX, is_password};
 
 /// Replaces the values of this broker's passwords by their encrypted form, on a helper thread. Those that stay clear, for
 /// lack of a secret or beyond the limit, are rejected by the decision.

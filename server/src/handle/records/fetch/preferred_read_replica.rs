@@ -1,7 +1,8 @@
 //! Selects the replicas a consumer may read from: those of its own rack, if `replica.selector.class` is
 //! rack-aware (KIP-392).
 
-use crate::config::replication::ReadReplicaSelectionPolicy;
+use config::replication::ReadReplicaSelectionPolicy;
+
 use crate::request::ApiRequest;
 use crate::shard::Shard;
 use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;

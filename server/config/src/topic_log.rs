@@ -1,0 +1,234 @@
+//! Derives the configuration of a topic's logs from the topic's overrides and the broker's
+//! settings.
+
+use controller::config_source::BrokerConfigSources;
+use controller::image::ConfigOverrides;
+use controller::topic_config::topic_key;
+use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, TopicCompressionConfig};
+use protocol::compression::{CodecAndLevel, Compression};
+use protocol::config_key::ConfigValue;
+
+use super::describe::BrokerConfigDescriber;
+use super::throttled_replicas::{ThrottledPartitions, ThrottledReplicas};
+
+/// The effective settings of a topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TopicSettings {
+    pub log: LogConfig,
+    pub min_insync_replicas: usize,
+    pub conversion: DownConversionSettings,
+    /// The replicas of this node whose replication is throttled.
+    pub throttled: ThrottledReplicas,
+}
+
+/// How records are converted for old clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DownConversionSettings {
+    /// `message.downconversion.enable`: old clients get records in an old format.
+    pub is_enabled: bool,
+    /// Whether `compression.type` is zstd, which clients must support.
+    pub needs_zstd: bool,
+}
+
+struct TopicConfigResolver<'a> {
+    sources: &'a BrokerConfigSources<'a>,
+    overrides: &'a ConfigOverrides,
+}
+
+impl TopicConfigResolver<'_> {
+    fn value(&self, name: &str) -> ConfigValue {
+        let row = topic_key(name).unwrap_or_else(|| panic!("no table has the key {name}"));
+        self.sources.effective_value(row, self.overrides)
+    }
+
+    fn whole(&self, name: &str) -> i64 {
+        match self.value(name) {
+            ConfigValue::Whole(number) => number,
+            other => panic!("{name} is no whole number but {other}"),
+        }
+    }
+
+    /// A size or count of 32 bits that cannot be negative.
+    fn size(&self, name: &str) -> u32 {
+        u32::try_from(self.whole(name)).expect("an INT key that cannot be negative")
+    }
+
+    fn ratio(&self, name: &str) -> f64 {
+        match self.value(name) {
+            ConfigValue::Double(number) => number,
+            other => panic!("{name} is no ratio but {other}"),
+        }
+    }
+
+    fn flag(&self, name: &str) -> bool {
+        self.value(name) == ConfigValue::Boolean(true)
+    }
+
+    fn text(&self, name: &str) -> String {
+        self.value(name).to_string()
+    }
+
+    /// `compression.type`, and the level of its codec.
+    fn stored_compression(&self) -> TopicCompressionConfig {
+        let level = |name| i32::try_from(self.whole(name)).ok();
+        let (compression, level) = match &*self.text("compression.type") {
+            "uncompressed" => (Compression::None, None),
+            "gzip" => (Compression::Gzip, level("compression.gzip.level")),
+            "snappy" => (Compression::Snappy, None),
+            "lz4" => (Compression::Lz4, level("compression.lz4.level")),
+            "zstd" => (Compression::Zstd, level("compression.zstd.level")),
+            _ => return TopicCompressionConfig::Producer,
+        };
+        TopicCompressionConfig::Always(CodecAndLevel { compression, level })
+    }
+
+    fn has_word(&self, name: &str, word: &str) -> bool {
+        match self.value(name) {
+            ConfigValue::List(words) => words.iter().any(|each| each == word),
+            _ => false,
+        }
+    }
+
+    /// A limit for one direction, or the older limit for both if it is not set.
+    fn timestamp_limit(&self, name: &str) -> i64 {
+        match self.whole(name) {
+            i64::MAX => self.whole("message.timestamp.difference.max.ms"),
+            limit => limit,
+        }
+    }
+}
+
+/// Returns the effective settings of a topic with these overrides.
+pub fn topic_settings(
+    broker: &BrokerConfigDescriber<'_>,
+    overrides: &ConfigOverrides,
+) -> TopicSettings {
+    let sources = &broker.sources();
+    let topic = TopicConfigResolver { sources, overrides };
+    let compact = topic.has_word("cleanup.policy", "compact");
+    let lag = topic.whole("max.compaction.lag.ms");
+    // A segment is only compacted after it is closed, so the compaction lag limits its age.
+    let age_max = if compact && lag > 0 { lag } else { i64::MAX };
+    // A negative value means no limit.
+    let retention_ms = topic.whole("retention.ms");
+    let log = LogConfig {
+        segment_bytes_max: topic.size("segment.bytes"),
+        segment_age_ms_max: topic.whole("segment.ms").min(age_max),
+        segment_jitter_ms_max: topic.whole("segment.jitter.ms"),
+        index_bytes_max: topic.size("segment.index.bytes"),
+        index_interval_bytes: topic.size("index.interval.bytes"),
+        batch_bytes_max: topic.size("max.message.bytes"),
+        cleanup: CleanupPolicy {
+            delete: topic.has_word("cleanup.policy", "delete"),
+            compact,
+        },
+        retention_ms_max: (retention_ms >= 0).then_some(retention_ms),
+        cleanable_ratio_min: topic.ratio("min.cleanable.dirty.ratio"),
+        compaction_lag_ms_min: topic.whole("min.compaction.lag.ms"),
+        compaction_lag_ms_max: lag,
+        delete_retention_ms: topic.whole("delete.retention.ms"),
+        retention_bytes_max: u64::try_from(topic.whole("retention.bytes")).ok(),
+        timestamp_type: match &*topic.text("message.timestamp.type") {
+            "LogAppendTime" => MessageTimestampType::LogAppendTime,
+            _ => MessageTimestampType::CreateTime,
+        },
+        timestamp_before_ms_max: topic.timestamp_limit("message.timestamp.before.max.ms"),
+        timestamp_after_ms_max: topic.timestamp_limit("message.timestamp.after.max.ms"),
+        validation: broker.fixed().validation,
+        compression: topic.stored_compression(),
+        flush_records: topic.whole("flush.messages"),
+        flush_interval_ms: topic.whole("flush.ms"),
+        file_delete_delay_ms: topic.whole("file.delete.delay.ms"),
+        producer_expiration_ms: match broker.value("producer.id.expiration.ms") {
+            ConfigValue::Whole(ms) => ms,
+            other => panic!("producer.id.expiration.ms is no whole number but {other}"),
+        },
+        // Queued batches are part of request frames, whose memory the shard limits.
+        queued_bytes_max: usize::MAX,
+        ..LogConfig::default()
+    };
+    let throttled = |name| match topic.value(name) {
+        ConfigValue::List(listed) => ThrottledPartitions::of(&listed, broker.fixed().node_id),
+        other => panic!("{name} is no list but {other}"),
+    };
+    TopicSettings {
+        log,
+        min_insync_replicas: topic.size("min.insync.replicas") as usize,
+        conversion: DownConversionSettings {
+            is_enabled: topic.flag("message.downconversion.enable"),
+            needs_zstd: topic.text("compression.type") == "zstd",
+        },
+        throttled: ThrottledReplicas {
+            leading: throttled("leader.replication.throttled.replicas"),
+            following: throttled("follower.replication.throttled.replicas"),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ServerConfig;
+    use controller::MetadataImage;
+
+    #[test]
+    fn negative_retention_means_no_limit() {
+        for unit in ["ms", "minutes", "hours"] {
+            let key = format!("log.retention.{unit}");
+            for value in ["-1", "-5"] {
+                let config = ServerConfig::local([(&*key, value)]).unwrap();
+                let broker = BrokerConfigDescriber::new(&config, &MetadataImage::new("c"));
+                let settings = topic_settings(&broker, &ConfigOverrides::new());
+                assert_eq!(settings.log.retention_ms_max, None, "{key}={value}");
+            }
+        }
+    }
+
+    #[test]
+    fn topic_and_broker_settings_are_combined() {
+        let config = ServerConfig::local([
+            ("log.segment.bytes", "1000"),
+            ("log.roll.hours", "1"),
+            ("chiplog.validation", "relaxed"),
+        ])
+        .unwrap();
+        let broker = BrokerConfigDescriber::new(&config, &MetadataImage::new("c"));
+        let overrides = ConfigOverrides::from([
+            ("cleanup.policy".to_owned(), "compact".to_owned()),
+            ("compression.type".to_owned(), "gzip".to_owned()),
+            ("compression.gzip.level".to_owned(), "9".to_owned()),
+            ("max.compaction.lag.ms".to_owned(), "60000".to_owned()),
+            (
+                "message.timestamp.difference.max.ms".to_owned(),
+                "5".to_owned(),
+            ),
+        ]);
+        let settings = topic_settings(&broker, &overrides);
+        assert_eq!(settings.log.segment_bytes_max, 1000);
+        assert_eq!(settings.log.segment_age_ms_max, 60_000);
+        assert_eq!(settings.log.timestamp_after_ms_max, 5);
+        assert_eq!(
+            settings.log.cleanup,
+            CleanupPolicy {
+                delete: false,
+                compact: true
+            }
+        );
+        assert_eq!(
+            settings.log.validation,
+            engine::config::BatchValidationLevel::Relaxed
+        );
+        assert_eq!(
+            settings.log.compression,
+            TopicCompressionConfig::Always(CodecAndLevel {
+                compression: Compression::Gzip,
+                level: Some(9)
+            })
+        );
+        let plain = topic_settings(&broker, &ConfigOverrides::new());
+        assert_eq!(plain.log.segment_age_ms_max, 3_600_000);
+        assert_eq!(plain.log.retention_ms_max, Some(604_800_000));
+        assert_eq!(plain.log.retention_bytes_max, None);
+        assert_eq!(plain.log.compression, TopicCompressionConfig::Producer);
+    }
+}

@@ -1,0 +1,127 @@
+//! How a session is encrypted, who it belongs to, and what it protects. Reads the files for that, once:
+//! a changed certificate or password takes effect with the next start.
+
+mod login;
+mod tls;
+mod tls_diagnosis;
+mod znode_acls;
+
+use std::path::Path;
+
+use config::ZooKeeperSettings;
+use security::jvm::Jvm;
+use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
+
+use self::login::{KafkaJvmOptions, ZkSaslCredentials};
+use self::tls::ZkTlsContext;
+use self::tls_diagnosis::ZkTlsHandshakeDiagnosis;
+use super::connect_string::ZkServerAddress;
+
+/// What a session needs besides the servers.
+#[derive(Debug)]
+pub struct ZkClientSecurity {
+    login: Option<ZkSaslCredentials>,
+    tls: Option<ZkTlsContext>,
+    protects_znodes: bool,
+}
+
+impl ZkClientSecurity {
+    /// Reads the files that the settings and Kafka's JVM options name.
+    pub fn read(
+        settings: &ZooKeeperSettings,
+        servers: &[ZkServerAddress],
+        java_options: &str,
+    ) -> Result<ZkClientSecurity, String> {
+        let java_options = KafkaJvmOptions::parse(java_options);
+        let login = match java_options.file() {
+            Some(file) => {
+                let content = read(Path::new(file));
+                let content = content.map_err(|error| format!("KAFKA_OPTS names {error}"))?;
+                java_options.login(file, &content)?
+            }
+            None => None,
+        };
+        let tls = match &settings.tls {
+            Some(tls) => Some(ZkTlsContext::read(tls, servers)?),
+            None if java_options.enable_tls() => {
+                return Err("KAFKA_OPTS has -Dzookeeper.client.secure=true: write \
+                     zookeeper.ssl.client.enable=true and the other settings for TLS into \
+                     server.properties"
+                    .to_owned());
+            }
+            None => match Jvm::of_process()?.enabled("zookeeper.client.secure") {
+                Some(option) => {
+                    return Err(option.unsupported("set zookeeper.ssl.client.enable=true"));
+                }
+                None => None,
+            },
+        };
+        let is_known = login.is_some() || tls.as_ref().is_some_and(ZkTlsContext::has_certificate);
+        if settings.protects_znodes && !is_known {
+            return Err(
+                "zookeeper.set.acl=true needs a user: name a JAAS file with a section Client in \
+                 KAFKA_OPTS (-Djava.security.auth.login.config=FILE), or a certificate with \
+                 zookeeper.ssl.keystore.location"
+                    .to_owned(),
+            );
+        }
+        Ok(ZkClientSecurity {
+            login,
+            tls,
+            protects_znodes: settings.protects_znodes,
+        })
+    }
+
+    pub fn encrypts(&self) -> bool {
+        self.tls.is_some()
+    }
+
+    pub async fn connect(&self, connector: Connector, server: &str) -> Result<Client, Error> {
+        let connector = match &self.login {
+            Some(ZkSaslCredentials { user, password, .. }) => {
+                let options = SaslOptions::digest_md5(user.clone(), password.0.clone());
+                connector.with_sasl(options)
+            }
+            None => connector,
+        };
+        match &self.tls {
+            Some(tls) => {
+                let connector = connector.with_tls(tls.options.clone());
+                connector.secure_connect(server).await
+            }
+            None => connector.connect(server).await,
+        }
+    }
+
+    /// Finds out why the servers accept no encrypted connection; `None` if connections are not encrypted,
+    /// or if there are no servers.
+    pub async fn trials(&self, servers: &[ZkServerAddress]) -> Option<ZkTlsHandshakeDiagnosis> {
+        let tls = self.tls.as_ref().filter(|_| !servers.is_empty())?;
+        Some(ZkTlsHandshakeDiagnosis::run(tls, servers).await)
+    }
+
+    /// Why ZooKeeper has rejected the user of this broker.
+    pub fn rejected_login(&self) -> String {
+        match &self.login {
+            Some(ZkSaslCredentials { user, file, .. }) => {
+                format!("ZooKeeper refuses the login of user {user}: check the password in {file}")
+            }
+            None => {
+                "ZooKeeper requires a login: name a JAAS file with a section Client in KAFKA_OPTS \
+                 (-Djava.security.auth.login.config=FILE)"
+                    .to_owned()
+            }
+        }
+    }
+
+    /// The access control list of a new znode.
+    pub fn acls(&self, path: &str) -> Acls<'static> {
+        znode_acls::list(path, self.protects_znodes)
+    }
+}
+
+/// Reads a file. The error names it.
+fn read(path: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(path)
+        .map_err(|error| format!("{}, which cannot be read: {error}", path.display()))
+}
