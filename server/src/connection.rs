@@ -366,13 +366,7 @@ impl ClientConnection {
                 }
                 RequestOrdering::Changes | RequestOrdering::ChangesLogs => self.changes.set(number),
             }
-            dispatch::begin(
-                shard,
-                self,
-                (frame, times),
-                admitted,
-                self.responses.reserve(),
-            );
+            dispatch::begin(shard, self, frame, times, admitted);
             if let Some(next_may_begin) = next_may_begin {
                 next_may_begin.await;
             }
@@ -386,13 +380,7 @@ impl ClientConnection {
             permit: Some(permit),
             next: None,
         };
-        dispatch::begin(
-            shard,
-            self,
-            (frame, times),
-            admitted,
-            self.responses.reserve(),
-        );
+        dispatch::begin(shard, self, frame, times, admitted);
         self.responses.wait_below(1).await;
     }
 

@@ -97,14 +97,15 @@ pub struct RequestAdmissionGuards {
     pub next: Option<OneshotSender<()>>,
 }
 
-/// Starts the request in a frame. Its outcome is put into `slot`.
+/// Starts the request in a frame. Its outcome gets the next place in the connection's queue of responses.
 pub fn begin(
     shard: &Rc<Shard>,
     connection: &Rc<ClientConnection>,
-    (frame, times): (Bytes, QueuedRequestTimes),
+    frame: Bytes,
+    times: QueuedRequestTimes,
     admitted: RequestAdmissionGuards,
-    slot: ResponseSlot,
 ) {
+    let slot = connection.responses.reserve();
     let (request, api) = match parse(shard, frame, admitted, connection) {
         Ok(parsed) => parsed,
         Err(reason) => return slot.fill(Err(ConnectionCloseReason(reason))),

@@ -17,7 +17,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 pub type TopicLookup<'i> = Result<Option<&'i Arc<TopicImage>>, ErrorCode>;
 
 /// One step of the iteration over a request's topics and partitions.
-pub enum RequestTopicOrPartitionItem<T, P> {
+pub enum Step<T, P> {
     Topic(T),
     Partition(P),
     /// The end of the topic's partitions.
@@ -53,66 +53,57 @@ impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
     /// Sends requests to the owning shards and writes their results. `plan` gets each partition with the
     /// result of `topic_of` for its topic, and returns its part of a shard's request, or rejects it.
     pub async fn send_request<'i, S, A, Q>(
-        self,
+        mut self,
         shard: &Rc<Shard>,
         topic_of: impl Fn(&T) -> TopicLookup<'i>,
         mut plan: impl FnMut(TopicLookup<'i>, P) -> Result<(TopicIdAndPartitionIndex, S), ErrorCode>,
         mut shard_request: impl FnMut(Vec<S>) -> Q,
-        write: impl FnMut(RequestTopicOrPartitionItem<T, (P, Result<A, ErrorCode>)>),
+        mut write: impl FnMut(Step<T, (P, Result<A, ErrorCode>)>),
     ) where
         Q: ShardRequest<Response = Vec<Result<A, ErrorCode>>>,
     {
         let mut known = Ok(None);
-        let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
-            RequestTopicOrPartitionItem::Topic(topic) => known = topic_of(&topic),
-            RequestTopicOrPartitionItem::Partition(part) => match plan(known, part) {
-                Ok((key, part)) => scatter.add(shard.owner(&key), part),
-                Err(error) => scatter.add_result(Err(error)),
-            },
-            RequestTopicOrPartitionItem::End => {}
-        };
-        let gather = async |scatter: PartitionsByShard<_, _>| {
-            scatter.gather(shard, &mut shard_request).await
-        };
-        self.send_request_with(plan, gather, write).await;
-    }
-
-    /// For each partition `plan` adds one request or one result to the scatter, and `gather` sends the
-    /// requests. `write` gets the same steps, with the result of each partition.
-    pub async fn send_request_with<S, A>(
-        mut self,
-        mut plan: impl FnMut(RequestTopicOrPartitionItem<T, P>, &mut PartitionsByShard<S, A>),
-        mut gather: impl AsyncFnMut(PartitionsByShard<S, A>) -> Vec<A>,
-        mut write: impl FnMut(RequestTopicOrPartitionItem<T, (P, A)>),
-    ) {
-        let mut written = self.clone();
         loop {
+            let chunk = self.clone();
             let mut scatter = PartitionsByShard::default();
-            let mut steps = 0;
-            for step in self.by_ref().take(STEPS_MAX) {
-                plan(step, &mut scatter);
-                steps += 1;
+            for step in self.chunk() {
+                match step {
+                    Step::Topic(topic) => known = topic_of(&topic),
+                    Step::Partition(part) => match plan(known, part) {
+                        Ok((key, part)) => scatter.add(shard.owner(&key), part),
+                        Err(error) => scatter.add_result(Err(error)),
+                    },
+                    Step::End => {}
+                }
             }
-            let mut responses = gather(scatter).await.into_iter();
-            for step in written.by_ref().take(steps) {
-                write(match step {
-                    RequestTopicOrPartitionItem::Topic(topic) => {
-                        RequestTopicOrPartitionItem::Topic(topic)
-                    }
-                    RequestTopicOrPartitionItem::Partition(part) => {
-                        RequestTopicOrPartitionItem::Partition((
-                            part,
-                            responses.next().expect("one response for each partition"),
-                        ))
-                    }
-                    RequestTopicOrPartitionItem::End => RequestTopicOrPartitionItem::End,
-                });
-            }
-            if steps < STEPS_MAX {
+            let results = scatter.gather(shard, &mut shard_request).await;
+            chunk.with_results(results).for_each(&mut write);
+            if self.is_done() {
                 return;
             }
             ring::yield_now().await;
         }
+    }
+
+    /// The next steps that are served together.
+    pub fn chunk(&mut self) -> impl Iterator<Item = Step<T, P>> {
+        self.take(STEPS_MAX)
+    }
+
+    /// The steps of [`Self::chunk`], each partition with its result.
+    pub fn with_results<A>(self, results: Vec<A>) -> impl Iterator<Item = Step<T, (P, A)>> {
+        let mut results = results.into_iter();
+        self.take(STEPS_MAX).map(move |step| match step {
+            Step::Topic(topic) => Step::Topic(topic),
+            Step::Partition(part) => {
+                Step::Partition((part, results.next().expect("one result for each partition")))
+            }
+            Step::End => Step::End,
+        })
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.partitions.is_none() && self.topics.len() == 0
     }
 }
 
@@ -127,21 +118,18 @@ impl<T, P> Clone for RequestTopicPartitionIterator<'_, T, P> {
 }
 
 impl<T, P> Iterator for RequestTopicPartitionIterator<'_, T, P> {
-    type Item = RequestTopicOrPartitionItem<T, P>;
+    type Item = Step<T, P>;
 
-    fn next(&mut self) -> Option<RequestTopicOrPartitionItem<T, P>> {
+    fn next(&mut self) -> Option<Step<T, P>> {
         if let Some(partitions) = &mut self.partitions {
             let part = partitions.next();
             if part.is_none() {
                 self.partitions = None;
             }
-            return Some(part.map_or(
-                RequestTopicOrPartitionItem::End,
-                RequestTopicOrPartitionItem::Partition,
-            ));
+            return Some(part.map_or(Step::End, Step::Partition));
         }
         let topic = self.topics.next()?;
         self.partitions = Some((self.partitions_of)(&topic).iter());
-        Some(RequestTopicOrPartitionItem::Topic(topic))
+        Some(Step::Topic(topic))
     }
 }

@@ -26,7 +26,7 @@ use crate::partition::{Partition, TopicIdAndPartitionIndex, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
-use crate::shard_requests::fetch_watchers::{DelayedFetchId, DelayedFetchWakeConditions};
+use crate::shard_requests::fetch_watchers::{DelayedFetchWakeConditions, WakeAfter};
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
 use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
@@ -116,7 +116,7 @@ pub struct FetchShardRequest {
     /// Whether each partition's first batch ignores the limits.
     pub first_batch: OversizedFirstBatchPolicy,
     /// The fetch to wake if fewer bytes are available now, after that number of new ones.
-    pub watch: Option<(DelayedFetchId, u64)>,
+    pub watch: Option<WakeAfter>,
 }
 
 impl ShardRequest for FetchShardRequest {
@@ -142,28 +142,21 @@ impl ShardRequest for FetchShardRequest {
     }
 }
 
-/// Wakes the fetch of `fetch_id` after `needed` more bytes.
-pub(super) fn watch_for(
-    shard: &Rc<Shard>,
-    (fetch_id, needed): (DelayedFetchId, u64),
-) -> Rc<DelayedFetchWakeCondition> {
+/// The condition that carries out `wake`.
+pub(super) fn watch_for(shard: &Rc<Shard>, wake: WakeAfter) -> Rc<DelayedFetchWakeCondition> {
     let owner_shard = shard.clone();
-    DelayedFetchWakeCondition::new(needed, move || {
-        owner_shard.post_to(fetch_id.connection_shard, move |there| {
+    DelayedFetchWakeCondition::new(wake.bytes, move || {
+        owner_shard.post_to(wake.fetch.connection_shard, move |there| {
             there
                 .service::<DelayedFetchWakeupRegistry>()
-                .wake(fetch_id.number)
+                .wake(wake.fetch.number)
         });
     })
 }
 
 impl FetchShardRequest {
-    fn begin_watch(
-        &self,
-        shard: &Rc<Shard>,
-        (fetch_id, needed): (DelayedFetchId, u64),
-    ) -> Rc<DelayedFetchWakeCondition> {
-        let watch = watch_for(shard, (fetch_id, needed));
+    fn begin_watch(&self, shard: &Rc<Shard>, wake: WakeAfter) -> Rc<DelayedFetchWakeCondition> {
+        let watch = watch_for(shard, wake);
         for requested in &self.partitions {
             match (shard.partition(&requested.key), self.isolation) {
                 (None, _) => {}
@@ -175,7 +168,7 @@ impl FetchShardRequest {
             }
         }
         let watchers = shard.service::<DelayedFetchWakeConditions>();
-        watchers.add(fetch_id, watch.clone());
+        watchers.add(wake.fetch, watch.clone());
         watch
     }
 }

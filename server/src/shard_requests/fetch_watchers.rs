@@ -17,6 +17,13 @@ pub struct DelayedFetchId {
     pub number: u64,
 }
 
+/// Asks a shard to wake a fetch after this number of new bytes.
+#[derive(Debug, Clone, Copy)]
+pub struct WakeAfter {
+    pub fetch: DelayedFetchId,
+    pub bytes: u64,
+}
+
 /// The watchers of delayed fetches, on the shard that owns the partitions.
 #[derive(Default)]
 pub struct DelayedFetchWakeConditions {

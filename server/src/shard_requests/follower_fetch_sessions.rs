@@ -23,7 +23,7 @@ use crate::shard_requests::fetch_records::{
     FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
     ShardFetchReader, available_bytes, watch_for,
 };
-use crate::shard_requests::fetch_watchers::DelayedFetchId;
+use crate::shard_requests::fetch_watchers::WakeAfter;
 use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 
 /// Identifies a follower's session on all shards.
@@ -50,7 +50,7 @@ pub struct FollowerFetchShardRequest {
     /// With this number of available bytes the fetch does not wait.
     pub min_bytes: u64,
     /// The fetch to wake if fewer bytes are available now, after that number of new ones.
-    pub watch: Option<(DelayedFetchId, u64)>,
+    pub watch: Option<WakeAfter>,
     /// If the fetch waits, it lingers briefly for this number of appends.
     pub linger_appends: u32,
 }

@@ -15,7 +15,7 @@ use protocol::topic_name;
 use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicOrPartitionItem, RequestTopicPartitionIterator};
+use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step};
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::maintenance::checkpoints::WriteCheckpointsShardRequest;
 use crate::partition::TopicIdAndPartitionIndex;
@@ -121,22 +121,19 @@ async fn wait_for_checkpoints(
 }
 
 fn write(
-    step: RequestTopicOrPartitionItem<
-        DeleteRecordsTopic<'_>,
-        (DeleteRecordsPartition, Result<Offset, ErrorCode>),
-    >,
+    step: Step<DeleteRecordsTopic<'_>, (DeleteRecordsPartition, Result<Offset, ErrorCode>)>,
     encoder: &mut WireEncoder,
     version: i16,
 ) {
     match step {
-        RequestTopicOrPartitionItem::Topic(topic) => {
+        Step::Topic(topic) => {
             let result = DeleteRecordsTopicResult {
                 name: topic.name,
                 ..Default::default()
             };
             result.begin_partitions(encoder, version, topic.partitions.len());
         }
-        RequestTopicOrPartitionItem::Partition((part, deleted_to)) => {
+        Step::Partition((part, deleted_to)) => {
             let result = DeleteRecordsPartitionResult {
                 partition_index: part.partition_index,
                 low_watermark: deleted_to.map_or(NO_LOW_WATERMARK, |offset| offset.0),
@@ -144,8 +141,6 @@ fn write(
             };
             result.write(encoder, version);
         }
-        RequestTopicOrPartitionItem::End => {
-            DeleteRecordsTopicResult::default().end_partitions(encoder, version)
-        }
+        Step::End => DeleteRecordsTopicResult::default().end_partitions(encoder, version),
     }
 }

@@ -42,7 +42,9 @@ use crate::shard_requests::fetch_records::{
     available_bytes,
 };
 use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
-use crate::shard_requests::fetch_watchers::{DelayedFetchId, DelayedFetchWakeConditions};
+use crate::shard_requests::fetch_watchers::{
+    DelayedFetchId, DelayedFetchWakeConditions, WakeAfter,
+};
 use crate::shard_requests::leader_throttle::count_sent;
 use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -119,8 +121,9 @@ pub async fn handle(
     match follower_session::begin(&shard, claim, now) {
         Some(Ok(session)) => {
             let limits = limits_of(&shard, &request, &body);
-            return follower_session::fetch(&shard, &request, session, limits, (named, forgotten))
-                .await;
+            let changes =
+                follower_session::FollowerFetchSessionChanges::new(&shard, named, forgotten);
+            return follower_session::fetch(&shard, &request, session, limits, changes).await;
         }
         Some(Err(error)) => return session_error(&request, error),
         None => {}
@@ -260,7 +263,7 @@ async fn read_until_enough(
         let watch = missing
             .filter(|_| !expects_enough)
             .map(|bytes| (&mut watching, bytes));
-        let reads = read_once(shard, partitions, &fixed, limits, (attempt, watch)).await;
+        let reads = read_once(shard, partitions, &fixed, limits, attempt, watch).await;
         attempt = FirstOrRepeatedFetchRead::Repeated;
         let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
             Some(error) => !is_unavailable(*error),
@@ -375,10 +378,8 @@ async fn read_once(
     partitions: &[RequestedFetchPartition],
     fixed: &[Option<ErrorCode>],
     limits: &FetchParams,
-    (attempt, watch): (
-        FirstOrRepeatedFetchRead,
-        Option<(&mut DelayedFetchWatchGuard, u64)>,
-    ),
+    attempt: FirstOrRepeatedFetchRead,
+    watch: Option<(&mut DelayedFetchWatchGuard, u64)>,
 ) -> Vec<LogReadResult> {
     let mut scatter = PartitionsByShard::default();
     let (mut topic, mut key) = ("", None);
@@ -400,7 +401,10 @@ async fn read_once(
     }
     // With several shards, one is expected to contribute only its share of `min.bytes`.
     let shards = scatter.shard_count().max(1) as u64;
-    let watch = watch.map(|(guard, needed)| (guard.add(scatter.shards()), needed.div_ceil(shards)));
+    let watch = watch.map(|(guard, needed)| WakeAfter {
+        fetch: guard.add(scatter.shards()),
+        bytes: needed.div_ceil(shards),
+    });
     let reads = scatter.gather(shard, |partitions| FetchShardRequest {
         partitions,
         isolation: limits.isolation,

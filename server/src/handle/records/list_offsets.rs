@@ -18,9 +18,7 @@ use protocol::wire::WireEncoder;
 use super::list_offsets_v0::list_segment_offsets;
 use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
-use crate::handle::partition_walker::{
-    RequestTopicOrPartitionItem, RequestTopicPartitionIterator, yield_between_steps,
-};
+use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step, yield_between_steps};
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::partition::TopicIdAndPartitionIndex;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -102,27 +100,22 @@ pub(super) fn target(
 }
 
 fn write(
-    step: RequestTopicOrPartitionItem<
-        ListOffsetsTopic<'_>,
-        (ListOffsetsPartition, OffsetLookupResult),
-    >,
+    step: Step<ListOffsetsTopic<'_>, (ListOffsetsPartition, OffsetLookupResult)>,
     encoder: &mut WireEncoder,
     version: i16,
 ) {
     match step {
-        RequestTopicOrPartitionItem::Topic(topic) => {
+        Step::Topic(topic) => {
             let response = ListOffsetsTopicResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partitions(encoder, version, topic.partitions.len());
         }
-        RequestTopicOrPartitionItem::Partition((part, found)) => {
+        Step::Partition((part, found)) => {
             partition_response(&part, version, found).write(encoder, version)
         }
-        RequestTopicOrPartitionItem::End => {
-            ListOffsetsTopicResponse::default().end_partitions(encoder, version)
-        }
+        Step::End => ListOffsetsTopicResponse::default().end_partitions(encoder, version),
     }
 }
 

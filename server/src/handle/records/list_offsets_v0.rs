@@ -14,7 +14,7 @@ use protocol::wire::WireEncoder;
 
 use super::list_offsets::{ListOffsetsDuplicateBitmap, target};
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicOrPartitionItem, RequestTopicPartitionIterator};
+use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step};
 use crate::handle::request_fields::authorized_topic;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -62,21 +62,18 @@ pub async fn list_segment_offsets(
 }
 
 fn write(
-    step: RequestTopicOrPartitionItem<
-        ListOffsetsTopic<'_>,
-        (ListOffsetsPartition, SegmentOffsetsResult),
-    >,
+    step: Step<ListOffsetsTopic<'_>, (ListOffsetsPartition, SegmentOffsetsResult)>,
     encoder: &mut WireEncoder,
 ) {
     match step {
-        RequestTopicOrPartitionItem::Topic(topic) => {
+        Step::Topic(topic) => {
             let response = ListOffsetsTopicResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partitions(encoder, 0, topic.partitions.len());
         }
-        RequestTopicOrPartitionItem::Partition((part, found)) => {
+        Step::Partition((part, found)) => {
             let error = found.as_ref().err().copied().unwrap_or(ErrorCode::None);
             let offsets = found.unwrap_or_default().into_iter();
             let result = ListOffsetsPartitionResponse {
@@ -87,8 +84,6 @@ fn write(
             };
             result.write(encoder, 0);
         }
-        RequestTopicOrPartitionItem::End => {
-            ListOffsetsTopicResponse::default().end_partitions(encoder, 0)
-        }
+        Step::End => ListOffsetsTopicResponse::default().end_partitions(encoder, 0),
     }
 }

@@ -15,7 +15,7 @@ use protocol::messages::offset_for_leader_epoch::{
 use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicOrPartitionItem, RequestTopicPartitionIterator};
+use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step};
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -59,22 +59,19 @@ pub async fn handle(
 }
 
 fn write(
-    step: RequestTopicOrPartitionItem<
-        OffsetForLeaderTopic<'_>,
-        (OffsetForLeaderPartition, EpochEndResult),
-    >,
+    step: Step<OffsetForLeaderTopic<'_>, (OffsetForLeaderPartition, EpochEndResult)>,
     encoder: &mut WireEncoder,
     version: i16,
 ) {
     match step {
-        RequestTopicOrPartitionItem::Topic(topic) => {
+        Step::Topic(topic) => {
             let result = OffsetForLeaderTopicResult {
                 topic: topic.topic,
                 ..Default::default()
             };
             result.begin_partitions(encoder, version, topic.partitions.len());
         }
-        RequestTopicOrPartitionItem::Partition((part, end)) => {
+        Step::Partition((part, end)) => {
             let mut epoch_end = EpochEndOffset {
                 partition: part.partition,
                 ..Default::default()
@@ -89,8 +86,6 @@ fn write(
             }
             epoch_end.write(encoder, version);
         }
-        RequestTopicOrPartitionItem::End => {
-            OffsetForLeaderTopicResult::default().end_partitions(encoder, version)
-        }
+        Step::End => OffsetForLeaderTopicResult::default().end_partitions(encoder, version),
     }
 }

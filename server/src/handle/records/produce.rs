@@ -10,38 +10,33 @@
 //! 6. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
 //! 7. `partition/pending_appends` gets the result from `LocalLeaderReplicaState::outcome`. The response follows the last partition's.
 
+mod check_records;
+mod respond;
+
 use std::borrow::Cow;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use controller::image::TopicImage;
 use coordinator::state_machine::ProducerIdAndEpoch;
-use engine::append::{AppendOrigin, RecordError};
-use protocol::batch::{BatchError, BatchHeader, Compression};
-use protocol::error::{ErrorCode, ResponseErrorCodeCounts};
+use engine::append::AppendOrigin;
+use protocol::batch::BatchHeader;
+use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
-use protocol::messages::produce::in_frame::{ProduceRequest, TopicProduceData};
-use protocol::messages::produce::{
-    BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceResponse,
-    TopicProduceResponse,
-};
+use protocol::messages::produce::PartitionProduceData;
+use protocol::messages::produce::in_frame::ProduceRequest;
 use protocol::topic_name;
-use protocol::wire::WireEncoder;
 
+use self::check_records::usable_records;
+use self::respond::Response;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::coordination::transactional_append;
-use crate::coordination::transactional_append::ProduceRequestTxnIdentity;
+use crate::coordination::transactional_append::{self, ProduceRequestTxnIdentity};
 use crate::handle::partition_walker::{
-    RequestTopicOrPartitionItem, RequestTopicPartitionIterator, yield_between_steps,
+    RequestTopicPartitionIterator, Step, TopicLookup, yield_between_steps,
 };
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
-use crate::metrics::requests::count_error_codes;
 use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
 use crate::partition::{Acks, AppendOutcome, TopicIdAndPartitionIndex};
-use crate::request::{ApiRequest, ConnectionCloseReason, EncodedResponse, RequestOutcome};
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -58,262 +53,130 @@ pub async fn handle(
     authorizer: RequestAuthorizer,
 ) -> RequestOutcome {
     let body = request.body(ProduceRequest::decode)?;
-    let acks = match acks_of(body.acks) {
-        None => Err(ErrorCode::InvalidRequiredAcks),
-        Some(acks) => transaction_of(&authorizer, &body, request.version())
-            .await
-            .map(|transaction| (acks, transaction)),
-    };
-    if body.acks != 0 {
-        let version = request.version();
-        let mut encoder = request.begin_response();
-        let response = ProduceResponse::default();
-        response.begin(&mut encoder, version, body.topic_data.len());
-        let write = |step| write(step, &mut encoder, version);
-        append(&shard, (&request, &authorizer), &body, acks, write).await;
-        response.end_responses(&mut encoder, version);
-        return request.finish_response(encoder);
-    }
-    let mut codes = ResponseErrorCodeCounts::default();
-    append(&shard, (&request, &authorizer), &body, acks, |step| {
-        if let RequestTopicOrPartitionItem::Partition((_, outcome)) = step {
-            codes.add(outcome.error.code());
-        }
-    })
-    .await;
-    let Some((error, _)) = codes.iter().find(|(code, _)| !code.is_none()) else {
-        return Ok(EncodedResponse::new(Vec::new()));
-    };
-    // As in Kafka, the codes count although no response has them.
-    count_error_codes(request.api, &codes);
-    Err(ConnectionCloseReason(format!(
-        "a produce request with acks=0 failed with {}",
-        error.name()
-    )))
-}
-
-fn acks_of(acks: i16) -> Option<Acks> {
-    match acks {
-        0 => Some(Acks::None),
-        1 => Some(Acks::Leader),
-        -1 => Some(Acks::All),
-        _ => None,
-    }
-}
-
-type ProduceResponseStep<'a> =
-    RequestTopicOrPartitionItem<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
-
-/// Appends to all partitions, or rejects all. `write` gets the outcomes in the order of the request.
-async fn append<'a>(
-    shard: &Rc<Shard>,
-    (request, authorizer): (&'a ApiRequest, &RequestAuthorizer),
-    body: &ProduceRequest<'a>,
-    accepted: Result<(Acks, Option<ProduceRequestTxnIdentity>), ErrorCode>,
-    mut write: impl FnMut(ProduceResponseStep<'a>),
-) {
-    let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
+    let produce = Produce::check(&shard, &request, &authorizer, &body).await;
+    let mut response = Response::begin(&request, &body);
     let image = shard.image();
-    let (mut name, mut known) = (Cow::Borrowed(""), Ok(None));
-    let walk = RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
-    let rejected = accepted.as_ref().err().copied();
-    let origin = origin_of(shard, &accepted);
-    let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
-        RequestTopicOrPartitionItem::Topic(topic) => {
-            let topic: TopicProduceData<'a> = topic;
-            let find = || authorized_topic(authorizer, AclOperation::Write, &image, &topic.name);
-            known = rejected.map_or_else(find, Err);
-            name = topic.name;
-        }
-        RequestTopicOrPartitionItem::End => {}
-        RequestTopicOrPartitionItem::Partition(part) => {
-            match known.and_then(|known| key_of(request, known, &part)) {
-                Err(error) => scatter.add_result(reject_partition(shard, &name, &part, error)),
-                Ok(key) => match usable_records(request.version(), &part) {
-                    Err(rejected) => scatter.add_result(rejected),
-                    Ok(records) => {
-                        let batches = request.frame.slice_ref(records);
-                        let part = PartitionToAppend {
-                            key,
-                            batches,
-                            origin,
-                        };
-                        scatter.add(shard.owner(&key), part);
-                    }
+    let (mut name, mut topic) = (Cow::Borrowed(""), Ok(None));
+    let mut walker =
+        RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
+    loop {
+        let chunk = walker.clone();
+        let mut partitions = PartitionsByShard::default();
+        for step in walker.chunk() {
+            match step {
+                Step::Topic(next) => {
+                    name = next.name;
+                    topic = match produce.acks {
+                        Ok(_) => authorized_topic(&authorizer, AclOperation::Write, &image, &name),
+                        Err(error) => Err(error),
+                    };
+                }
+                Step::Partition(part) => match produce.check_partition(&name, topic, &part) {
+                    Ok(part) => partitions.add(shard.owner(&part.key), part),
+                    Err(rejected) => partitions.add_result(rejected),
                 },
+                Step::End => {}
             }
         }
-    };
-    let gather = async |scatter: PartitionsByShard<_, _>| {
-        let shard_request = |partitions| AppendShardRequest {
-            acks: match &accepted {
-                Ok((acks, _)) => *acks,
-                Err(_) => unreachable!("no shard is asked if all parts are refused"),
-            },
+        let outcomes = produce.append(partitions).await;
+        for step in chunk.with_results(outcomes) {
+            response.add(step);
+        }
+        if walker.is_done() {
+            return response.finish();
+        }
+        ring::yield_now().await;
+    }
+}
+
+/// What all partitions of a request have in common.
+struct Produce<'a> {
+    shard: &'a Rc<Shard>,
+    request: &'a ApiRequest,
+    /// An error rejects all partitions.
+    acks: Result<Acks, ErrorCode>,
+    transaction: Option<ProduceRequestTxnIdentity>,
+    origin: AppendOrigin,
+    deadline: Instant,
+}
+
+impl<'a> Produce<'a> {
+    async fn check(
+        shard: &'a Rc<Shard>,
+        request: &'a ApiRequest,
+        authorizer: &RequestAuthorizer,
+        body: &ProduceRequest<'_>,
+    ) -> Self {
+        let mut acks = match body.acks {
+            0 => Ok(Acks::None),
+            1 => Ok(Acks::Leader),
+            -1 => Ok(Acks::All),
+            _ => Err(ErrorCode::InvalidRequiredAcks),
+        };
+        let mut transaction = None;
+        if acks.is_ok() {
+            match transaction_of(authorizer, body, request.version()).await {
+                Ok(found) => transaction = found,
+                Err(error) => acks = Err(error),
+            }
+        }
+        // The first batch of a transaction in a partition is verified, unless this is disabled.
+        let verifies = || {
+            shard
+                .borrow_live()
+                .transactions
+                .partition_verification_enable
+        };
+        let origin = match transaction {
+            Some(_) if !verifies() => AppendOrigin::VerifiedClient,
+            _ => AppendOrigin::Client,
+        };
+        let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
+        Produce {
+            shard,
+            request,
+            acks,
+            transaction,
+            origin,
             deadline,
+        }
+    }
+
+    fn check_partition(
+        &self,
+        name: &str,
+        topic: TopicLookup<'_>,
+        part: &PartitionProduceData<'_>,
+    ) -> Result<PartitionToAppend, AppendOutcome> {
+        let key = key_of(self.request, topic, part)
+            .map_err(|error| reject_partition(self.shard, name, part, error))?;
+        let records = usable_records(self.request.version(), part)?;
+        Ok(PartitionToAppend {
+            key,
+            batches: self.request.frame.slice_ref(records),
+            origin: self.origin,
+        })
+    }
+
+    /// Has the owning shards append, and returns the outcomes in the order of the request.
+    async fn append(
+        &self,
+        partitions: PartitionsByShard<PartitionToAppend, AppendOutcome>,
+    ) -> Vec<AppendOutcome> {
+        let shard = self.shard;
+        let request = |partitions| AppendShardRequest {
+            acks: self.acks.expect("no shard is asked if all are rejected"),
+            deadline: self.deadline,
             stall_max: shard.node.directories.stall_max(),
             partitions,
         };
-        match &accepted {
-            Ok((_, Some(transaction))) => {
-                // A request of several chunks is served alone.
-                let placed = || request.let_next_begin();
-                let append = transactional_append::append(
-                    shard,
-                    transaction,
-                    scatter,
-                    shard_request,
-                    placed,
-                );
-                Box::pin(append).await
-            }
-            _ => scatter.gather(shard, shard_request).await,
-        }
-    };
-    let mut current_topic = Cow::Borrowed("");
-    let log_and_write = |step: ProduceResponseStep<'a>| {
-        match &step {
-            RequestTopicOrPartitionItem::Topic(topic) => current_topic = topic.name.clone(),
-            RequestTopicOrPartitionItem::Partition((part, outcome)) => {
-                let waited = Duration::from_micros(outcome.remote_time_us.into());
-                request.metrics.on_partition_waited(waited);
-                if outcome.error != ErrorCode::None {
-                    // No write has read the clock, whose latest reading ends the request's local time.
-                    ring::timer::read_clock();
-                    log_rejection(request, (&current_topic, part.index), outcome);
-                }
-            }
-            RequestTopicOrPartitionItem::End => {}
-        }
-        write(step);
-    };
-    walk.send_request_with(plan, gather, log_and_write).await;
-}
-
-fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome: &AppendOutcome) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
-    // The client finds the new leader by itself, or the partition logs the cause.
-    let is_explained = matches!(
-        outcome.error,
-        ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut
-    );
-    if !is_explained && let Some(more) = LINES.due((topic, outcome.error)) {
-        let details = outcome.details.as_ref();
-        let message = details.and_then(|it| it.message.as_deref());
-        tracing::info!(
-            topic = %QuotedTextForLogging(topic),
-            partition,
-            client_id = %QuotedTextForLogging(&request.client_id()),
-            peer = %request.peer,
-            error = outcome.error.name(),
-            reason = %QuotedTextForLogging(message.unwrap_or(outcome.error.message())),
-            "refused a producer's records{more}"
-        );
-    }
-}
-
-fn reject_partition(
-    shard: &Shard,
-    topic: &str,
-    part: &PartitionProduceData<'_>,
-    error: ErrorCode,
-) -> AppendOutcome {
-    if error == ErrorCode::UnknownTopicOrPartition
-        && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
-    {
-        let batch = ProduceRequestPartitionBatch {
-            topic,
-            partition: PartitionIndex(part.index),
-            bytes,
+        let Some(transaction) = &self.transaction else {
+            return partitions.gather(shard, request).await;
         };
-        let now = ring::timer::now();
-        shard.node.first_batches.on_rejected(batch, error, now);
-    }
-    AppendOutcome::rejected(error)
-}
-
-/// The first batch of a transaction in a partition is verified, unless this is disabled.
-fn origin_of(
-    shard: &Shard,
-    accepted: &Result<(Acks, Option<ProduceRequestTxnIdentity>), ErrorCode>,
-) -> AppendOrigin {
-    match accepted {
-        Ok((_, Some(_)))
-            if !shard
-                .borrow_live()
-                .transactions
-                .partition_verification_enable =>
-        {
-            AppendOrigin::VerifiedClient
-        }
-        _ => AppendOrigin::Client,
-    }
-}
-
-fn key_of(
-    request: &ApiRequest,
-    known: Option<&Arc<TopicImage>>,
-    part: &PartitionProduceData<'_>,
-) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
-    let key = partition_key(known, part.index)?;
-    // Only coordinators write to internal topics, whose content they keep in memory.
-    let is_internal = known.is_some_and(|known| topic_name::is_internal(&known.name));
-    if is_internal && request.client_id() != ADMIN_CLIENT_ID {
-        return Err(ErrorCode::InvalidTopicException);
-    }
-    Ok(key)
-}
-
-/// Checks the records as Kafka's `ProduceRequest.validateRecords` does, which returns no error
-/// message, and removes an incomplete batch at their end. It rejects missing or several batches,
-/// formats other than 2, and zstd below version 7. Versions below 3 may contain any number of messages
-/// of any format.
-fn usable_records<'a>(
-    version: i16,
-    partition: &'a PartitionProduceData<'_>,
-) -> Result<&'a [u8], AppendOutcome> {
-    let reject = |error: ErrorCode| Err(AppendOutcome::rejected(error));
-    let records = partition.records.as_ref().and_then(|it| it.bytes());
-    let records = records.unwrap_or_default();
-    let first = match first_batch(records) {
-        Ok(Some(first)) => first,
-        Ok(None) if version < 3 => return reject(ErrorCode::None),
-        Ok(None) => return reject(ErrorCode::InvalidRecord),
-        Err(error) => return reject(error),
-    };
-    if version >= 3 {
-        let header = match BatchHeader::parse(first) {
-            Ok(header) => header,
-            Err(BatchError::OtherMagic(_)) => return reject(ErrorCode::InvalidRecord),
-            Err(_) => return reject(ErrorCode::CorruptMessage),
-        };
-        if version < 7 && header.attributes.compression() == Ok(Compression::Zstd) {
-            return reject(ErrorCode::UnsupportedCompressionType);
-        }
-    }
-    match first_batch(&records[first.len()..]) {
-        Ok(None) => Ok(first),
-        _ if version < 3 => Ok(records),
-        Ok(Some(_)) => reject(ErrorCode::InvalidRecord),
-        Err(error) => reject(error),
-    }
-}
-
-/// Returns the first batch or message, or `None` if it is incomplete.
-fn first_batch(records: &[u8]) -> Result<Option<&[u8]>, ErrorCode> {
-    /// The size of an empty message of format 0, from the field after the size on.
-    const SIZE_MIN: i32 = 14;
-    let Some(size) = records.get(8..12) else {
-        return Ok(None);
-    };
-    let size = i32::from_be_bytes(size.try_into().expect("four bytes"));
-    if size < SIZE_MIN {
-        return Err(ErrorCode::CorruptMessage);
-    }
-    match records.get(16) {
-        None => Ok(None),
-        Some(0..=2) => Ok(records.get(..12 + size as usize)),
-        Some(_) => Err(ErrorCode::CorruptMessage),
+        // A request of several chunks is served alone.
+        let placed = || self.request.let_next_begin();
+        let append = transactional_append::append(shard, transaction, partitions, request, placed);
+        Box::pin(append).await
     }
 }
 
@@ -327,7 +190,7 @@ async fn transaction_of(
     let mut writer = None;
     let walk = RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
     for (n, step) in walk.enumerate() {
-        if let RequestTopicOrPartitionItem::Partition(part) = step
+        if let Step::Partition(part) = step
             && let Some(producer) = transactional_producer(&part)
         {
             if writer.is_none() {
@@ -362,39 +225,37 @@ fn transactional_producer(part: &PartitionProduceData<'_>) -> Option<ProducerIdA
     (header.attributes.is_transactional() && header.has_producer()).then_some(producer)
 }
 
-fn record_errors(errors: Vec<RecordError>) -> Vec<BatchIndexAndErrorMessage<'static>> {
-    let errors = errors.into_iter().map(|error| BatchIndexAndErrorMessage {
-        batch_index: error.batch_index,
-        batch_index_error_message: Some(Cow::Owned(error.message)),
-    });
-    errors.collect()
+fn key_of(
+    request: &ApiRequest,
+    topic: TopicLookup<'_>,
+    part: &PartitionProduceData<'_>,
+) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
+    let known = topic?;
+    let key = partition_key(known, part.index)?;
+    // Only coordinators write to internal topics, whose content they keep in memory.
+    let is_internal = known.is_some_and(|known| topic_name::is_internal(&known.name));
+    if is_internal && request.client_id() != ADMIN_CLIENT_ID {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    Ok(key)
 }
 
-fn write(step: ProduceResponseStep<'_>, encoder: &mut WireEncoder, version: i16) {
-    match step {
-        RequestTopicOrPartitionItem::Topic(topic) => {
-            let response = TopicProduceResponse {
-                name: topic.name,
-                ..Default::default()
-            };
-            response.begin_partition_responses(encoder, version, topic.partition_data.len());
-        }
-        RequestTopicOrPartitionItem::Partition((part, outcome)) => {
-            let details = outcome.details.map(|it| *it).unwrap_or_default();
-            let response = PartitionProduceResponse {
-                index: part.index,
-                error_code: outcome.error.code(),
-                base_offset: outcome.base_offset.0,
-                log_append_time_ms: outcome.log_append_time.0,
-                log_start_offset: outcome.log_start_offset.0,
-                record_errors: record_errors(details.record_errors),
-                error_message: details.message.map(Cow::Owned),
-                ..Default::default()
-            };
-            response.write(encoder, version);
-        }
-        RequestTopicOrPartitionItem::End => {
-            TopicProduceResponse::default().end_partition_responses(encoder, version)
-        }
+fn reject_partition(
+    shard: &Shard,
+    topic: &str,
+    part: &PartitionProduceData<'_>,
+    error: ErrorCode,
+) -> AppendOutcome {
+    if error == ErrorCode::UnknownTopicOrPartition
+        && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
+    {
+        let batch = ProduceRequestPartitionBatch {
+            topic,
+            partition: PartitionIndex(part.index),
+            bytes,
+        };
+        let now = ring::timer::now();
+        shard.node.first_batches.on_rejected(batch, error, now);
     }
+    AppendOutcome::rejected(error)
 }

@@ -18,7 +18,7 @@ use super::session::{
     FetchSessionCache, FetchSessionContext, FetchSessionMetadata, RequestedFetchPartition,
 };
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicOrPartitionItem, yield_between_steps};
+use crate::handle::partition_walker::{Step, yield_between_steps};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::LogReadResult;
@@ -96,15 +96,13 @@ pub(super) async fn deny_follower(
     response.begin(&mut encoder, version, body.topics.len());
     for (n, step) in walk(body).enumerate() {
         match step {
-            RequestTopicOrPartitionItem::Topic(topic) => begin_topic(&topic, version, &mut encoder),
-            RequestTopicOrPartitionItem::Partition(part) => {
+            Step::Topic(topic) => begin_topic(&topic, version, &mut encoder),
+            Step::Partition(part) => {
                 let mut denied = LogReadResult::failed(ErrorCode::TopicAuthorizationFailed);
                 let index = PartitionIndex(part.partition);
                 partition_data(index, &mut denied, &mut Vec::new()).write(&mut encoder, version);
             }
-            RequestTopicOrPartitionItem::End => {
-                FetchableTopicResponse::default().end_partitions(&mut encoder, version)
-            }
+            Step::End => FetchableTopicResponse::default().end_partitions(&mut encoder, version),
         }
         yield_between_steps(n).await;
     }

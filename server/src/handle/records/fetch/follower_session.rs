@@ -30,7 +30,7 @@ use crate::shard_requests::fetch_records::{
     FirstOrRepeatedFetchRead, LogReadResult, PartitionToFetch,
 };
 use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
-use crate::shard_requests::fetch_watchers::DelayedFetchId;
+use crate::shard_requests::fetch_watchers::{DelayedFetchId, WakeAfter};
 use crate::shard_requests::follower_fetch_sessions::{
     FetchSessionPartitionReadResult, FollowerFetchSessionKey, FollowerFetchShardRequest,
     FollowerFetchShardResponse, ShardFollowerFetchSessions,
@@ -214,25 +214,13 @@ pub(super) async fn fetch(
     request: &ApiRequest,
     mut session: FollowerFetchContext,
     limits: FetchParams,
-    (named, forgotten): (Vec<RequestedFetchPartition>, Vec<FetchPartitionKey>),
+    changes: FollowerFetchSessionChanges,
 ) -> RequestOutcome {
     let mut ending = FollowerFetchSessionEndGuard {
         shard,
         id: Some(session.id),
     };
-    let mut changes = FollowerFetchSessionChanges::new(shard, named, forgotten);
-    let mut changed = FollowerFetchResponsePartitions {
-        reads: std::mem::take(&mut changes.rejected),
-        places: TrustedKeyMap::default(),
-    };
-    read_until_enough(
-        shard,
-        (request, &limits),
-        &mut session,
-        changes,
-        &mut changed,
-    )
-    .await;
+    let mut changed = read_until_enough(shard, request, &limits, &mut session, changes).await;
     let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
     let is_current = sessions.borrow_mut().end_fetch(&session);
     let has_room = sessions.borrow().partitions() <= CACHED_PARTITIONS_MAX;
@@ -253,11 +241,15 @@ pub(super) async fn fetch(
 /// reads again.
 async fn read_until_enough(
     shard: &Rc<Shard>,
-    (request, limits): (&ApiRequest, &FetchParams),
+    request: &ApiRequest,
+    limits: &FetchParams,
     session: &mut FollowerFetchContext,
     mut changes: FollowerFetchSessionChanges,
-    changed: &mut FollowerFetchResponsePartitions,
-) {
+) -> FollowerFetchResponsePartitions {
+    let mut changed = FollowerFetchResponsePartitions {
+        reads: std::mem::take(&mut changes.rejected),
+        places: TrustedKeyMap::default(),
+    };
     let waits = shard.service::<DelayedFetchWakeupRegistry>();
     let waiting = waits.register();
     let ticket = DelayedFetchId {
@@ -285,7 +277,10 @@ async fn read_until_enough(
             max_bytes: limits.max_bytes,
             min_bytes,
             // One of several shards is expected to contribute only its share.
-            watch: may_wait.then(|| (ticket, min_bytes.div_ceil(owners.len() as u64))),
+            watch: may_wait.then(|| WakeAfter {
+                fetch: ticket,
+                bytes: min_bytes.div_ceil(owners.len() as u64),
+            }),
             linger_appends: missing.div_ceil(owners.len() as u32),
         };
         let shard_requests: Vec<_> = owners.iter().copied().map(shard_request).collect();
@@ -304,7 +299,7 @@ async fn read_until_enough(
         let is_gathered = gather.is_none() || changed.is_urgent();
         if !may_wait || session.is_empty() || changed.is_enough(limits) && is_gathered {
             session.linger.on_response(appends, ring::timer::now());
-            return;
+            return changed;
         }
         let until = gather.map_or(limits.deadline, |gather| gather.until.min(limits.deadline));
         let left = until.saturating_duration_since(ring::timer::now());
@@ -316,7 +311,7 @@ async fn read_until_enough(
 }
 
 /// The changes of a session in a request, by the shard that owns the partitions.
-struct FollowerFetchSessionChanges {
+pub(super) struct FollowerFetchSessionChanges {
     named: Vec<Vec<PartitionToFetch>>,
     forgotten: Vec<Vec<TopicIdAndPartitionIndex>>,
     /// A follower names these again later. Until then they are not in the session.
@@ -324,7 +319,7 @@ struct FollowerFetchSessionChanges {
 }
 
 impl FollowerFetchSessionChanges {
-    fn new(
+    pub fn new(
         shard: &Shard,
         named: Vec<RequestedFetchPartition>,
         forgotten: Vec<FetchPartitionKey>,

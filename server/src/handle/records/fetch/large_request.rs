@@ -22,9 +22,7 @@ use super::{
     reject,
 };
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::handle::partition_walker::{
-    RequestTopicOrPartitionItem, RequestTopicPartitionIterator, yield_between_steps,
-};
+use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step, yield_between_steps};
 use crate::handle::records::fetch::session;
 use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchSessionCache, FetchSessionContext, FetchSessionMetadata,
@@ -92,13 +90,13 @@ pub(super) async fn named_partitions(
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            RequestTopicOrPartitionItem::Topic(named) => {
+            Step::Topic(named) => {
                 let (name, _) = topic.insert(topic_of(shard, &named, naming));
                 is_denied = count > STEPS_MAX
                     && !authorizer.allows_silently(AclOperation::Read, AclResource::Topic(name));
             }
-            RequestTopicOrPartitionItem::End => {}
-            RequestTopicOrPartitionItem::Partition(part) => {
+            Step::End => {}
+            Step::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 if count > STEPS_MAX && (is_denied || !exists(shard, &part)) {
                     unknown += 1;
@@ -145,15 +143,13 @@ pub(super) async fn fetch(
     let (mut topic, mut denial) = (None, None);
     for (n, step) in walk(body).enumerate() {
         match step {
-            RequestTopicOrPartitionItem::Topic(named) => {
+            Step::Topic(named) => {
                 let (name, _) = topic.insert(topic_of(shard, &named, claim.naming));
                 denial = denial_of(authorizer, name, named.partitions.len());
                 begin_topic(&named, version, &mut encoder);
             }
-            RequestTopicOrPartitionItem::End => {
-                FetchableTopicResponse::default().end_partitions(&mut encoder, version)
-            }
-            RequestTopicOrPartitionItem::Partition(part) => {
+            Step::End => FetchableTopicResponse::default().end_partitions(&mut encoder, version),
+            Step::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 let index = part.target.partition;
                 let data = match known.place_of(&part.target) {
@@ -186,11 +182,9 @@ async fn known_partitions(
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            RequestTopicOrPartitionItem::Topic(named) => {
-                topic = Some(topic_of(shard, &named, naming))
-            }
-            RequestTopicOrPartitionItem::End => {}
-            RequestTopicOrPartitionItem::Partition(part) => {
+            Step::Topic(named) => topic = Some(topic_of(shard, &named, naming)),
+            Step::End => {}
+            Step::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 if exists(shard, &part) {
                     known.add(part);
