@@ -20,7 +20,7 @@ use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
 use crate::leader_epochs::{LeaderEpochCache, LeaderEpochEnd};
 use crate::producers::table::ProducerStateTable;
-use crate::read::cursors::NextLogReadPositionCache;
+use crate::read::cursors::Cursors;
 use crate::segment::active::ActiveSegment;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
@@ -57,7 +57,7 @@ pub struct Log {
     pub(crate) write_rate: WriteRate,
     pub(crate) next_segment: Option<NextSegment>,
     pub(crate) flush: UnflushedLogFiles,
-    pub(crate) read_cursors: Arc<NextLogReadPositionCache>,
+    pub(crate) read_cursors: Arc<Cursors>,
     pub(crate) compaction: CleanerCheckpointAndFailedFlag,
     /// A timestamp in the future that prevents retention was logged.
     pub(crate) future_reported: Arc<AtomicBool>,

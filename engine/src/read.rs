@@ -21,7 +21,7 @@ use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
-use crate::read::cursors::NextLogReadPositionCache;
+use crate::read::cursors::Cursors;
 use crate::read::log_slice::LogSlice;
 use crate::read::search::{BatchSearchResult, find, find_from};
 use crate::segment::active::SegmentSearchStart;
@@ -96,7 +96,7 @@ pub struct PendingLogRead {
     /// Index of the first segment to search; the number of sealed segments means the active one.
     at: usize,
     active: ActiveSegmentReadView,
-    cursors: Arc<NextLogReadPositionCache>,
+    cursors: Arc<Cursors>,
 }
 
 /// The active segment as it was when the read was accepted.
@@ -403,7 +403,7 @@ fn slice_from(
     view: SegmentReadView,
     first: &BatchLocation,
     limit: Position,
-    cursors: &NextLogReadPositionCache,
+    cursors: &Cursors,
 ) -> LogSlice {
     let available_bytes = limit.0.saturating_sub(first.position.0);
     let bytes = wanted_bytes(from, first.bytes, available_bytes);

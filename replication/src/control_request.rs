@@ -31,7 +31,7 @@ pub enum ReplicaLogOnlineStatus {
 
 /// The state that LeaderAndIsr assigns to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeaderAndIsrRoleAssignment {
+pub struct RoleAssignment {
     /// The topic's id, if the controller uses ids.
     pub topic_id: Option<Uuid>,
     /// The epoch of the leader.
@@ -44,7 +44,7 @@ pub struct LeaderAndIsrRoleAssignment {
 
 /// What LeaderAndIsr changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeaderAndIsrRoleDecision {
+pub enum RoleDecision {
     /// The replica takes the assigned role. Its log is created if it is missing.
     Role,
     /// The replica keeps its role.
@@ -53,10 +53,7 @@ pub enum LeaderAndIsrRoleDecision {
 
 impl ReplicaTopicIdAndLogStatus {
     /// What an assignment changes, or the error with which it is rejected.
-    pub fn on_assignment(
-        &self,
-        assignment: &LeaderAndIsrRoleAssignment,
-    ) -> Result<LeaderAndIsrRoleDecision, ErrorCode> {
+    pub fn on_assignment(&self, assignment: &RoleAssignment) -> Result<RoleDecision, ErrorCode> {
         let epoch = match self.log {
             ReplicaLogOnlineStatus::Offline => return Err(ErrorCode::KafkaStorageError),
             ReplicaLogOnlineStatus::Missing => LeaderEpoch::NONE,
@@ -70,14 +67,14 @@ impl ReplicaTopicIdAndLogStatus {
         }
         if assignment.epoch > epoch {
             return match assignment.is_replica {
-                true => Ok(LeaderAndIsrRoleDecision::Role),
+                true => Ok(RoleDecision::Role),
                 false => Err(ErrorCode::UnknownTopicOrPartition),
             };
         }
         match ids {
             // The controller was downgraded to a version without topic ids.
             (Some(_), None) if assignment.epoch == epoch && !assignment.is_leader => {
-                Ok(LeaderAndIsrRoleDecision::None)
+                Ok(RoleDecision::None)
             }
             _ => Err(ErrorCode::StaleControllerEpoch),
         }
@@ -87,12 +84,12 @@ impl ReplicaTopicIdAndLogStatus {
     /// replicas within a leader epoch.
     pub fn on_kraft_assignment(
         &self,
-        assignment: &LeaderAndIsrRoleAssignment,
-    ) -> Result<LeaderAndIsrRoleDecision, ErrorCode> {
+        assignment: &RoleAssignment,
+    ) -> Result<RoleDecision, ErrorCode> {
         let is_same_epoch = self.log == ReplicaLogOnlineStatus::Online(assignment.epoch);
         match self.on_assignment(assignment) {
             Err(ErrorCode::StaleControllerEpoch) if is_same_epoch => match assignment.is_replica {
-                true => Ok(LeaderAndIsrRoleDecision::Role),
+                true => Ok(RoleDecision::Role),
                 false => Err(ErrorCode::UnknownTopicOrPartition),
             },
             decision => decision,
@@ -125,8 +122,8 @@ mod tests {
     #[test]
     fn each_assignment_has_its_result() {
         use ReplicaLogOnlineStatus::{Missing, Offline};
-        let role = Ok(LeaderAndIsrRoleDecision::Role);
-        let unchanged = Ok(LeaderAndIsrRoleDecision::None);
+        let role = Ok(RoleDecision::Role);
+        let unchanged = Ok(RoleDecision::None);
         let stale = Err(ErrorCode::StaleControllerEpoch);
         let elsewhere = Err(ErrorCode::UnknownTopicOrPartition);
         let broken = Err(ErrorCode::KafkaStorageError);
@@ -147,7 +144,7 @@ mod tests {
             let replica = ReplicaTopicIdAndLogStatus { topic_id, log };
             for (epoch, expected) in [4, 5, 6].into_iter().zip(responses) {
                 for is_replica in [true, false] {
-                    let assignment = LeaderAndIsrRoleAssignment {
+                    let assignment = RoleAssignment {
                         topic_id: assigned,
                         epoch: LeaderEpoch(epoch),
                         is_replica,
@@ -170,7 +167,7 @@ mod tests {
             topic_id: OWN,
             log: ONLINE,
         };
-        let assignment = LeaderAndIsrRoleAssignment {
+        let assignment = RoleAssignment {
             topic_id: None,
             epoch: LeaderEpoch(5),
             is_replica: true,

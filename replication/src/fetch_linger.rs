@@ -23,7 +23,7 @@ const TRIAL_INTERVAL_MAX: u32 = 512;
 
 /// Adapts how many appends a leader waits for before it responds to one follower.
 #[derive(Debug, Clone)]
-pub struct AdaptiveFollowerFetchLinger {
+pub struct FetchLinger {
     last_response_at: Option<Instant>,
     /// The number of appends to wait for.
     expected: u32,
@@ -36,7 +36,7 @@ pub struct AdaptiveFollowerFetchLinger {
 
 /// When a delayed response is sent: at the first of two limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FollowerFetchLingerLimit {
+pub struct LingerLimit {
     /// The time at which the response is sent at the latest.
     pub until: Instant,
     /// The number of appends, as counted by [`count`].
@@ -49,9 +49,9 @@ pub fn count(appends: usize, bytes: u64) -> u32 {
     by_size.max(appends as u64).min(u64::from(APPENDS_MAX)) as u32
 }
 
-impl Default for AdaptiveFollowerFetchLinger {
-    fn default() -> AdaptiveFollowerFetchLinger {
-        AdaptiveFollowerFetchLinger {
+impl Default for FetchLinger {
+    fn default() -> FetchLinger {
+        FetchLinger {
             last_response_at: None,
             expected: 1,
             fewer: (0, 0),
@@ -61,12 +61,12 @@ impl Default for AdaptiveFollowerFetchLinger {
     }
 }
 
-impl AdaptiveFollowerFetchLinger {
+impl FetchLinger {
     /// How long to delay the next response; `None` if it is sent at once.
-    pub fn next(&self, now: Instant) -> Option<FollowerFetchLingerLimit> {
+    pub fn next(&self, now: Instant) -> Option<LingerLimit> {
         let until = self.last_response_at? + LINGER_TIME;
         let trial = u32::from(self.trial_in == 0);
-        (now < until).then(|| FollowerFetchLingerLimit {
+        (now < until).then(|| LingerLimit {
             until,
             appends: (self.expected + trial).min(APPENDS_MAX),
         })
@@ -108,7 +108,7 @@ mod tests {
 
     /// A follower whose leader gets appends, and the time that each append waited.
     struct Replicated {
-        linger: AdaptiveFollowerFetchLinger,
+        linger: FetchLinger,
         now: Instant,
         responses: u32,
     }
@@ -116,7 +116,7 @@ mod tests {
     impl Replicated {
         fn new() -> Replicated {
             Replicated {
-                linger: AdaptiveFollowerFetchLinger::default(),
+                linger: FetchLinger::default(),
                 now: Instant::now(),
                 responses: 0,
             }

@@ -24,7 +24,7 @@ pub struct FetchSessionHandler<K, S = RandomState> {
 
 /// The session's fields in a fetch request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct FetchRequestSessionFields<K> {
+pub struct SessionFields<K> {
     /// The session's id, 0 for none.
     pub id: i32,
     /// The number of the request in the session, from 0.
@@ -69,13 +69,13 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> FetchSessionHandler<K, S> {
     }
 
     /// The next request, which must be sent.
-    pub fn next_request(&mut self) -> FetchRequestSessionFields<K> {
+    pub fn next_request(&mut self) -> SessionFields<K> {
         let (changed, unwanted) = (self.changed.drain(), self.unwanted.drain());
         let (named, forgotten) = match self.epoch {
             INITIAL_EPOCH => (self.wanted.iter().copied().collect(), Vec::new()),
             _ => (changed.collect(), unwanted.collect()),
         };
-        FetchRequestSessionFields {
+        SessionFields {
             id: self.id,
             epoch: self.epoch,
             named,

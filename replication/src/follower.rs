@@ -13,7 +13,7 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use crate::log_divergence::{LeaderEpochAndEndOffset, truncation};
+use crate::log_divergence::{EpochEnd, truncation};
 
 /// From where a follower fetches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,28 +35,28 @@ pub enum LeaderFetchResult {
     /// Records, or none yet.
     Records,
     /// The follower's log differs from the leader's, which has this end of the follower's last epoch.
-    Diverging(LeaderEpochAndEndOffset),
+    Diverging(EpochEnd),
     /// The leader rejected the fetch.
     Rejected(ErrorCode),
 }
 
 /// What a follower does after a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FollowerActionAfterFetch {
+pub enum AfterFetch {
     /// Append the complete batches before the first one of an epoch above `epoch_max`, then report
-    /// [`LocalFollowerReplicaState::on_fetched`]. A leader that steps down while it responds may send records of its successor
+    /// [`Follower::on_fetched`]. A leader that steps down while it responds may send records of its successor
     /// (KAFKA-18723).
     Append {
         /// The epoch in which the follower fetched.
         epoch_max: LeaderEpoch,
     },
-    /// Truncate the log to this offset, report [`LocalFollowerReplicaState::on_truncated`], and fetch.
+    /// Truncate the log to this offset, report [`Follower::on_truncated`], and fetch.
     Truncate(Offset),
-    /// Remove all records, begin the log at this offset, report [`LocalFollowerReplicaState::on_truncated`], and fetch.
+    /// Remove all records, begin the log at this offset, report [`Follower::on_truncated`], and fetch.
     BeginAt(Offset),
-    /// Request the leader's log start and end offsets, for [`LocalFollowerReplicaState::on_leader_range`].
+    /// Request the leader's log start and end offsets, for [`Follower::on_leader_range`].
     RequestRange,
-    /// Fetch, or first request the leader's range if [`LocalFollowerReplicaState::must_truncate`].
+    /// Fetch, or first request the leader's range if [`Follower::must_truncate`].
     Fetch,
     /// Fetch after a pause (`replica.fetch.backoff.ms`).
     Pause,
@@ -66,7 +66,7 @@ pub enum FollowerActionAfterFetch {
 
 /// The follower's view of one partition. Lives on the shard that owns the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LocalFollowerReplicaState {
+pub struct Follower {
     epoch: LeaderEpoch,
     leader: Option<BrokerId>,
     high_watermark: Offset,
@@ -78,15 +78,15 @@ pub struct LocalFollowerReplicaState {
     has_leader_epochs: bool,
 }
 
-impl LocalFollowerReplicaState {
+impl Follower {
     /// Starts following `leader`, if there is one, in `epoch`. `high_watermark` is the last known one.
     pub fn new(
         epoch: LeaderEpoch,
         leader: Option<BrokerId>,
         high_watermark: Offset,
         log_end: Offset,
-    ) -> LocalFollowerReplicaState {
-        LocalFollowerReplicaState {
+    ) -> Follower {
+        Follower {
             epoch,
             leader,
             high_watermark: high_watermark.min(log_end),
@@ -145,7 +145,7 @@ impl LocalFollowerReplicaState {
     }
 
     /// Whether a fetch from `present` would claim records that may not be the leader's. The next step is then
-    /// [`FollowerActionAfterFetch::RequestRange`].
+    /// [`AfterFetch::RequestRange`].
     pub fn must_truncate(&self, present: &FollowerFetchPosition) -> bool {
         let has_uncommitted = present.start > self.high_watermark.max(present.log_start);
         !self.has_fetched && present.last_epoch == LeaderEpoch::NONE && has_uncommitted
@@ -158,32 +158,28 @@ impl LocalFollowerReplicaState {
         requested: &FollowerFetchPosition,
         response: LeaderFetchResult,
         present: &FollowerFetchPosition,
-        own: impl FnOnce(LeaderEpoch) -> Option<LeaderEpochAndEndOffset>,
-    ) -> FollowerActionAfterFetch {
+        own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
+    ) -> AfterFetch {
         if requested != present && !cfg!(feature = "bug-stale-response") {
-            return FollowerActionAfterFetch::Fetch; // The response is about an earlier state.
+            return AfterFetch::Fetch; // The response is about an earlier state.
         }
         match response {
             LeaderFetchResult::Records if cfg!(feature = "bug-newer-batches") => {
-                FollowerActionAfterFetch::Append {
+                AfterFetch::Append {
                     epoch_max: LeaderEpoch(i32::MAX),
                 }
             }
-            LeaderFetchResult::Records => FollowerActionAfterFetch::Append {
+            LeaderFetchResult::Records => AfterFetch::Append {
                 epoch_max: requested.leader_epoch,
             },
             LeaderFetchResult::Diverging(leaders) => {
                 let end = truncation(leaders, own, self.high_watermark, present.start);
                 // What was deleted was committed.
-                FollowerActionAfterFetch::Truncate(end.max(present.log_start))
+                AfterFetch::Truncate(end.max(present.log_start))
             }
-            LeaderFetchResult::Rejected(ErrorCode::OffsetOutOfRange) => {
-                FollowerActionAfterFetch::RequestRange
-            }
-            LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => {
-                FollowerActionAfterFetch::AwaitEpoch
-            }
-            LeaderFetchResult::Rejected(_) => FollowerActionAfterFetch::Pause,
+            LeaderFetchResult::Rejected(ErrorCode::OffsetOutOfRange) => AfterFetch::RequestRange,
+            LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => AfterFetch::AwaitEpoch,
+            LeaderFetchResult::Rejected(_) => AfterFetch::Pause,
         }
     }
 
@@ -194,19 +190,19 @@ impl LocalFollowerReplicaState {
         requested: &FollowerFetchPosition,
         leaders: Range<Offset>,
         present: &FollowerFetchPosition,
-    ) -> FollowerActionAfterFetch {
+    ) -> AfterFetch {
         let log_end = present.start;
         if requested != present {
             // The leader may have counted records since then that are beyond this range.
-            FollowerActionAfterFetch::Fetch
+            AfterFetch::Fetch
         } else if self.must_truncate(present) {
-            FollowerActionAfterFetch::Truncate(self.high_watermark.max(present.log_start))
+            AfterFetch::Truncate(self.high_watermark.max(present.log_start))
         } else if leaders.end < log_end {
-            FollowerActionAfterFetch::Truncate(leaders.end)
+            AfterFetch::Truncate(leaders.end)
         } else if leaders.start > log_end {
-            FollowerActionAfterFetch::BeginAt(leaders.start)
+            AfterFetch::BeginAt(leaders.start)
         } else {
-            FollowerActionAfterFetch::Fetch
+            AfterFetch::Fetch
         }
     }
 
@@ -239,8 +235,8 @@ mod tests {
     const START: Offset = Offset(3);
     const END: Offset = Offset(10);
 
-    fn follower(epoch: i32) -> LocalFollowerReplicaState {
-        LocalFollowerReplicaState::new(LeaderEpoch(epoch), Some(BrokerId(1)), Offset(7), END)
+    fn follower(epoch: i32) -> Follower {
+        Follower::new(LeaderEpoch(epoch), Some(BrokerId(1)), Offset(7), END)
     }
 
     #[test]
@@ -265,45 +261,36 @@ mod tests {
     fn each_response_has_a_next_step() {
         let follower = follower(2);
         let requested = follower.position(START..END, LeaderEpoch(1));
-        let leaders = LeaderEpochAndEndOffset {
+        let leaders = EpochEnd {
             epoch: LeaderEpoch(1),
             end: Offset(8),
         };
-        let deleted = LeaderEpochAndEndOffset {
+        let deleted = EpochEnd {
             epoch: LeaderEpoch(0),
             end: Offset(2),
         };
         let epoch_max = LeaderEpoch(2);
         let rejected = LeaderFetchResult::Rejected;
         let cases = [
-            (
-                LeaderFetchResult::Records,
-                FollowerActionAfterFetch::Append { epoch_max },
-            ),
+            (LeaderFetchResult::Records, AfterFetch::Append { epoch_max }),
             (
                 LeaderFetchResult::Diverging(leaders),
-                FollowerActionAfterFetch::Truncate(Offset(8)),
+                AfterFetch::Truncate(Offset(8)),
             ),
             (
                 LeaderFetchResult::Diverging(deleted),
-                FollowerActionAfterFetch::Truncate(START),
+                AfterFetch::Truncate(START),
             ),
             (
                 rejected(ErrorCode::OffsetOutOfRange),
-                FollowerActionAfterFetch::RequestRange,
+                AfterFetch::RequestRange,
             ),
             (
                 rejected(ErrorCode::FencedLeaderEpoch),
-                FollowerActionAfterFetch::AwaitEpoch,
+                AfterFetch::AwaitEpoch,
             ),
-            (
-                rejected(ErrorCode::UnknownLeaderEpoch),
-                FollowerActionAfterFetch::Pause,
-            ),
-            (
-                rejected(ErrorCode::NotLeaderOrFollower),
-                FollowerActionAfterFetch::Pause,
-            ),
+            (rejected(ErrorCode::UnknownLeaderEpoch), AfterFetch::Pause),
+            (rejected(ErrorCode::NotLeaderOrFollower), AfterFetch::Pause),
         ];
         let later = [
             follower.position(START..Offset(9), LeaderEpoch(1)),
@@ -315,11 +302,7 @@ mod tests {
             assert_eq!(next, expected, "{response:?}");
             for present in later {
                 let next = follower.after_fetch(&requested, response, &present, |_| None);
-                assert_eq!(
-                    next,
-                    FollowerActionAfterFetch::Fetch,
-                    "{response:?} {present:?}"
-                );
+                assert_eq!(next, AfterFetch::Fetch, "{response:?} {present:?}");
             }
         }
     }
@@ -334,10 +317,10 @@ mod tests {
     #[test]
     fn a_fetch_out_of_range_continues_in_the_leaders_log() {
         let cases = [
-            (0..9, FollowerActionAfterFetch::Truncate(Offset(9))),
-            (4..10, FollowerActionAfterFetch::Fetch),
-            (10..20, FollowerActionAfterFetch::Fetch),
-            (11..20, FollowerActionAfterFetch::BeginAt(Offset(11))),
+            (0..9, AfterFetch::Truncate(Offset(9))),
+            (4..10, AfterFetch::Fetch),
+            (10..20, AfterFetch::Fetch),
+            (11..20, AfterFetch::BeginAt(Offset(11))),
         ];
         let follower = follower(2);
         let requested = follower.position(START..END, LeaderEpoch(1));
@@ -347,20 +330,19 @@ mod tests {
             let next = follower.on_leader_range(&requested, range.clone(), &requested);
             assert_eq!(next, expected, "{leaders:?}");
             let next = follower.on_leader_range(&requested, range, &later);
-            assert_eq!(next, FollowerActionAfterFetch::Fetch, "{leaders:?}");
+            assert_eq!(next, AfterFetch::Fetch, "{leaders:?}");
         }
     }
 
     #[test]
     fn a_log_without_epochs_is_truncated_to_the_high_watermark_once() {
         let mut follower = follower(2);
-        let position =
-            |follower: &LocalFollowerReplicaState, log| follower.position(log, LeaderEpoch::NONE);
+        let position = |follower: &Follower, log| follower.position(log, LeaderEpoch::NONE);
         let whole = position(&follower, START..END);
         assert!(follower.must_truncate(&whole));
         assert!(!follower.must_truncate(&follower.position(START..END, LeaderEpoch(1))));
         let step = follower.on_leader_range(&whole, START..Offset(20), &whole);
-        assert_eq!(step, FollowerActionAfterFetch::Truncate(Offset(7)));
+        assert_eq!(step, AfterFetch::Truncate(Offset(7)));
         follower.on_truncated(START..Offset(7));
         assert!(!follower.must_truncate(&position(&follower, START..Offset(7))));
         follower.on_fetched(Offset(8), START..END);

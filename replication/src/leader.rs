@@ -1,7 +1,7 @@
 //! The state of a partition's leader: epoch, in-sync replicas, and their progress.
 //!
 //! Must not know: files, sockets, clocks. The caller reports appends, followers' fetches and the controller's
-//! updates, and sends [`LocalLeaderReplicaState::isr_change`] to the controller until there is a response. Invariant:
+//! updates, and sends [`Leader::isr_change`] to the controller until there is a response. Invariant:
 //! `high_watermark <= log end of every in-sync replica`.
 
 use std::time::{Duration, Instant};
@@ -45,7 +45,7 @@ pub struct MakeLeaderParams<'a> {
 
 /// The leader's view of one partition. Lives on the shard that owns the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LocalLeaderReplicaState {
+pub struct Leader {
     me: BrokerId,
     epoch: LeaderEpoch,
     /// The end of the log when the epoch began.
@@ -55,22 +55,22 @@ pub struct LocalLeaderReplicaState {
     min_insync_replicas: usize,
     /// No other replica can join the in-sync ones.
     is_alone: bool,
-    /// See [`LocalLeaderReplicaState::stop_comparing_broker_epochs`].
+    /// See [`Leader::stop_comparing_broker_epochs`].
     compares_broker_epochs: bool,
     isr: IsrState,
     followers: Vec<FollowerProgress>,
 }
 
-impl LocalLeaderReplicaState {
+impl Leader {
     /// Starts leading.
-    pub fn new(election: &MakeLeaderParams<'_>) -> LocalLeaderReplicaState {
+    pub fn new(election: &MakeLeaderParams<'_>) -> Leader {
         let AssignedReplicasAndIsr {
             assigned,
             isr,
             partition_epoch,
         } = election.replicas;
         let followers = assigned.iter().filter(|broker| **broker != election.me);
-        let mut leader = LocalLeaderReplicaState {
+        let mut leader = Leader {
             me: election.me,
             epoch: election.epoch,
             epoch_start: election.log_end,
@@ -284,7 +284,7 @@ impl LocalLeaderReplicaState {
 
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
     /// committed. The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
-    /// for records that were committed before, such as a repeated batch, and after [`LocalLeaderReplicaState::lead_alone`].
+    /// for records that were committed before, such as a repeated batch, and after [`Leader::lead_alone`].
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
         let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
         is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {
@@ -408,14 +408,14 @@ mod tests {
 
     /// A leader whose followers are alive, at a time that tests advance.
     struct Partition {
-        leader: LocalLeaderReplicaState,
+        leader: Leader,
         now: Instant,
     }
 
     impl Partition {
         fn new(isr: &[BrokerId], min_insync_replicas: usize, committed: i64, end: i64) -> Self {
             let now = Instant::now();
-            let mut leader = LocalLeaderReplicaState::new(&MakeLeaderParams {
+            let mut leader = Leader::new(&MakeLeaderParams {
                 epoch: LeaderEpoch(3),
                 me: ME,
                 replicas: replicas(isr, 0),
@@ -486,7 +486,7 @@ mod tests {
 
     #[test]
     fn a_single_replica_commits_every_append() {
-        let mut leader = LocalLeaderReplicaState::new(&MakeLeaderParams {
+        let mut leader = Leader::new(&MakeLeaderParams {
             epoch: LeaderEpoch(0),
             me: ME,
             replicas: AssignedReplicasAndIsr {

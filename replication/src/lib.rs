@@ -3,7 +3,7 @@
 //! Pure: no clock, no thread, no socket, no file. The server applies the decisions. It keeps a [`ReplicaRole`] for
 //! each partition, replaces it when `control_request` says so, and reports events to it:
 //!
-//! | What happened to a leader | Method of [`LocalLeaderReplicaState`] |
+//! | What happened to a leader | Method of [`Leader`] |
 //! |---|---|
 //! | its log grew | `on_append` |
 //! | a follower fetched, and passed `ReplicaRole::check_epoch`, `check_follower` and [`diverging_end`] | `on_follower_fetch` |
@@ -14,10 +14,10 @@
 //! Each returns the new high watermark if it changed. After each there may be an `isr_change` to send to the
 //! controller. Writes with acks=all call `require_in_sync` first and wait for their `outcome`.
 //!
-//! | What happened to a follower | Method of [`LocalFollowerReplicaState`] |
+//! | What happened to a follower | Method of [`Follower`] |
 //! |---|---|
 //! | the last response is processed | `position`: what to fetch next |
-//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`FollowerActionAfterFetch`] |
+//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`AfterFetch`] |
 //! | the response's records are appended | `on_fetched` |
 //! | the log was truncated | `on_truncated` |
 //!
@@ -40,13 +40,11 @@ pub mod role;
 pub mod role_change_effects;
 pub mod throttle;
 
-pub use follower::{
-    FollowerActionAfterFetch, FollowerFetchPosition, LeaderFetchResult, LocalFollowerReplicaState,
-};
+pub use follower::{AfterFetch, Follower, FollowerFetchPosition, LeaderFetchResult};
 pub use follower_progress::ValidatedFollowerFetch;
 pub use isr::{CommittedIsr, IsrProposal};
-pub use leader::{AssignedReplicasAndIsr, LocalLeaderReplicaState, MakeLeaderParams};
-pub use log_divergence::{LeaderEpochAndEndOffset, diverging_end};
+pub use leader::{AssignedReplicasAndIsr, Leader, MakeLeaderParams};
+pub use log_divergence::{EpochEnd, diverging_end};
 pub use role::ReplicaRole;
 
 /// Whether one of the `bug-` features is enabled. They exist to test the tests.

@@ -14,7 +14,7 @@ use crate::follower::FollowerFetchPosition;
 
 /// The end of the records of a leader epoch in one log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeaderEpochAndEndOffset {
+pub struct EpochEnd {
     /// The largest epoch in the log up to the requested one, or that one itself if the log begins after it;
     /// [`LeaderEpoch::NONE`] from a leader that keeps no epochs.
     pub epoch: LeaderEpoch,
@@ -29,8 +29,8 @@ pub struct LeaderEpochAndEndOffset {
 pub fn diverging_end(
     requested: &FollowerFetchPosition,
     log: Range<Offset>,
-    own: impl FnOnce(LeaderEpoch) -> Option<LeaderEpochAndEndOffset>,
-) -> Result<Option<LeaderEpochAndEndOffset>, ErrorCode> {
+    own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
+) -> Result<Option<EpochEnd>, ErrorCode> {
     let is_in_range = log.start <= requested.start && requested.start <= log.end;
     if requested.last_epoch >= LeaderEpoch(0) && !cfg!(feature = "bug-no-divergence") {
         let shared = own(requested.last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
@@ -50,8 +50,8 @@ pub fn diverging_end(
 /// `leaders`. `own` returns the follower's last epoch up to the given one, if it has any. The logs may still
 /// differ below that offset: the next fetch detects that.
 pub(crate) fn truncation(
-    leaders: LeaderEpochAndEndOffset,
-    own: impl FnOnce(LeaderEpoch) -> Option<LeaderEpochAndEndOffset>,
+    leaders: EpochEnd,
+    own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
     high_watermark: Offset,
     log_end: Offset,
 ) -> Offset {
@@ -73,8 +73,8 @@ pub(crate) fn truncation(
 mod tests {
     use super::*;
 
-    fn end_of(epoch: i32, end: i64) -> LeaderEpochAndEndOffset {
-        LeaderEpochAndEndOffset {
+    fn end_of(epoch: i32, end: i64) -> EpochEnd {
+        EpochEnd {
             epoch: LeaderEpoch(epoch),
             end: Offset(end),
         }

@@ -6,7 +6,7 @@
 
 use protocol::ids::{LeaderEpoch, Offset};
 
-use crate::LeaderEpochAndEndOffset;
+use crate::EpochEnd;
 
 /// What the other replica responds to that fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum ComparedReplicaLog {
 
 /// Returns an offset up to which `other` has committed records, if the log that ends at `own` lacks some of them.
 /// Records of earlier epochs than its last one do not count: an unclean election has given them up.
-pub fn missing_up_to(own: LeaderEpochAndEndOffset, other: ComparedReplicaLog) -> Option<Offset> {
+pub fn missing_up_to(own: EpochEnd, other: ComparedReplicaLog) -> Option<Offset> {
     match other {
         ComparedReplicaLog::InRange {
             high_watermark,
@@ -49,7 +49,7 @@ pub fn missing_up_to(own: LeaderEpochAndEndOffset, other: ComparedReplicaLog) ->
 mod tests {
     use super::*;
 
-    const OWN: LeaderEpochAndEndOffset = LeaderEpochAndEndOffset {
+    const OWN: EpochEnd = EpochEnd {
         epoch: LeaderEpoch(3),
         end: Offset(10),
     };

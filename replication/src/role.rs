@@ -7,16 +7,16 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 
-use crate::follower::LocalFollowerReplicaState;
-use crate::leader::LocalLeaderReplicaState;
+use crate::follower::Follower;
+use crate::leader::Leader;
 
 /// A broker's role for one partition, with the state of that role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicaRole {
     /// The broker serves clients and followers.
-    Leading(LocalLeaderReplicaState),
+    Leading(Leader),
     /// The broker replicates the leader's log.
-    Following(LocalFollowerReplicaState),
+    Following(Follower),
     /// The broker no longer hosts the partition.
     Retired {
         /// The last leader epoch.
@@ -59,7 +59,7 @@ impl ReplicaRole {
     /// is the end of its log.
     pub fn step_down(&mut self, log_end: Offset) {
         let (epoch, high_watermark) = (self.epoch(), self.high_watermark());
-        let next = LocalFollowerReplicaState::new(epoch, None, high_watermark, log_end);
+        let next = Follower::new(epoch, None, high_watermark, log_end);
         self.become_next(ReplicaRole::Following(next));
     }
 
@@ -82,7 +82,7 @@ impl ReplicaRole {
     }
 
     /// The leader's state, if the broker leads.
-    pub fn leader(&self) -> Option<&LocalLeaderReplicaState> {
+    pub fn leader(&self) -> Option<&Leader> {
         match self {
             ReplicaRole::Leading(leader) => Some(leader),
             ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => None,
@@ -90,7 +90,7 @@ impl ReplicaRole {
     }
 
     /// The leader's state, if the broker leads, to change it.
-    pub fn leader_mut(&mut self) -> Option<&mut LocalLeaderReplicaState> {
+    pub fn leader_mut(&mut self) -> Option<&mut Leader> {
         match self {
             ReplicaRole::Leading(leader) => Some(leader),
             ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => None,
@@ -154,13 +154,8 @@ mod tests {
             now: Instant::now(),
         };
         [
-            ReplicaRole::Leading(LocalLeaderReplicaState::new(&election)),
-            ReplicaRole::Following(LocalFollowerReplicaState::new(
-                epoch,
-                Some(BrokerId(1)),
-                end,
-                end,
-            )),
+            ReplicaRole::Leading(Leader::new(&election)),
+            ReplicaRole::Following(Follower::new(epoch, Some(BrokerId(1)), end, end)),
             ReplicaRole::Retired {
                 epoch,
                 high_watermark: end,
@@ -198,12 +193,8 @@ mod tests {
 
     #[test]
     fn the_high_watermark_is_not_below_the_log_start() {
-        let mut role = ReplicaRole::Following(LocalFollowerReplicaState::new(
-            LeaderEpoch(3),
-            None,
-            Offset(2),
-            Offset(9),
-        ));
+        let mut role =
+            ReplicaRole::Following(Follower::new(LeaderEpoch(3), None, Offset(2), Offset(9)));
         role.on_records_removed(Offset(1)..Offset(9));
         assert_eq!(role.high_watermark(), Offset(2));
         role.on_records_removed(Offset(4)..Offset(9));

@@ -16,7 +16,7 @@ pub enum ReplicaRoleKind {
 
 /// Work that begins or ends. Ending work that has not begun has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReplicaRoleChangeAction {
+pub enum RoleAction {
     /// Coordinators load the partition.
     BeginLeading,
     /// Coordinators unload it.
@@ -37,8 +37,8 @@ impl ReplicaRoleKind {
     }
 
     /// What to do, in this order, when the replica is created, takes another role, or is deleted.
-    pub fn changes_to(self, next: ReplicaRoleKind) -> &'static [ReplicaRoleChangeAction] {
-        use ReplicaRoleChangeAction::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
+    pub fn changes_to(self, next: ReplicaRoleKind) -> &'static [RoleAction] {
+        use RoleAction::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
         match (self, next) {
             (ReplicaRoleKind::None, ReplicaRoleKind::Leading) => &[BeginLeading],
             (ReplicaRoleKind::Following, ReplicaRoleKind::Leading) => &[EndFollowing, BeginLeading],

@@ -21,11 +21,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The bytes of throttled partitions that were replicated in the last seconds.
 #[derive(Debug, Default)]
 pub struct ReplicationThrottle {
-    windows: VecDeque<ReplicationThrottleSample>,
+    windows: VecDeque<Sample>,
 }
 
 #[derive(Debug)]
-struct ReplicationThrottleSample {
+struct Sample {
     begin: Instant,
     bytes: u64,
 }
@@ -35,9 +35,7 @@ impl ReplicationThrottle {
     pub fn record(&mut self, bytes: u64, now: Instant) {
         match self.windows.back_mut() {
             Some(last) if now < last.begin + WINDOW => last.bytes += bytes,
-            _ => self
-                .windows
-                .push_back(ReplicationThrottleSample { begin: now, bytes }),
+            _ => self.windows.push_back(Sample { begin: now, bytes }),
         }
         if self.windows.len() > WINDOWS {
             self.windows.pop_front();
@@ -46,8 +44,7 @@ impl ReplicationThrottle {
 
     /// How long replication must pause if `rate_max` bytes a second are allowed. Zero if it may continue.
     pub fn pause(&mut self, rate_max: u64, now: Instant) -> Duration {
-        let is_over =
-            |window: &mut ReplicationThrottleSample| window.begin + WINDOW * WINDOWS as u32 <= now;
+        let is_over = |window: &mut Sample| window.begin + WINDOW * WINDOWS as u32 <= now;
         while self.windows.pop_front_if(is_over).is_some() {}
         let Some(first) = self.windows.front() else {
             return Duration::ZERO;

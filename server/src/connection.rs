@@ -36,9 +36,9 @@ use crate::connection::authentication::{SaslAuthenticator, SaslFrameServeDecisio
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
 use crate::connection::secure::ConnectionReaderSaslState;
-use crate::connection::shard_affinity::ConnectionShardAffinity;
+use crate::connection::shard_affinity::ShardAffinity;
 use crate::handle::RequestOrdering;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::logging::repeated;
 use crate::metrics::connections::{ClientSoftware, OpenConnectionCountGuard};
 use crate::metrics::requests::QueuedRequestTimes;
@@ -103,7 +103,7 @@ struct MovedConnectionRequestAndLogin {
     /// Has arrived, and is served first.
     request: Bytes,
     authentication: Option<Box<SaslAuthenticator>>,
-    affinity: ConnectionShardAffinity,
+    affinity: ShardAffinity,
 }
 
 impl MovedConnection {
@@ -227,7 +227,7 @@ impl ClientConnection {
     async fn read_requests(self: &Rc<Self>, shard: &Rc<Shard>) -> Option<()> {
         let mut frames = Vec::new();
         let mut priority = None;
-        let mut affinity = ConnectionShardAffinity::default();
+        let mut affinity = ShardAffinity::default();
         let mut sasl = match self.reader_state.take() {
             Some(moved) => {
                 affinity = moved.affinity;
@@ -427,7 +427,7 @@ impl ClientConnection {
 /// Returns `None` if the line about a closed connection is to be suppressed, otherwise a text to append to it.
 /// Reasons may have text from the peer, so different ones are limited too.
 fn close_line_due(peer: IpAddr, reason: &str) -> Option<String> {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 100);
+    static LINES: LineLimit = LineLimit::new(1000, 100);
     let equal = repeated::due(format!("{peer} {reason}"))?;
     Some(equal + &LINES.due(peer)?)
 }

@@ -36,8 +36,8 @@ use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use transactions::Transactions;
 
-use crate::partition::result_collector::PerPartitionResultCollector;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
@@ -86,7 +86,7 @@ impl<C: HostedCoordinatorStateMachine> Default for CoordinatorDriversByPartition
 }
 
 impl<C: HostedCoordinatorStateMachine> CoordinatorDriversByPartition<C> {
-    pub fn of(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<CoordinatorDriver<C>>> {
+    pub fn of(&self, key: &TopicIdPartition) -> Option<Rc<CoordinatorDriver<C>>> {
         let drivers = self.by_partition.borrow();
         let driver = drivers.get(&key.partition)?;
         (driver.partition.key == *key).then(|| driver.clone())
@@ -105,7 +105,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriversByPartition<C> {
         }
     }
 
-    fn end(&self, key: &TopicIdAndPartitionIndex) {
+    fn end(&self, key: &TopicIdPartition) {
         if let Some(driver) = self.of(key) {
             driver.end_term();
             self.by_partition.borrow_mut().remove(&key.partition);
@@ -166,7 +166,7 @@ pub fn end_all(shard: &Shard) {
 /// Sends a request to the machine of a partition, on any shard.
 pub async fn call_coordinator<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     request: C::Request,
 ) -> CoordinatorResult<C> {
     call_coordinator_as::<C>(shard, key, request, AppendOrigin::Coordinator).await
@@ -176,7 +176,7 @@ pub async fn call_coordinator<C: HostedCoordinatorStateMachine>(
 /// origin.
 pub async fn call_coordinator_as<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     request: C::Request,
     origin: AppendOrigin,
 ) -> CoordinatorResult<C> {
@@ -189,7 +189,7 @@ pub async fn call_coordinator_as<C: HostedCoordinatorStateMachine>(
 /// Sends requests to the machines of several partitions. The results are in the order of `parts`.
 pub async fn call_coordinators<C: HostedCoordinatorStateMachine>(
     shard: &Rc<Shard>,
-    parts: Vec<(TopicIdAndPartitionIndex, C::Request)>,
+    parts: Vec<(TopicIdPartition, C::Request)>,
 ) -> Vec<CoordinatorResult<C>> {
     let mut scatter = PartitionsByShard::default();
     for (key, request) in parts {
@@ -202,7 +202,7 @@ pub async fn call_coordinators<C: HostedCoordinatorStateMachine>(
 
 /// Requests to the state machines of one shard's partitions.
 struct CoordinatorShardRequest<C: HostedCoordinatorStateMachine> {
-    parts: Vec<(TopicIdAndPartitionIndex, C::Request)>,
+    parts: Vec<(TopicIdPartition, C::Request)>,
     origin: AppendOrigin,
 }
 
@@ -210,8 +210,7 @@ impl<C: HostedCoordinatorStateMachine> ShardRequest for CoordinatorShardRequest<
     type Response = Vec<CoordinatorResult<C>>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        let gather =
-            PerPartitionResultCollector::new(self.parts.len(), |responses| done.put(responses));
+        let gather = ResultCollector::new(self.parts.len(), |responses| done.put(responses));
         for (slot, (key, request)) in self.parts.into_iter().enumerate() {
             match C::drivers(shard).of(&key) {
                 Some(driver) => driver.call_coordinator(request, self.origin, gather.clone(), slot),

@@ -27,14 +27,14 @@ pub use start_move::{LogDirMovesShardRequest, RequestedLogDirMove};
 
 use crate::directories::PartitionCheckpointOffsets;
 use crate::node::SharedNodeState;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 
 /// The moves of one shard.
 #[derive(Default)]
 pub struct LogDirMoves {
-    all: RefCell<HashMap<TopicIdAndPartitionIndex, Rc<LogDirMove>>>,
+    all: RefCell<HashMap<TopicIdPartition, Rc<LogDirMove>>>,
     /// Notified when a move of this shard has released its slot.
     slot_free: LocalNotify,
     /// Started with the first move.
@@ -101,14 +101,14 @@ impl LogDirMoves {
     }
 
     /// Cancels a move. Returns its copy, unless that has become the log or is unusable.
-    pub async fn cancel(&self, key: &TopicIdAndPartitionIndex) -> Option<Log> {
+    pub async fn cancel(&self, key: &TopicIdPartition) -> Option<Log> {
         let log_move = self.find(key)?;
         let copy = log_move.stop().await;
         self.forget(&log_move);
         copy
     }
 
-    fn find(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<LogDirMove>> {
+    fn find(&self, key: &TopicIdPartition) -> Option<Rc<LogDirMove>> {
         self.all.borrow().get(key).cloned()
     }
 

@@ -49,7 +49,6 @@ use std::time::{Duration, Instant};
 
 use config::topic_log::{DownConversionSettings, TopicSettings};
 use controller::image::{MetadataImage, PartitionImage};
-use controller::partition_change::TopicIdPartition;
 use controller::replica_directories::AssignedDirectory;
 use engine::TopicPartition;
 use engine::append::RecordError;
@@ -60,31 +59,31 @@ use replication::ReplicaRole;
 use ring::event::LocalNotify;
 
 use crate::metrics::topics::TopicCounters;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::result_collector::ResultCollector;
 use crate::partition::unflushed_writes::LogWritesAwaitingFlush;
 use admit_acks_all::LastAppendRejection;
-use append_as_leader::AppendsAwaitingValidation;
+use append_as_leader::ValidationQueue;
 use delete_records::DeleteRecordsPurgatory;
 use log_ownership::PartitionLogHolder;
 use pending_appends::UnacknowledgedAppends;
-pub use replace_log::PartitionFilesLockGuard;
+pub use replace_log::FilesGuard;
 use replica_metrics::PartitionReassignmentMetricState;
-use stalled_disk::InFlightLogWriteAndFlush;
+use stalled_disk::DiskOperations;
 use task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
-use waiting_fetches::FetchesWaitingOnPartition;
+use waiting_fetches::WaitingFetches;
 use write_failures::LogWriteFailurePeriod;
 
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TopicIdAndPartitionIndex {
+pub struct TopicIdPartition {
     pub topic_id: Uuid,
     pub partition: PartitionIndex,
 }
 
-impl TopicIdAndPartitionIndex {
-    pub fn new(topic_id: Uuid, partition: PartitionIndex) -> TopicIdAndPartitionIndex {
-        TopicIdAndPartitionIndex {
+impl TopicIdPartition {
+    pub fn new(topic_id: Uuid, partition: PartitionIndex) -> TopicIdPartition {
+        TopicIdPartition {
             topic_id,
             partition,
         }
@@ -99,7 +98,7 @@ impl TopicIdAndPartitionIndex {
     pub fn assigned_to(self, directory: Uuid) -> AssignedDirectory {
         let (topic, index) = (self.topic_id, self.partition);
         AssignedDirectory {
-            partition: TopicIdPartition { topic, index },
+            partition: controller::partition_change::TopicIdPartition { topic, index },
             directory,
         }
     }
@@ -114,7 +113,7 @@ impl TopicIdAndPartitionIndex {
 }
 
 /// Hashed as one integer, for `node/integer_hash_map`: topic ids are random.
-impl Hash for TopicIdAndPartitionIndex {
+impl Hash for TopicIdPartition {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let partition = self.partition.0 as u64;
         state.write_u64(self.topic_number().wrapping_add(partition));
@@ -186,7 +185,7 @@ pub struct DelayedProduce {
     /// When an acks=all wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
     /// The outcomes of the request.
-    pub gather: Rc<PerPartitionResultCollector<AppendOutcome>>,
+    pub gather: Rc<ResultCollector<AppendOutcome>>,
     /// The index of this partition's outcome.
     pub slot: usize,
 }
@@ -194,7 +193,7 @@ pub struct DelayedProduce {
 /// The arguments of [`Partition::open`] that do not come from the metadata.
 pub struct OpenPartitionArgs<'a> {
     pub topic: Arc<str>,
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     pub log: Log,
     /// The high watermark in `replication-offset-checkpoint`, if there is one.
     pub high_watermark: Option<Offset>,
@@ -204,7 +203,7 @@ pub struct OpenPartitionArgs<'a> {
 /// A replica that this node hosts. Owned by one shard, shared on it by `Rc`.
 pub struct Partition {
     pub topic: Arc<str>,
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// Those of its topic on this shard.
     pub counters: Rc<TopicCounters>,
     state: RefCell<PartitionMutableState>,
@@ -227,11 +226,11 @@ struct PartitionMutableState {
     fetches_from: Option<Instant>,
     /// See [`Partition::assume_all_committed`].
     possibly_committed_below: Offset,
-    disk_waits: InFlightLogWriteAndFlush,
+    disk_waits: DiskOperations,
     rejection: Option<LastAppendRejection>,
     conversion: DownConversionSettings,
     throttled: ReplicaThrottleFlags,
-    arriving: AppendsAwaitingValidation,
+    arriving: ValidationQueue,
     writer: LogWriteTaskState,
     flusher: LogFlushTaskState,
     cleaner: LogCleanupTaskState,
@@ -247,7 +246,7 @@ struct PartitionMutableState {
     unflushed: LogWritesAwaitingFlush,
     appends: UnacknowledgedAppends,
     deletions: DeleteRecordsPurgatory,
-    fetches: FetchesWaitingOnPartition,
+    fetches: WaitingFetches,
 }
 
 impl Partition {
@@ -279,11 +278,11 @@ impl Partition {
             write_failures: None,
             fetches_from: None,
             possibly_committed_below: Offset::ZERO,
-            disk_waits: InFlightLogWriteAndFlush::default(),
+            disk_waits: DiskOperations::default(),
             rejection: None,
             conversion: settings.conversion,
             throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
-            arriving: AppendsAwaitingValidation::default(),
+            arriving: ValidationQueue::default(),
             writer: LogWriteTaskState::default(),
             flusher: LogFlushTaskState::default(),
             cleaner: LogCleanupTaskState::default(),
@@ -294,7 +293,7 @@ impl Partition {
             unflushed: LogWritesAwaitingFlush::default(),
             appends: UnacknowledgedAppends::new(counters.clone()),
             deletions: DeleteRecordsPurgatory::default(),
-            fetches: FetchesWaitingOnPartition::default(),
+            fetches: WaitingFetches::default(),
         };
         Rc::new(Partition {
             topic: opening.topic,

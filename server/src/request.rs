@@ -235,13 +235,13 @@ impl ApiRequest {
 }
 
 /// The encoded response, which counts as used memory until it is sent.
-struct MemoryAccountedResponseBytes {
+struct AccountedBytes {
     bytes: Vec<u8>,
     _permit: Option<LargeRequestMemoryPermit>,
     _charge: Option<BufferPoolAccountingGuard>,
 }
 
-impl AsRef<[u8]> for MemoryAccountedResponseBytes {
+impl AsRef<[u8]> for AccountedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -259,7 +259,7 @@ fn held(bytes: Vec<u8>, mut permit: Option<LargeRequestMemoryPermit>) -> Bytes {
         }
         None => Some(BufferPoolAccountingGuard::new(bytes.capacity())),
     };
-    Bytes::from_owner(MemoryAccountedResponseBytes {
+    Bytes::from_owner(AccountedBytes {
         bytes,
         _permit: permit,
         _charge: charge,

@@ -36,7 +36,7 @@ use crate::node::SharedNodeState;
 use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::node::metadata_mode::MetadataMode;
 use crate::node::partition_owners::PartitionOwnerTable;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::quota::shard_quotas::ShardQuotas;
 use crate::shard::memory_admission::{ExceedMemoryLimitPermit, LargeRequestMemoryQueue};
 use crate::shard::messaging::ShardOutbox;
@@ -85,7 +85,7 @@ pub struct Shard {
     live: RefCell<Arc<ServerConfig>>,
     /// The brokers that are neither fenced nor shutting down, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
-    partitions: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<Partition>>>,
+    partitions: RefCell<TrustedKeyMap<TopicIdPartition, Rc<Partition>>>,
     owners: RefCell<PartitionOwnerTable>,
     services: PerShardServiceRegistry,
     hooks: &'static [&'static dyn ReplicaRoleChangeListener],
@@ -281,12 +281,12 @@ impl Shard {
         (0..self.count()).map(ShardId)
     }
 
-    pub fn partition(&self, key: &TopicIdAndPartitionIndex) -> Option<Rc<Partition>> {
+    pub fn partition(&self, key: &TopicIdPartition) -> Option<Rc<Partition>> {
         self.partitions.borrow().get(key).cloned()
     }
 
     /// A partition of this shard, or the error for a request that expects it here.
-    pub fn hosted(&self, key: &TopicIdAndPartitionIndex) -> Result<Rc<Partition>, ErrorCode> {
+    pub fn hosted(&self, key: &TopicIdPartition) -> Result<Rc<Partition>, ErrorCode> {
         self.partition(key)
             .ok_or_else(|| match self.node.offline.contains(key) {
                 true => ErrorCode::KafkaStorageError,

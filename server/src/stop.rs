@@ -28,7 +28,7 @@ use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::zk;
 use pause_appends::PauseAppendsShardRequest;
 
@@ -59,7 +59,7 @@ async fn drain_shard(shard: &Rc<Shard>) {
     const REASON: &str = "the server is shutting down";
     let connections = ConnectionRegistry::of(shard);
     shard.stop();
-    shard.service::<DelayedFetchWakeupRegistry>().end();
+    shard.service::<FetchWakeups>().end();
     coordination::end_all(shard);
     let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {

@@ -6,7 +6,7 @@
 //! the old one.
 
 use crate::append::check_batches_and_enqueue::{
-    AppendTimestampCheckMode, QueuedAppend, QueuedLogAppendBatch,
+    QueuedAppend, QueuedLogAppendBatch, TimestampCheck,
 };
 use crate::append::write::PlannedLogWrite;
 use crate::append::write_buffers::LogWriteBuffers;
@@ -51,11 +51,11 @@ struct LogWriteBuilder<'a> {
     log: &'a mut Log,
     in_flight: InFlightLogWriteState,
     pieces: LogWriteBuffers,
-    target: SegmentEndAfterPlannedWrite,
+    target: PlannedEnd,
 }
 
 /// The end of the segment after all batches assembled so far.
-struct SegmentEndAfterPlannedWrite {
+struct PlannedEnd {
     base_offset: Offset,
     end: Position,
     age: SegmentRollAgeState,
@@ -76,7 +76,7 @@ impl Log {
         }
         let mut in_flight = std::mem::take(&mut self.spare);
         in_flight.reset(self.log_end, now);
-        let target = SegmentEndAfterPlannedWrite::of(self);
+        let target = PlannedEnd::of(self);
         let copied = self.queue.copied_bytes();
         let mut assembly = LogWriteBuilder {
             pieces: LogWriteBuffers::with_capacity(copied.min(self.config.write_bytes_max)),
@@ -126,7 +126,7 @@ impl InFlightLogWriteState {
     }
 }
 
-impl SegmentEndAfterPlannedWrite {
+impl PlannedEnd {
     fn of(log: &Log) -> Self {
         let active = &log.segments.active;
         Self {
@@ -214,9 +214,9 @@ impl LogWriteBuilder<'_> {
         let batch = &append.first;
         let max = batch.header.max_timestamp;
         let (min, max) = match batch.times {
-            AppendTimestampCheckMode::Header => (max, max),
-            AppendTimestampCheckMode::Seen(times) => (times.min, times.max),
-            AppendTimestampCheckMode::Done => return Ok(()),
+            TimestampCheck::Header => (max, max),
+            TimestampCheck::Seen(times) => (times.min, times.max),
+            TimestampCheck::Done => return Ok(()),
         };
         if config.timestamp_type == MessageTimestampType::LogAppendTime || max == TimestampMs::NONE
         {
@@ -463,7 +463,7 @@ impl LogWriteBuilder<'_> {
     fn roll_to(&mut self, base_offset: Offset) {
         let config = &self.log.config;
         self.in_flight.rolls_to = Some(base_offset);
-        self.target = SegmentEndAfterPlannedWrite {
+        self.target = PlannedEnd {
             base_offset,
             end: Position::ZERO,
             age: SegmentRollAgeState::new(self.in_flight.now, config),

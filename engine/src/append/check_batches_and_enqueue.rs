@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 /// How an append's timestamps are checked when the write is assembled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AppendTimestampCheckMode {
+pub(crate) enum TimestampCheck {
     /// By the maximum timestamp in the header.
     Header,
     /// By the earliest and the latest timestamp of all records.
@@ -46,7 +46,7 @@ pub(crate) struct QueuedLogAppendBatch {
     pub(crate) header: BatchHeader,
     /// Position of the batch in the append's bytes.
     pub(crate) start: u32,
-    pub(crate) times: AppendTimestampCheckMode,
+    pub(crate) times: TimestampCheck,
     /// The end of a transaction, if the batch is a transaction marker.
     pub(crate) end: Option<EndTransactionMarker>,
     /// It is a leader's message of format 0 or 1. Its header has its last offset only.
@@ -240,7 +240,7 @@ fn check_batch(
     Ok(QueuedLogAppendBatch {
         header,
         start,
-        times: AppendTimestampCheckMode::Header,
+        times: TimestampCheck::Header,
         end,
         is_legacy: false,
     })
@@ -261,7 +261,7 @@ fn check_message(
     Ok(QueuedLogAppendBatch {
         header,
         start,
-        times: AppendTimestampCheckMode::Done,
+        times: TimestampCheck::Done,
         end: None,
         is_legacy: true,
     })

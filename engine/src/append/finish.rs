@@ -2,7 +2,7 @@
 
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::write::{ActiveSegmentIndexWrites, LogWriteFailure, LogWriteResult};
+use crate::append::write::{IndexWrites, LogWriteFailure, LogWriteResult};
 use crate::append::{AppendError, AppendRequest, LogAppendInfo};
 use crate::index::mapped::MappedIndex;
 use crate::log::Log;
@@ -178,7 +178,7 @@ impl Log {
         tracing::info!(partition = %self.topic_partition, base_offset = %roll.to, "created a new segment");
     }
 
-    fn finish_entries(&mut self, entries: &ActiveSegmentIndexWrites) {
+    fn finish_entries(&mut self, entries: &IndexWrites) {
         let active = &mut self.segments.active;
         debug_assert_eq!(active.base_offset, entries.base_offset);
         active.offset_index.mark_stored(&entries.offsets);

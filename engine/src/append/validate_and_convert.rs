@@ -6,7 +6,7 @@
 //! the checks that depend on the log's state.
 
 use crate::append::check_batches_and_enqueue::{
-    AppendCheckOutcome, AppendTimestampCheckMode, QueuedAppend, QueuedLogAppendBatch, require_size,
+    AppendCheckOutcome, QueuedAppend, QueuedLogAppendBatch, TimestampCheck, require_size,
     to_append_error,
 };
 use crate::append::record_rules::BatchTimestampRange;
@@ -284,18 +284,15 @@ fn claims_append_time(header: &BatchHeader, origin: AppendOrigin) -> bool {
     origin.is_client() && header.attributes.timestamp_type() == batch::TimestampType::LogAppendTime
 }
 
-fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> AppendTimestampCheckMode {
+fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> TimestampCheck {
     match now {
-        Some(_) => AppendTimestampCheckMode::Done,
-        None => AppendTimestampCheckMode::Seen(seen),
+        Some(_) => TimestampCheck::Done,
+        None => TimestampCheck::Seen(seen),
     }
 }
 
 /// The queue entry of a newly encoded batch.
-fn first_of(
-    bytes: &[u8],
-    times: AppendTimestampCheckMode,
-) -> Result<QueuedLogAppendBatch, AppendError> {
+fn first_of(bytes: &[u8], times: TimestampCheck) -> Result<QueuedLogAppendBatch, AppendError> {
     Ok(QueuedLogAppendBatch {
         header: BatchHeader::parse(bytes).map_err(to_append_error)?,
         start: 0,

@@ -41,7 +41,7 @@ pub struct PlannedLogWrite {
     /// After a roll it goes to the new file.
     write: FileWrite,
     aborted: Option<Box<PendingTxnIndexEntries>>,
-    entries: Option<Box<ActiveSegmentIndexWrites>>,
+    entries: Option<Box<IndexWrites>>,
     /// Only in a write without appends.
     search: Option<Box<BatchSearch>>,
 }
@@ -57,7 +57,7 @@ pub struct LogWriteResult {
     /// Whether the batches were written.
     pub(crate) outcome: Result<(), LogWriteFailure>,
     /// The index entries that were written to their files.
-    pub(crate) entries: Option<Box<ActiveSegmentIndexWrites>>,
+    pub(crate) entries: Option<Box<IndexWrites>>,
     pub(crate) found: Option<FoundBatches>,
 }
 
@@ -72,7 +72,7 @@ pub(crate) enum LogWriteFailure {
 
 /// Index entries that are written to the active segment's files.
 #[derive(Debug)]
-pub(crate) struct ActiveSegmentIndexWrites {
+pub(crate) struct IndexWrites {
     pub(crate) base_offset: Offset,
     pub(crate) offsets: PendingIndexEntries,
     pub(crate) times: PendingIndexEntries,
@@ -114,7 +114,7 @@ impl PlannedLogWrite {
             ),
             None => (
                 log.begin_file_write(pieces, recent_bytes, in_flight.now),
-                ActiveSegmentIndexWrites::due(log),
+                IndexWrites::due(log),
             ),
         };
         Self {
@@ -346,7 +346,7 @@ impl LogWriteFailure {
     }
 }
 
-impl ActiveSegmentIndexWrites {
+impl IndexWrites {
     fn due(log: &Log) -> Option<Box<Self>> {
         let active = &log.segments.active;
         let offsets = active.offset_index.pending_pages();

@@ -24,7 +24,7 @@ use crate::open::leftover_files;
 use crate::open::select_segments_to_recover::SegmentsToRecoverScope;
 use crate::producers::load::ProducerStateRebuildParams;
 use crate::producers::table::ProducerStateTable;
-use crate::read::recent_batches::RecentBatchPositionCache;
+use crate::read::recent_batches::RecentBatches;
 use crate::segment::active::{ActiveSegment, SegmentRollAgeState, SegmentSearchStart};
 use crate::segment::active_file::ActiveFile;
 use crate::segment::file_name;
@@ -425,7 +425,7 @@ pub(crate) fn open_active(
             ..SegmentRollAgeState::new(now, config)
         },
         txn_index_bytes,
-        tail: RecentBatchPositionCache::default(),
+        tail: RecentBatches::default(),
     };
     let tail = newest.map_or(Position::ZERO, |entry| entry.position);
     active.record_times.add_unchecked(tail..active.file.end());

@@ -25,11 +25,11 @@ pub(crate) struct NextLogReadPosition {
 
 /// The cursors of the last reads.
 #[derive(Debug, Default)]
-pub(crate) struct NextLogReadPositionCache {
+pub(crate) struct Cursors {
     cursors: Mutex<Vec<NextLogReadPosition>>,
 }
 
-impl NextLogReadPositionCache {
+impl Cursors {
     /// The cursor at `offset`.
     pub(crate) fn find(&self, offset: Offset) -> Option<NextLogReadPosition> {
         let cursors = self.cursors.lock().expect("lock poisoned");

@@ -20,7 +20,7 @@ pub(crate) struct RecentBatchPosition {
 
 /// The last batches of the active segment, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct RecentBatchPositionCache {
+pub(crate) struct RecentBatches {
     batches: VecDeque<RecentBatchPosition>,
 }
 
@@ -30,7 +30,7 @@ impl RecentBatchPosition {
     }
 }
 
-impl RecentBatchPositionCache {
+impl RecentBatches {
     /// Adds a batch written at the end.
     pub(crate) fn push(&mut self, batch: RecentBatchPosition) {
         let last = self.batches.back();
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn batches_are_found_by_offset_and_position() {
-        let mut tail = RecentBatchPositionCache::default();
+        let mut tail = RecentBatches::default();
         assert_eq!(tail.batch_with(Offset(0)), None);
         assert_eq!(tail.boundary_before(Position(1000)), None);
         let count = BATCHES_MAX as u32 + 10;

@@ -9,7 +9,7 @@ use crate::index::entry::{
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
-use crate::read::recent_batches::{RecentBatchPosition, RecentBatchPositionCache};
+use crate::read::recent_batches::{RecentBatchPosition, RecentBatches};
 use crate::segment::active_file::ActiveFile;
 use crate::segment::record_times::RecordTimes;
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -44,7 +44,7 @@ pub(crate) struct ActiveSegment {
     pub(crate) age: SegmentRollAgeState,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
-    pub(crate) tail: RecentBatchPositionCache,
+    pub(crate) tail: RecentBatches,
 }
 
 /// The state that decides when a segment is closed because of its age.
@@ -116,7 +116,7 @@ impl ActiveSegment {
             rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
             age: SegmentRollAgeState::new(now, config),
             txn_index_bytes: 0,
-            tail: RecentBatchPositionCache::default(),
+            tail: RecentBatches::default(),
         }
     }
 

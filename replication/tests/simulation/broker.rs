@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use replication::control_request::{
-    LeaderAndIsrRoleAssignment, ReplicaLogOnlineStatus, ReplicaTopicIdAndLogStatus,
+    ReplicaLogOnlineStatus, ReplicaTopicIdAndLogStatus, RoleAssignment,
 };
-use replication::role_change_effects::{ReplicaRoleChangeAction, ReplicaRoleKind};
-use replication::{LocalFollowerReplicaState, LocalLeaderReplicaState, ReplicaRole};
+use replication::role_change_effects::{ReplicaRoleKind, RoleAction};
+use replication::{Follower, Leader, ReplicaRole};
 
 use crate::cluster::LogBackup;
 use crate::controller_interface::PartitionState;
@@ -115,10 +115,10 @@ impl BrokerProcess {
     fn change_duty(&mut self, before: ReplicaRoleKind, next: ReplicaRoleKind) {
         for change in before.changes_to(next) {
             match change {
-                ReplicaRoleChangeAction::BeginLeading => self.is_coordinator = true,
-                ReplicaRoleChangeAction::EndLeading => self.is_coordinator = false,
-                ReplicaRoleChangeAction::BeginFollowing => self.awaits_epoch = false,
-                ReplicaRoleChangeAction::EndFollowing => self.awaits_epoch = true,
+                RoleAction::BeginLeading => self.is_coordinator = true,
+                RoleAction::EndLeading => self.is_coordinator = false,
+                RoleAction::BeginFollowing => self.awaits_epoch = false,
+                RoleAction::EndFollowing => self.awaits_epoch = true,
             }
         }
     }
@@ -155,7 +155,7 @@ impl Broker {
         process.filter(|process| process.paused_until <= now)
     }
 
-    pub fn leader(&self) -> Option<&LocalLeaderReplicaState> {
+    pub fn leader(&self) -> Option<&Leader> {
         self.process.as_ref()?.role.leader()
     }
 
@@ -172,8 +172,7 @@ impl Broker {
     fn no_role(&self) -> ReplicaRole {
         let log = self.log.range();
         let high_watermark = self.checkpoint.clamp(log.start, log.end);
-        let follower =
-            LocalFollowerReplicaState::new(LeaderEpoch::NONE, None, high_watermark, log.end);
+        let follower = Follower::new(LeaderEpoch::NONE, None, high_watermark, log.end);
         ReplicaRole::Following(follower)
     }
 
@@ -210,7 +209,7 @@ impl Broker {
         let (Some(process), Some(replica)) = (&self.process, self.replica()) else {
             return false;
         };
-        let assignment = LeaderAndIsrRoleAssignment {
+        let assignment = RoleAssignment {
             topic_id: None,
             epoch: state.leader_epoch,
             is_replica: state.assigned.contains(&self.me),
@@ -239,12 +238,7 @@ impl Broker {
                 }
                 let log_end = self.log.end();
                 let epoch = state.leader_epoch;
-                ReplicaRole::Following(LocalFollowerReplicaState::new(
-                    epoch,
-                    state.leader,
-                    high_watermark,
-                    log_end,
-                ))
+                ReplicaRole::Following(Follower::new(epoch, state.leader, high_watermark, log_end))
             }
         };
         let process = self.process.as_mut().expect("checked");

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::FollowerActionAfterFetch;
+use replication::AfterFetch;
 
 use crate::broker::{Broker, LAG_MAX};
 use crate::chiplog_controller::ChiplogController;
@@ -253,7 +253,7 @@ impl Cluster {
                 let follower = self.process(fetched.fetch.from, fetched.fetch.run)?;
                 let step = follower.on_fetched(&fetched)?;
                 self.note_step(step);
-                (step == FollowerActionAfterFetch::RequestRange)
+                (step == AfterFetch::RequestRange)
                     .then_some(Message::ListOffsets(from, fetched.fetch))
             }
             Message::ListOffsets(to, fetch) => {
@@ -315,10 +315,10 @@ impl Cluster {
         }
     }
 
-    fn note_step(&mut self, step: FollowerActionAfterFetch) {
+    fn note_step(&mut self, step: AfterFetch) {
         match step {
-            FollowerActionAfterFetch::Truncate(_) => self.note(CoverageEvent::Truncated),
-            FollowerActionAfterFetch::BeginAt(_) => self.note(CoverageEvent::TruncatedFully),
+            AfterFetch::Truncate(_) => self.note(CoverageEvent::Truncated),
+            AfterFetch::BeginAt(_) => self.note(CoverageEvent::TruncatedFully),
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::{FollowerActionAfterFetch, FollowerFetchPosition, ReplicaRole};
+use replication::{AfterFetch, FollowerFetchPosition, ReplicaRole};
 
 use crate::broker::Broker;
 use crate::fault::Fault;
@@ -25,7 +25,7 @@ pub struct FetchRequest {
 
 impl Broker {
     /// The next request to the leader: a fetch, or ListOffsets if a log without leader epochs has to be truncated
-    /// first. The server decides this in `ReplicaFetcherPartition::permitted`.
+    /// first. The server decides this in `FollowedPartition::permitted`.
     pub fn fetch(&mut self, connection: u64) -> Option<Message> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &process.role else {
@@ -50,7 +50,7 @@ impl Broker {
     }
 
     /// Takes the leader's response.
-    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<FollowerActionAfterFetch> {
+    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<AfterFetch> {
         let process = self.process.as_mut()?;
         if process.fetching != Some(fetched.fetch.connection) {
             return None;
@@ -76,7 +76,7 @@ impl Broker {
         &mut self,
         requested: &FollowerFetchPosition,
         range: Range<Offset>,
-    ) -> Option<FollowerActionAfterFetch> {
+    ) -> Option<AfterFetch> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &mut process.role else {
             return None;
@@ -88,8 +88,8 @@ impl Broker {
         Some(step)
     }
 
-    fn take_step(&mut self, step: FollowerActionAfterFetch, fetched: Option<&FetchResponse>) {
-        let writes = matches!(step, FollowerActionAfterFetch::Append { .. })
+    fn take_step(&mut self, step: AfterFetch, fetched: Option<&FetchResponse>) {
+        let writes = matches!(step, AfterFetch::Append { .. })
             && fetched.is_some_and(|fetched| !fetched.records.is_empty());
         if writes && self.write_to_disk().is_err() {
             return;
@@ -101,7 +101,7 @@ impl Broker {
             unreachable!("it follows");
         };
         match step {
-            FollowerActionAfterFetch::Append { epoch_max } => {
+            AfterFetch::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch returns records");
                 let (records, leaders) = (&fetched.records, &fetched.offsets);
                 let is_later = |record: &Record| record.epoch > epoch_max && !appends_all;
@@ -112,7 +112,7 @@ impl Broker {
                 follower.on_fetched(leaders.end, self.log.range());
                 self.log.delete_before(follower.log_start(leaders.start));
             }
-            FollowerActionAfterFetch::Truncate(end) => {
+            AfterFetch::Truncate(end) => {
                 if commits_first
                     && let Some(fetched) = fetched
                     && follower
@@ -124,14 +124,12 @@ impl Broker {
                 self.log.truncate(end);
                 follower.on_truncated(self.log.range());
             }
-            FollowerActionAfterFetch::BeginAt(start) => {
+            AfterFetch::BeginAt(start) => {
                 self.log.begin_at(start);
                 follower.on_truncated(self.log.range());
             }
-            FollowerActionAfterFetch::AwaitEpoch => process.awaits_epoch = true,
-            FollowerActionAfterFetch::RequestRange
-            | FollowerActionAfterFetch::Fetch
-            | FollowerActionAfterFetch::Pause => {}
+            AfterFetch::AwaitEpoch => process.awaits_epoch = true,
+            AfterFetch::RequestRange | AfterFetch::Fetch | AfterFetch::Pause => {}
         }
         self.flushed = self.flushed.min(self.log.end());
     }

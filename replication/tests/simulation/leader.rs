@@ -7,8 +7,8 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use replication::{
-    AssignedReplicasAndIsr, CommittedIsr, IsrProposal, LeaderFetchResult, LocalLeaderReplicaState,
-    MakeLeaderParams, ValidatedFollowerFetch, diverging_end,
+    AssignedReplicasAndIsr, CommittedIsr, IsrProposal, Leader, LeaderFetchResult, MakeLeaderParams,
+    ValidatedFollowerFetch, diverging_end,
 };
 
 use crate::broker::Broker;
@@ -61,7 +61,7 @@ impl Broker {
         high_watermark: Offset,
         min_insync_replicas: usize,
         now: Instant,
-    ) -> LocalLeaderReplicaState {
+    ) -> Leader {
         let replicas = AssignedReplicasAndIsr {
             assigned: &state.assigned,
             isr: &state.isr,
@@ -74,7 +74,7 @@ impl Broker {
         };
         let log_end = self.log.end();
         let removes_first = self.lacks(Fault::RemovesFollowersFirst);
-        let mut leader = LocalLeaderReplicaState::new(&MakeLeaderParams {
+        let mut leader = Leader::new(&MakeLeaderParams {
             epoch: state.leader_epoch,
             me: self.me,
             replicas: match removes_first {

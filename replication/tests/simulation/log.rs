@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use protocol::ids::{LeaderEpoch, Offset};
-use replication::LeaderEpochAndEndOffset;
+use replication::EpochEnd;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record {
@@ -111,14 +111,14 @@ impl Log {
 
     /// The largest epoch up to `epoch`, or `epoch` itself before all others, and where its records end. None
     /// if it is above all.
-    pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<LeaderEpochAndEndOffset> {
+    pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         if epoch >= self.last_epoch() {
             let end = self.end();
-            return (epoch == self.last_epoch()).then_some(LeaderEpochAndEndOffset { epoch, end });
+            return (epoch == self.last_epoch()).then_some(EpochEnd { epoch, end });
         }
         let after = self.epochs.partition_point(|(known, _)| *known <= epoch);
         let found = after.checked_sub(1).map(|last| self.epochs[last].0);
-        Some(LeaderEpochAndEndOffset {
+        Some(EpochEnd {
             epoch: found.unwrap_or(epoch),
             end: self.epochs[after].1,
         })

@@ -26,8 +26,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use config::ServerConfig;
-use server::logging::rate_limit::LoggingRateLimiter;
-use server::logging::text::QuotedTextForLogging;
+use server::logging::rate_limit::LineLimit;
+use server::logging::text::Quoted;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use cluster::{WebConsoleSessionKafkaClient, WebConsoleTlsContextCache};
@@ -157,15 +157,15 @@ fn is_known_host(monitor: &NodeHealthAndMetricsSource, host: &str) -> bool {
 }
 
 fn log_refusal(path: &str, peer: &WebConsoleConnectionAddresses, error: &WebConsoleApiError) {
-    static LIMIT: LoggingRateLimiter = LoggingRateLimiter::new(20, 1);
+    static LIMIT: LineLimit = LineLimit::new(20, 1);
     let client = peer.address.ip().to_canonical();
     if error.kind.is_logged()
         && let Some(more) = LIMIT.due((client, error.kind))
     {
         tracing::warn!(
             %client,
-            path = %QuotedTextForLogging(path),
-            reason = %QuotedTextForLogging(&error.message),
+            path = %Quoted(path),
+            reason = %Quoted(&error.message),
             "the console could not serve a request{more}"
         );
     }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Visitor};
-use server::logging::text::QuotedTextForLogging;
+use server::logging::text::Quoted;
 
 use crate::error::{WebConsoleApiError, WebConsoleApiResult, bad_request};
 
@@ -45,7 +45,7 @@ impl WebConsoleApiParameters {
         let mut values = BTreeMap::new();
         for (name, value) in pairs {
             if !known.contains(&name.as_str()) {
-                let (name, known) = (QuotedTextForLogging(&name), known.join(", "));
+                let (name, known) = (Quoted(&name), known.join(", "));
                 let text = format!("There is no parameter {name}. The parameters are: [{known}].");
                 return Err(bad_request(text));
             }
@@ -175,7 +175,7 @@ where
 {
     let number = text.trim().parse().ok();
     number.filter(|it| range.contains(it)).ok_or_else(|| {
-        let (min, max, text) = (range.start(), range.end(), QuotedTextForLogging(text));
+        let (min, max, text) = (range.start(), range.end(), Quoted(text));
         bad_request(format!(
             "{name} must be a whole number from {min} to {max}, not {text}."
         ))

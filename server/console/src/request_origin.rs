@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use http::uri::Authority;
 use http::{HeaderMap, Method, Version, header};
-use server::logging::text::QuotedTextForLogging;
+use server::logging::text::Quoted;
 
 use crate::error::{WebConsoleApiErrorKind, WebConsoleApiResult, bad_request};
 use crate::{WebConsoleConnectionAddresses, WebConsoleHttpRequest};
@@ -88,7 +88,7 @@ impl WebConsoleBrowserAddress {
                 return reject(&format!(
                     "The request's Origin {} is not its Host. Behind a proxy that replaces Host, add \
                      the proxy's name to chiplog.console.hosts.",
-                    QuotedTextForLogging(origin)
+                    Quoted(origin)
                 ));
             }
         }
@@ -128,7 +128,7 @@ fn accepted_host(
         return Err(WebConsoleApiErrorKind::UnknownHost.because(format!(
             "The node does not know the host name {}. Use its address, or add the name to \
              chiplog.console.hosts.",
-            QuotedTextForLogging(&host)
+            Quoted(&host)
         )));
     }
     Ok((host, port))

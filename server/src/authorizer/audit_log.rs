@@ -12,13 +12,13 @@ use tracing::Level;
 
 use super::AuthorizationContext;
 use crate::logging::levels::AUTHORIZER;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// Ids of groups and transactions may have 32 KiB.
 const NAME_BYTES_MAX: usize = 1000;
 
 /// Any client can cause denials. One principal cannot use up the lines of all.
-static DENIALS: LoggingRateLimiter = LoggingRateLimiter::new(1000, 200);
+static DENIALS: LineLimit = LineLimit::new(1000, 200);
 
 /// The results of a check that are logged above TRACE.
 #[derive(Clone, Copy)]

@@ -22,8 +22,8 @@ use self::stale_login::StaleLogin;
 use crate::clock;
 use crate::connection::ClientConnection;
 use crate::handle;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::metrics::connections::ListenerCounters;
 use crate::request::{ConnectionCloseReason, EncodedResponse};
 use crate::shard::Shard;
@@ -99,7 +99,7 @@ impl SaslAuthenticator {
                 return SaslFrameServeDecision::Handled;
             }
             SaslServerFrameAction::Authenticated(response, principal) => {
-                let name = QuotedTextForLogging(principal.as_str());
+                let name = Quoted(principal.as_str());
                 tracing::debug!(%peer, principal = %name, "a client has authenticated");
                 ListenerCounters::of(connection.listener).on_login_succeeded();
                 respond(response);
@@ -115,7 +115,7 @@ impl SaslAuthenticator {
             }
             SaslServerFrameAction::Expired(principal) => format!(
                 "the SASL session of {} has expired, and the client did not re-authenticate",
-                QuotedTextForLogging(principal.as_str())
+                Quoted(principal.as_str())
             ),
         };
         responses.reserve().fill(Err(ConnectionCloseReason(reason)));
@@ -140,17 +140,17 @@ impl SaslAuthenticator {
     }
 
     fn log_failure(&self, peer: SocketAddr, failure: &SaslServerRejectionReason) {
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::new(50, 1);
+        static LINES: LineLimit = LineLimit::new(50, 1);
         let Some(more) = LINES.due((peer.ip(), &failure.user, &failure.cause)) else {
             return;
         };
-        let user = failure.user.as_deref().map(QuotedTextForLogging);
+        let user = failure.user.as_deref().map(Quoted);
         tracing::info!(
             %peer,
             listener = self.session.server().settings().listener,
             mechanism = self.session.mechanism().map(SaslMechanism::name),
             user = user.map(tracing::field::display),
-            cause = %QuotedTextForLogging(&failure.cause),
+            cause = %Quoted(&failure.cause),
             "a client failed to authenticate{more}"
         );
     }

@@ -14,7 +14,7 @@ use ring::event::{FirstFinishedFutureOutput, first_of};
 
 use crate::connection::ClientConnection;
 use crate::coordination::ShardCoordinators;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::node::console_tickets::{PRESENT, REDEEM, node_and_address};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -40,7 +40,7 @@ pub async fn handle(
     connection: Rc<ClientConnection>,
     request: ApiRequest,
 ) -> RequestOutcome {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     let body = request.body(ApiVersionsRequest::decode)?;
     let (ticket, is_presented) = (
         &*body.client_software_version,

@@ -18,7 +18,7 @@ use ring::event::{OneshotSender, first_of};
 use crate::connection::response_queue::ResponseSlot;
 use crate::connection::{ClientConnection, console_address};
 use crate::handle::{self, ApiDispatchTableEntry, RequestMemoryEstimationMethod, RequestOrdering};
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::text::Quoted;
 use crate::metrics::requests::{
     HandlerMetricLabelAndRemoteTime, QueuedRequestTimes, RunningRequestTimes,
 };
@@ -204,7 +204,7 @@ fn parse(
         api = ?key,
         version,
         correlation_id = header.correlation_id,
-        client_id = %QuotedTextForLogging(header.client_id.as_deref().unwrap_or_default()),
+        client_id = %Quoted(header.client_id.as_deref().unwrap_or_default()),
         peer = %connection.peer,
         bytes = frame.len(),
         "received a request"

@@ -11,7 +11,7 @@ use crate::connection::ClientConnection;
 use crate::connection::authentication::SaslAuthenticator;
 use crate::connection::pending_logins::PendingLoginGuard;
 use crate::connection::registry::ConnectionRegistry;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::text::Quoted;
 use crate::metrics::connections::ListenerCounters;
 use crate::shard::Shard;
 use crate::transport::TransportError;
@@ -114,10 +114,7 @@ impl ClientConnection {
         let rejected = |error: &_| {
             ListenerCounters::of(self.listener).on_login_failed();
             let cause = ToString::to_string(error);
-            self.close(&format!(
-                "it has no principal: {}",
-                QuotedTextForLogging(&cause)
-            ));
+            self.close(&format!("it has no principal: {}", Quoted(&cause)));
         };
         mapped.await.inspect_err(rejected).ok()
     }

@@ -9,22 +9,22 @@ mod producer;
 use bytes::Bytes;
 use protocol::api::ApiKey;
 
-use self::follower::ConnectionShardPreference;
-use self::producer::ProduceRequestOwnerStreak;
+use self::follower::ShardPreference;
+use self::producer::OwnerStreak;
 use crate::node::moved_producers::MovedProducerCountGuard;
 use crate::shard::{Shard, ShardId};
 
 /// What a connection's requests have shown so far. It moves with the connection.
 #[derive(Default)]
-pub struct ConnectionShardAffinity {
+pub struct ShardAffinity {
     has_fetched: bool,
     /// Whether a fetch has shown where the connection belongs.
     is_final: bool,
-    streak: ProduceRequestOwnerStreak,
+    streak: OwnerStreak,
     moved: MovedProducerCountGuard,
 }
 
-impl ConnectionShardAffinity {
+impl ShardAffinity {
     /// The request in `frame` is served on this shard.
     #[inline]
     pub fn on_request(&mut self, frame: &[u8]) {
@@ -43,9 +43,9 @@ impl ConnectionShardAffinity {
             return self.moved.try_move(counts, shard.id.0, to.0).then_some(to);
         }
         let preference = follower::shard_affinity_of(frame, |key| shard.owner_if_placed(key));
-        self.is_final = preference != ConnectionShardPreference::Unknown;
+        self.is_final = preference != ShardPreference::Unknown;
         match preference {
-            ConnectionShardPreference::Owner(owner) if owner != shard.id => Some(owner),
+            ShardPreference::Owner(owner) if owner != shard.id => Some(owner),
             _ => None,
         }
     }

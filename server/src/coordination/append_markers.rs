@@ -16,8 +16,8 @@ use protocol::ids::PartitionIndex;
 use crate::clock;
 use crate::coordination::ShardCoordinators;
 use crate::coordination::driver::on_replicated;
-use crate::partition::TopicIdAndPartitionIndex;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::TopicIdPartition;
+use crate::partition::result_collector::ResultCollector;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -33,7 +33,7 @@ pub struct TxnMarker {
 /// Appends markers to the partitions of one shard. Returns an error code for each.
 struct AppendTxnMarkersShardRequest {
     deadline: Instant,
-    markers: Vec<(TxnMarker, TopicIdAndPartitionIndex)>,
+    markers: Vec<(TxnMarker, TopicIdPartition)>,
 }
 
 /// Appends markers, each to the partition of a topic with this name, and waits for all in-sync
@@ -51,7 +51,7 @@ pub async fn write<'a>(
         match known.filter(|known| known.partition(partition).is_some()) {
             None => scatter.add_result(ErrorCode::UnknownTopicOrPartition),
             Some(known) => {
-                let key = TopicIdAndPartitionIndex {
+                let key = TopicIdPartition {
                     topic_id: known.id,
                     partition,
                 };
@@ -67,8 +67,7 @@ impl ShardRequest for AppendTxnMarkersShardRequest {
     type Response = Vec<ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
-        let gather =
-            PerPartitionResultCollector::new(self.markers.len(), |errors| done.put(errors));
+        let gather = ResultCollector::new(self.markers.len(), |errors| done.put(errors));
         for (slot, (marker, key)) in self.markers.into_iter().enumerate() {
             let hosted = shard.hosted(&key);
             match hosted.and_then(|it| it.require_in_sync().map(|()| it)) {

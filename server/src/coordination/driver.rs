@@ -27,8 +27,8 @@ use ring::event::{LocalNotify, first_of};
 use super::encode_batch::batch_of;
 use super::{CoordinatorResult, HostedCoordinatorStateMachine, load};
 use crate::clock;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::logging::rate_limit::LineLimit;
+use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
 use crate::shard::Shard;
 
@@ -61,7 +61,7 @@ struct CoordinatorDriverState<C: HostedCoordinatorStateMachine> {
 }
 
 /// Where the response to a request goes.
-type CoordinatorResponseSlot<C> = (Rc<PerPartitionResultCollector<CoordinatorResult<C>>>, usize);
+type CoordinatorResponseSlot<C> = (Rc<ResultCollector<CoordinatorResult<C>>>, usize);
 
 /// The states of a driver, in this order. A failed driver can only end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -123,7 +123,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
         self: &Rc<Self>,
         request: C::Request,
         origin: AppendOrigin,
-        gather: Rc<PerPartitionResultCollector<CoordinatorResult<C>>>,
+        gather: Rc<ResultCollector<CoordinatorResult<C>>>,
         slot: usize,
     ) {
         let mut state = self.state.borrow_mut();
@@ -341,7 +341,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
 
     /// Clients see only that the coordinator is not available.
     fn log_append(&self, result: Result<Offset, ErrorCode>) {
-        static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+        static FAILURES: LineLimit = LineLimit::few();
         match result {
             Ok(_) | Err(ErrorCode::NotLeaderOrFollower) => tracing::debug!(
                 partition = %self.partition.name(),
@@ -408,7 +408,7 @@ pub(super) fn on_replicated(
     DelayedProduce {
         acks: Acks::All,
         deadline,
-        gather: PerPartitionResultCollector::new(1, done),
+        gather: ResultCollector::new(1, done),
         slot: 0,
     }
 }

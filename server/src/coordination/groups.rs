@@ -19,10 +19,10 @@ use super::{
 };
 use crate::coordination::ShardCoordinators;
 use crate::coordination::transactional_append::{
-    BeginTxnVerificationShardRequest, ProduceRequestTxnIdentity,
+    BeginTxnVerificationShardRequest, ProduceTransaction,
 };
-use crate::partition::result_collector::PerPartitionResultCollector;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::{STEPS_MAX, Shard};
 
 impl HostedCoordinatorStateMachine for GroupCoordinator {
@@ -77,7 +77,7 @@ pub async fn send_in_transaction(
     shard: &Rc<Shard>,
     group: &str,
     request: GroupCoordinatorRequest,
-    transaction: &ProduceRequestTxnIdentity,
+    transaction: &ProduceTransaction,
 ) -> Result<GroupCoordinatorResponse, ErrorCode> {
     if let Some(rejection) = request.rejection() {
         return Err(rejection);
@@ -90,8 +90,8 @@ pub async fn send_in_transaction(
 
 async fn verified_origin(
     shard: &Rc<Shard>,
-    key: TopicIdAndPartitionIndex,
-    transaction: &ProduceRequestTxnIdentity,
+    key: TopicIdPartition,
+    transaction: &ProduceTransaction,
 ) -> Result<AppendOrigin, ErrorCode> {
     if !shard
         .borrow_live()
@@ -150,7 +150,7 @@ pub async fn send_to_each(
 /// Deletes the offsets that this shard's groups committed for deleted topics.
 pub fn topics_deleted(shard: &Shard, topics: &[String]) {
     for driver in ShardCoordinators::of(shard).groups.all() {
-        let ignored = PerPartitionResultCollector::new(1, |_| {});
+        let ignored = ResultCollector::new(1, |_| {});
         let request = GroupCoordinatorRequest::TopicsDeleted(topics.to_vec());
         driver.call_coordinator(request, AppendOrigin::Coordinator, ignored, 0);
     }

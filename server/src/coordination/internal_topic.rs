@@ -10,21 +10,17 @@ use protocol::ids::{BrokerId, PartitionIndex};
 
 use crate::inter_broker::forwarding::auto_topic_creation;
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Returns the partition of `topic` for a group or a transactional id, or NOT_COORDINATOR if the
 /// topic does not exist.
-pub fn partition_of(
-    shard: &Shard,
-    topic: &str,
-    key: &str,
-) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
+pub fn partition_of(shard: &Shard, topic: &str, key: &str) -> Result<TopicIdPartition, ErrorCode> {
     let image = shard.image();
     let topic = image.topic(topic).ok_or(ErrorCode::NotCoordinator)?;
     let count = image.hashed_partitions(&topic.name);
     let count = count.unwrap_or(topic.partitions.len()) as u32;
-    Ok(TopicIdAndPartitionIndex {
+    Ok(TopicIdPartition {
         topic_id: topic.id,
         partition: PartitionIndex((hash(key) % count) as i32),
     })
@@ -47,12 +43,12 @@ pub fn leader_of(
 }
 
 /// Returns all partitions of `topic`; none if it does not exist.
-pub fn partitions(shard: &Shard, topic: &str) -> Vec<TopicIdAndPartitionIndex> {
+pub fn partitions(shard: &Shard, topic: &str) -> Vec<TopicIdPartition> {
     let image = shard.image();
     let topics = image.topic(topic).into_iter();
     let keys = topics.flat_map(|topic| {
         let indexes = topic.partitions.keys().copied();
-        indexes.map(|partition| TopicIdAndPartitionIndex {
+        indexes.map(|partition| TopicIdPartition {
             topic_id: topic.id,
             partition,
         })

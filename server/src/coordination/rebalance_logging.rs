@@ -6,11 +6,11 @@ use coordinator::group::logged_events::{
     GroupRebalanceLogMessage, RebalanceCauseKind, RebalanceEvent,
 };
 
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 
 /// A group that cannot become stable rebalances as fast as its members rejoin.
-static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 10);
+static LINES: LineLimit = LineLimit::new(1000, 10);
 
 pub fn log(report: &GroupRebalanceLogMessage) {
     let (what, cause) = match &report.event {
@@ -32,13 +32,13 @@ pub fn log(report: &GroupRebalanceLogMessage) {
     let Some(more) = LINES.due(subject) else {
         return;
     };
-    let (group, generation) = (QuotedTextForLogging(&report.group), report.generation);
+    let (group, generation) = (Quoted(&report.group), report.generation);
     match (cause, &report.event) {
         (Some(cause), _) => tracing::info!(
             %group,
             generation,
-            member = %QuotedTextForLogging(&cause.member),
-            client_reason = cause.client_reason.as_deref().map(|it| tracing::field::display(QuotedTextForLogging(it))),
+            member = %Quoted(&cause.member),
+            client_reason = cause.client_reason.as_deref().map(|it| tracing::field::display(Quoted(it))),
             "{what}, because {}{more}",
             reason(cause.kind)
         ),

@@ -16,7 +16,7 @@ use protocol::messages::write_txn_markers::{
 use super::ShardCoordinators;
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 /// Writes markers. Returns the error code of each partition, in any order.
@@ -127,7 +127,7 @@ fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {
         ErrorCode::None => {}
         // Every election causes this for a moment, so it is no warning.
         ErrorCode::NotLeaderOrFollower => {
-            static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+            static LINES: LineLimit = LineLimit::few();
             if let Some(more) = LINES.due(partition.to_string()) {
                 tracing::info!(
                     %partition,
@@ -151,7 +151,7 @@ fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {
             );
         }
         error => {
-            static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+            static LINES: LineLimit = LineLimit::few();
             if let Some(more) = LINES.due((partition.to_string(), error)) {
                 tracing::warn!(
                     %partition,

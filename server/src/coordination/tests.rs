@@ -35,13 +35,13 @@ use crate::shard::{METADATA_SHARD, ShardId};
 
 const ME: BrokerId = BrokerId(0);
 const OTHER: BrokerId = BrokerId(1);
-const KEY: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
+const KEY: TopicIdPartition = TopicIdPartition {
     topic_id: Uuid([1; 16]),
     partition: PartitionIndex(0),
 };
 
 /// The only partition of the topic `t`.
-const RECORDS: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
+const RECORDS: TopicIdPartition = TopicIdPartition {
     topic_id: Uuid([2; 16]),
     partition: PartitionIndex(0),
 };
@@ -66,7 +66,7 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
     ];
     let config = ServerConfig::local(settings).unwrap();
     let mut image = MetadataImage::new("cluster");
-    for (name, TopicIdAndPartitionIndex { topic_id, .. }) in
+    for (name, TopicIdPartition { topic_id, .. }) in
         [(GroupCoordinator::TOPIC, KEY), ("t", RECORDS)]
     {
         let topic = MetadataRecord::Topic(TopicRecord {
@@ -103,7 +103,7 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
     });
 }
 
-fn open(shard: &Rc<Shard>, topic: &str, key: TopicIdAndPartitionIndex) -> Rc<Partition> {
+fn open(shard: &Rc<Shard>, topic: &str, key: TopicIdPartition) -> Rc<Partition> {
     let settings = shard.node.topic_settings(&shard.image(), topic);
     let name = TopicPartition::new(topic, key.partition);
     let log_config = Arc::new(settings.log.clone());
@@ -294,7 +294,7 @@ fn waiting_members_are_refused_when_the_leadership_moves() {
         broker.elect(ME, 0).await;
         assert_eq!(broker.committed().await, Ok(None));
         let gather = |response: ring::event::OneshotSender<_>| {
-            PerPartitionResultCollector::new(1, |it| response.send(it))
+            ResultCollector::new(1, |it| response.send(it))
         };
         let (response, responded) = ring::event::oneshot();
         let driver = GroupCoordinator::drivers(&broker.shard).of(&KEY).unwrap();

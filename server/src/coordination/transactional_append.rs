@@ -20,8 +20,8 @@ use protocol::error::ErrorCode;
 
 use crate::clock;
 use crate::coordination::transactions;
-use crate::partition::result_collector::PerPartitionResultCollector;
-use crate::partition::{AppendErrorDetails, AppendOutcome, TopicIdAndPartitionIndex};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{AppendErrorDetails, AppendOutcome, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseAddress, ShardResponseSender};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
@@ -31,7 +31,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 const NO_SEQUENCE: i32 = -1;
 
 /// The transaction of a produce request.
-pub struct ProduceRequestTxnIdentity {
+pub struct ProduceTransaction {
     pub transactional_id: Arc<str>,
     /// The producer in the batches.
     pub producer: ProducerIdAndEpoch,
@@ -39,7 +39,7 @@ pub struct ProduceRequestTxnIdentity {
     pub supports_abortable: bool,
 }
 
-impl ProduceRequestTxnIdentity {
+impl ProduceTransaction {
     /// The error code for the client if the coordinator did not confirm the transaction.
     pub fn client_error(&self, error: ErrorCode) -> ErrorCode {
         match error {
@@ -76,7 +76,7 @@ struct TxnAppendShardRequest {
 /// order of the request.
 pub async fn append(
     shard: &Rc<Shard>,
-    transaction: &ProduceRequestTxnIdentity,
+    transaction: &ProduceTransaction,
     scatter: PartitionsByShard<PartitionToAppend, AppendOutcome>,
     mut shard_request: impl FnMut(Vec<PartitionToAppend>) -> AppendShardRequest,
     placed: impl FnOnce(),
@@ -139,7 +139,7 @@ pub async fn append(
 /// the coordinator rejected it.
 async fn rejections(
     shard: &Rc<Shard>,
-    transaction: &ProduceRequestTxnIdentity,
+    transaction: &ProduceTransaction,
     attempts: &[TxnAppendFirstAttemptResult],
 ) -> Vec<Option<AppendOutcome>> {
     let image = shard.image();
@@ -174,7 +174,7 @@ async fn rejections(
 
 /// The outcome for a producer whose transaction the coordinator did not confirm. Transient errors
 /// are returned as one that all clients retry.
-fn rejected(transaction: &ProduceRequestTxnIdentity, error: ErrorCode) -> AppendOutcome {
+fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome {
     let (error, message) = match transaction.client_error(error) {
         ErrorCode::InvalidTxnState => (
             ErrorCode::InvalidTxnState,
@@ -226,8 +226,7 @@ impl ShardRequest for TxnAppendShardRequest {
         if verified.is_empty() {
             outcomes.put(Vec::new());
         } else {
-            let gather =
-                PerPartitionResultCollector::new(verified.len(), |values| outcomes.put(values));
+            let gather = ResultCollector::new(verified.len(), |values| outcomes.put(values));
             shard_request.partitions = verified;
             shard_request.append(shard, &gather);
         }
@@ -253,7 +252,7 @@ fn guard_of(shard: &Rc<Shard>, part: &PartitionToAppend) -> Option<VerificationG
 /// Begins the verification of a producer's transaction on the shard that owns the partition.
 /// Returns its guard, or `None` if the transaction has already written to the partition.
 pub struct BeginTxnVerificationShardRequest {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     pub producer: ProducerIdAndEpoch,
 }
 

@@ -21,8 +21,8 @@ use super::{
     send_markers,
 };
 use crate::coordination::producer_ids::ProducerIdManager;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
@@ -72,10 +72,10 @@ impl HostedCoordinatorStateMachine for Transactions {
                 });
             }),
             TxnCoordinatorEffect::TimedOut(id) => {
-                static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
+                static LINES: LineLimit = LineLimit::new(100, 1);
                 if let Some(more) = LINES.due(&id) {
                     tracing::info!(
-                        transactional_id = %QuotedTextForLogging(&id),
+                        transactional_id = %Quoted(&id),
                         "aborting a transaction that has exceeded its transaction.timeout.ms{more}"
                     );
                 }

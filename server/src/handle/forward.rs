@@ -14,8 +14,8 @@ use crate::handle::apis::{self, RequestOrdering};
 use crate::inter_broker::broker_connection::BrokerConnectionError;
 use crate::inter_broker::forwarding::envelope::EnvelopedClientRequest;
 use crate::inter_broker::forwarding::{ForwardedRequestEffect, ForwardingError};
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::Shard;
@@ -90,11 +90,11 @@ pub fn on_controller_throttle(request: &ApiRequest, time_ms: i32) {
 }
 
 pub fn log_failure(request: &ApiRequest, error: &ForwardingError) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     if let Some(more) = LINES.due((request.api.code(), error.code().code())) {
         tracing::warn!(
             api = ?request.api,
-            principal = %QuotedTextForLogging(request.principal.as_str()),
+            principal = %Quoted(request.principal.as_str()),
             %error,
             "could not forward a request to the controller{more}"
         );

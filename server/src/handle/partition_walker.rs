@@ -8,7 +8,7 @@ use controller::image::TopicImage;
 use protocol::error::ErrorCode;
 use protocol::wire::{LazilyDecodedWireArray, WireArrayElementIter};
 
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::messaging::ShardRequest;
 use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -32,18 +32,18 @@ pub async fn yield_between_steps(step: usize) {
 }
 
 /// Iterates over a request's topics and partitions.
-pub struct RequestTopicPartitionIterator<'a, T, P> {
+pub struct PartitionWalker<'a, T, P> {
     topics: WireArrayElementIter<'a, T>,
     partitions_of: fn(&T) -> LazilyDecodedWireArray<'a, P>,
     partitions: Option<WireArrayElementIter<'a, P>>,
 }
 
-impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
+impl<'a, T, P> PartitionWalker<'a, T, P> {
     pub fn new(
         topics: &LazilyDecodedWireArray<'a, T>,
         partitions_of: fn(&T) -> LazilyDecodedWireArray<'a, P>,
     ) -> Self {
-        RequestTopicPartitionIterator {
+        PartitionWalker {
             topics: topics.iter(),
             partitions_of,
             partitions: None,
@@ -56,7 +56,7 @@ impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
         mut self,
         shard: &Rc<Shard>,
         topic_of: impl Fn(&T) -> TopicLookup<'i>,
-        mut plan: impl FnMut(TopicLookup<'i>, P) -> Result<(TopicIdAndPartitionIndex, S), ErrorCode>,
+        mut plan: impl FnMut(TopicLookup<'i>, P) -> Result<(TopicIdPartition, S), ErrorCode>,
         mut shard_request: impl FnMut(Vec<S>) -> Q,
         mut write: impl FnMut(Step<T, (P, Result<A, ErrorCode>)>),
     ) where
@@ -107,9 +107,9 @@ impl<'a, T, P> RequestTopicPartitionIterator<'a, T, P> {
     }
 }
 
-impl<T, P> Clone for RequestTopicPartitionIterator<'_, T, P> {
+impl<T, P> Clone for PartitionWalker<'_, T, P> {
     fn clone(&self) -> Self {
-        RequestTopicPartitionIterator {
+        PartitionWalker {
             topics: self.topics.clone(),
             partitions_of: self.partitions_of,
             partitions: self.partitions.clone(),
@@ -117,7 +117,7 @@ impl<T, P> Clone for RequestTopicPartitionIterator<'_, T, P> {
     }
 }
 
-impl<T, P> Iterator for RequestTopicPartitionIterator<'_, T, P> {
+impl<T, P> Iterator for PartitionWalker<'_, T, P> {
     type Item = Step<T, P>;
 
     fn next(&mut self) -> Option<Step<T, P>> {

@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 
 /// Looks up a topic for a client that needs `operation` on it. Without that right the error is the same
 /// whether the topic exists or not.
@@ -35,10 +35,10 @@ pub fn config_resource(resource_type: i8, name: &str) -> AclResource<'_> {
 pub fn partition_key(
     topic: Option<&Arc<TopicImage>>,
     index: i32,
-) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
+) -> Result<TopicIdPartition, ErrorCode> {
     let partition = PartitionIndex(index);
     let topic = topic.filter(|topic| topic.partition(partition).is_some());
-    Ok(TopicIdAndPartitionIndex {
+    Ok(TopicIdPartition {
         topic_id: topic.ok_or(ErrorCode::UnknownTopicOrPartition)?.id,
         partition,
     })

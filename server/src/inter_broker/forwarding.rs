@@ -29,7 +29,7 @@ use crate::inter_broker::broker_connection::{
 };
 use crate::inter_broker::controller_client::ControllerRequestError;
 use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::task_lock::ShardLocalAsyncMutex;
@@ -172,7 +172,7 @@ impl KraftRequestForwarder {
                     Err(cause) => cause.to_string(),
                 },
             };
-            static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+            static LINES: LineLimit = LineLimit::few();
             if let Some(more) = LINES.due(&cause) {
                 tracing::info!(
                     cause,
@@ -267,7 +267,7 @@ async fn wait_for_own_image(status: &KraftBrokerStatus, high_watermark: Offset) 
 }
 
 fn log_early_response(cause: &str) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     if let Some(more) = LINES.due(cause) {
         tracing::info!(
             cause,

@@ -19,7 +19,7 @@ use replication::missing_committed::ComparedReplicaLog;
 
 use super::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
 use crate::node::replica_comparisons::PendingReplicaComparison;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 
 /// The first version with the ids of topics, which an earlier topic of the same name does not match.
@@ -30,8 +30,7 @@ const LIST_OFFSETS_VERSION: i16 = 4;
 const DEBUGGING_REPLICA: i32 = -2;
 const EARLIEST_TIMESTAMP: i64 = -2;
 
-pub type ComparedReplicaLogs =
-    HashMap<TopicIdAndPartitionIndex, Result<ComparedReplicaLog, ErrorCode>>;
+pub type ComparedReplicaLogs = HashMap<TopicIdPartition, Result<ComparedReplicaLog, ErrorCode>>;
 
 type ComparisonsByTopic<'a> = BTreeMap<Uuid, Vec<&'a PendingReplicaComparison>>;
 
@@ -122,7 +121,7 @@ fn log_starts(image: &MetadataImage, response: &ListOffsetsResponse<'_>) -> Comp
                 error => Err(error),
             };
             let index = PartitionIndex(data.partition_index);
-            starts.insert(TopicIdAndPartitionIndex::new(known.id, index), start);
+            starts.insert(TopicIdPartition::new(known.id, index), start);
         }
     }
     starts
@@ -133,7 +132,7 @@ fn combine(response: &FetchResponse<'_>, starts: &ComparedReplicaLogs) -> Compar
     for topic in &response.responses {
         for data in &topic.partitions {
             let index = PartitionIndex(data.partition_index);
-            let key = TopicIdAndPartitionIndex::new(topic.topic_id, index);
+            let key = TopicIdPartition::new(topic.topic_id, index);
             let diverging_end = data.diverging_epoch.end_offset;
             let log = match error_of(data.error_code) {
                 ErrorCode::None => Ok(ComparedReplicaLog::InRange {

@@ -31,7 +31,7 @@ use protocol::ids::BrokerId;
 
 use crate::inter_broker::replica_fetcher::fetch_loop::ReplicaFetcher;
 use crate::node::integer_hash_map::TrustedKeyMap;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 
@@ -39,13 +39,13 @@ use crate::shard::role_change_hooks::ReplicaRoleChangeListener;
 #[derive(Default)]
 pub struct ReplicaFetcherManager {
     by_leader: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
-    leaders: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, BrokerId>>,
+    leaders: RefCell<TrustedKeyMap<TopicIdPartition, BrokerId>>,
 }
 
 /// Fetches partitions for as long as the shard follows their leaders.
-pub struct ReplicaFetcherLeadershipListener;
+pub struct FetcherHook;
 
-impl ReplicaRoleChangeListener for ReplicaFetcherLeadershipListener {
+impl ReplicaRoleChangeListener for FetcherHook {
     fn following_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         if !shard.node.metadata_mode.has_other_brokers() {
             // The metadata of a former cluster may name other brokers.
@@ -66,7 +66,7 @@ impl ReplicaRoleChangeListener for ReplicaFetcherLeadershipListener {
 
 impl ReplicaFetcherManager {
     /// The records by which a followed partition was behind its leader's high watermark after the last response.
-    pub fn lag_of(&self, key: &TopicIdAndPartitionIndex) -> i64 {
+    pub fn lag_of(&self, key: &TopicIdPartition) -> i64 {
         let (leaders, by_leader) = (self.leaders.borrow(), self.by_leader.borrow());
         let fetcher = leaders.get(key).and_then(|leader| by_leader.get(leader));
         let lag = fetcher.and_then(|fetcher| Some(fetcher.replicas.borrow().get(key)?.lag.get()));
@@ -95,7 +95,7 @@ impl ReplicaFetcherManager {
         fetcher.add(partition.clone());
     }
 
-    fn stop(&self, key: &TopicIdAndPartitionIndex) {
+    fn stop(&self, key: &TopicIdPartition) {
         if let Some(leader) = self.leaders.borrow_mut().remove(key)
             && let Some(fetcher) = self.by_leader.borrow().get(&leader)
         {

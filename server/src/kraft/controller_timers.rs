@@ -24,8 +24,8 @@ use crate::entropy::random_uuid;
 use crate::inter_broker::broker_connection::{CONNECT_TIMEOUT, error_of};
 use crate::inter_broker::controller_client::ControllerRequestError;
 use crate::inter_broker::kraft_controller_connection::KraftControllerConnection;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::metadata::publish::publish;
 use crate::node::kraft_controller_status::KraftControllerStatus;
@@ -114,7 +114,7 @@ async fn repeat(
     interval: Option<Duration>,
     records: fn(&KraftDecisionContext<'_>) -> Vec<MetadataRecord>,
 ) {
-    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static FAILURES: LineLimit = LineLimit::few();
     let (Some(interval), status) = (interval, status_of(&shard)) else {
         return;
     };
@@ -133,7 +133,7 @@ async fn repeat(
             Err(error) if error.code == ErrorCode::NotController => {}
             Err(error) => {
                 if let Some(more) = FAILURES.due(what) {
-                    let cause = QuotedTextForLogging(error.message.as_deref().unwrap_or_default());
+                    let cause = Quoted(error.message.as_deref().unwrap_or_default());
                     let retry_ms = interval.as_millis();
                     tracing::warn!(error = error.code.name(), %cause, retry_ms, "could not {what}{more}");
                 }

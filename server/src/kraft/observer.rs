@@ -43,14 +43,14 @@ use self::log_copy::{KraftMetadataLogCopy, KraftMetadataProgress};
 use self::maintenance::KraftMetadataLogMaintenance;
 use self::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
 use crate::inter_broker::broker_connection::UndecodedInterBrokerResponse;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::metadata::committed_image_feed::CommittedMetadataImageFeed;
 use crate::metadata::kraft::snapshots::MetadataSnapshotGenerator;
 use crate::node::kraft_controller_status::KraftControllerStatus;
 use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
 
 /// Attempts are repeated several times a second. The subject is the controller with the kind of the line.
-static QUORUM_PROBLEMS: LoggingRateLimiter = LoggingRateLimiter::new(10, 1);
+static QUORUM_PROBLEMS: LineLimit = LineLimit::new(10, 1);
 
 /// A handle on the local copy of the metadata log, for any thread. Only the threads of its disk take the lock.
 #[derive(Clone)]

@@ -21,7 +21,7 @@ use raft::RaftAppendError;
 
 use super::registration::unsupported_features;
 use super::voter::KraftVoterHandle;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::metadata::kraft::batches;
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
 
@@ -107,7 +107,7 @@ impl KraftQuorumStore {
     }
 
     async fn commit(&self, batches: Vec<u8>) -> Result<(), RaftAppendError> {
-        static WAITS: LoggingRateLimiter = LoggingRateLimiter::few();
+        static WAITS: LineLimit = LineLimit::few();
         let (began, offset) = (ring::timer::now(), self.voter.status.log_end().0);
         let mut committed = pin!(self.voter.append(batches));
         loop {

@@ -8,7 +8,7 @@ use protocol::ids::LeaderEpoch;
 use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
 use crate::node::kraft_status::KraftBrokerStatus;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::offset_lookup::epoch_of_last_record;
@@ -21,7 +21,7 @@ pub async fn report_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
             .filter(|(.., state)| {
                 state.awaits_log_ends() && state.replicas.contains(&status.broker_id)
             })
-            .map(|(topic, index, _)| TopicIdAndPartitionIndex::new(topic.id, index))
+            .map(|(topic, index, _)| TopicIdPartition::new(topic.id, index))
             .collect();
         drop(image);
         let ends = match awaited.is_empty() {
@@ -38,13 +38,13 @@ pub async fn report_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
 }
 
 /// The ends of those of these logs that a shard has, and that no leader can change in their leader epoch.
-struct LogEndsShardRequest(Arc<[TopicIdAndPartitionIndex]>);
+struct LogEndsShardRequest(Arc<[TopicIdPartition]>);
 
 impl ShardRequest for LogEndsShardRequest {
     type Response = Vec<ChiplogLogEnd>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        let end_of = |key: &TopicIdAndPartitionIndex| {
+        let end_of = |key: &TopicIdPartition| {
             let partition = shard.partition(key)?;
             if partition.leader().is_ok() || partition.followed_leader().is_some() {
                 return None;

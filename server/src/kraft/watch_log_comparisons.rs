@@ -13,7 +13,7 @@ use protocol::ids::{BrokerId, PartitionIndex};
 
 use super::controller_timers::decide;
 use super::voter::KraftVoterHandle;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -77,7 +77,7 @@ pub fn elected_by(image: &MetadataImage, records: &[MetadataRecord]) -> BTreeMap
 
 /// Logs the result of [`elected_by`], once the records are committed.
 pub fn report_elected(elected: &BTreeMap<i32, Vec<String>>) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 10);
+    static LINES: LineLimit = LineLimit::new(100, 10);
     for (leader, names) in elected {
         if let Some(more) = LINES.due(leader) {
             tracing::info!(

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use ring::net::TcpStream;
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 /// The number of a listener's connections that wait to be closed. Further ones are closed at once.
@@ -25,7 +25,7 @@ impl IpThrottledConnectionCloser {
         let Err(delay) = rates.admit(peer.ip(), ring::timer::now()) else {
             return Some(stream);
         };
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+        static LINES: LineLimit = LineLimit::few();
         if let Some(more) = LINES.due(peer.ip()) {
             tracing::info!(
                 address = %peer.ip(),

@@ -25,7 +25,7 @@ use super::record_directory::{assign, settle_assignment};
 use super::{LogDirMove, permit};
 use crate::clock;
 use crate::log_dir_moves::LogDirMoves;
-use crate::partition::PartitionFilesLockGuard;
+use crate::partition::FilesGuard;
 use crate::shard::Shard;
 use error::LogDirMoveError;
 
@@ -423,10 +423,7 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
 }
 
 /// Flushes the copy at least as far as the log is flushed.
-async fn make_durable(
-    held: &PartitionFilesLockGuard,
-    mut copy: Log,
-) -> (Result<(), AppendError>, Log) {
+async fn make_durable(held: &FilesGuard, mut copy: Log) -> (Result<(), AppendError>, Log) {
     if copy.recovery_point() >= held.log().recovery_point() {
         return (Ok(()), copy);
     }

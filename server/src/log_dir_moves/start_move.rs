@@ -11,13 +11,13 @@ use ring::DiskCallKind;
 
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::assign_directories::is_withheld;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// A partition and its requested directory.
 pub struct RequestedLogDirMove {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The id of a usable directory.
     pub to: Uuid,
 }

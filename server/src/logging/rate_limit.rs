@@ -9,7 +9,7 @@ use std::time::Instant;
 use super::repeated::INTERVAL;
 
 /// The rate limit of one kind of log line, usually in a `static` beside it.
-pub struct LoggingRateLimiter {
+pub struct LineLimit {
     lines_max: u32,
     per_subject_max: u32,
     state: Mutex<LoggingRateLimitWindow>,
@@ -23,15 +23,15 @@ struct LoggingRateLimitWindow {
     suppressed: u64,
 }
 
-impl LoggingRateLimiter {
+impl LineLimit {
     /// In ten seconds one line for each of up to five subjects.
-    pub const fn few() -> LoggingRateLimiter {
-        LoggingRateLimiter::new(5, 1)
+    pub const fn few() -> LineLimit {
+        LineLimit::new(5, 1)
     }
 
     /// In ten seconds up to `lines_max` lines, and up to `per_subject_max` with the same subject.
-    pub const fn new(lines_max: u32, per_subject_max: u32) -> LoggingRateLimiter {
-        LoggingRateLimiter {
+    pub const fn new(lines_max: u32, per_subject_max: u32) -> LineLimit {
+        LineLimit {
             lines_max,
             per_subject_max,
             state: Mutex::new(LoggingRateLimitWindow {
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn lines_are_limited_for_each_subject_and_in_all() {
-        let (limit, begin) = (LoggingRateLimiter::new(3, 2), Instant::now());
+        let (limit, begin) = (LineLimit::new(3, 2), Instant::now());
         let due = [1, 1, 1, 2, 3].map(|subject| limit.due_at(subject, begin).is_some());
         assert_eq!(due, [true, true, false, true, false]);
         let more = " (1 more of this kind since the last line)";

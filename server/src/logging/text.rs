@@ -7,9 +7,9 @@ use std::fmt;
 const QUOTED_BYTES_MAX: usize = 300;
 
 /// Shows the beginning of a text in quotes, with quotes and control characters escaped.
-pub struct QuotedTextForLogging<'a>(pub &'a str);
+pub struct Quoted<'a>(pub &'a str);
 
-impl fmt::Display for QuotedTextForLogging<'_> {
+impl fmt::Display for Quoted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = self.0.floor_char_boundary(QUOTED_BYTES_MAX);
         let (shown, rest) = self.0.split_at(end);
@@ -45,13 +45,10 @@ mod tests {
             one_line("ä\r\n\u{1b}[0m\u{2028}"),
             r"ä\r\n\u{1b}[0m\u{2028}"
         );
-        assert_eq!(
-            QuotedTextForLogging("a\" b=\n").to_string(),
-            r#""a\" b=\n""#
-        );
+        assert_eq!(Quoted("a\" b=\n").to_string(), r#""a\" b=\n""#);
         let long = format!("a{}", "ä".repeat(1000));
         assert_eq!(
-            QuotedTextForLogging(&long).to_string(),
+            Quoted(&long).to_string(),
             format!("\"{}\"...", &long[..299])
         );
     }

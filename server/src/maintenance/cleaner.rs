@@ -20,7 +20,7 @@ use ring::LowPriorityThreadPool;
 
 use crate::clock;
 use crate::directories::disk_stalls::STALL;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -36,7 +36,7 @@ struct LogCleaner {
     helpers: Arc<LowPriorityThreadPool>,
     throttle: Arc<CompactionThrottler>,
     /// The partitions being compacted, also by earlier cleaners, and those that wait for a retry.
-    busy: Rc<RefCell<HashSet<TopicIdAndPartitionIndex>>>,
+    busy: Rc<RefCell<HashSet<TopicIdPartition>>>,
     /// Whether another cleaner has taken over.
     is_replaced: Cell<bool>,
 }
@@ -67,7 +67,7 @@ impl LogCleanerSettings {
 struct ListDirtyPartitionsShardRequest;
 
 impl ShardRequest for ListDirtyPartitionsShardRequest {
-    type Response = Vec<(TopicIdAndPartitionIndex, PlannedCompactionDirtyRangeCheck)>;
+    type Response = Vec<(TopicIdPartition, PlannedCompactionDirtyRangeCheck)>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partitions = shard.partitions_of_known_topics();
@@ -83,7 +83,7 @@ impl ShardRequest for ListDirtyPartitionsShardRequest {
 
 /// A request to a shard to compact a partition. The response is sent when the compaction has ended.
 struct CompactPartitionShardRequest {
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     cleanable: CleanableRange,
     limits: CompactionResources,
     helpers: Arc<LowPriorityThreadPool>,
@@ -144,7 +144,7 @@ impl LogCleaner {
         shard: &Rc<Shard>,
         settings: LogCleanerSettings,
         throttle: &Arc<CompactionThrottler>,
-        busy: &Rc<RefCell<HashSet<TopicIdAndPartitionIndex>>>,
+        busy: &Rc<RefCell<HashSet<TopicIdPartition>>>,
     ) -> Rc<LogCleaner> {
         let cleaner = Rc::new(LogCleaner {
             settings,
@@ -163,10 +163,7 @@ impl LogCleaner {
     }
 
     /// Returns the log with the highest ratio of dirty bytes among those that are due.
-    async fn dirtiest(
-        &self,
-        shard: &Rc<Shard>,
-    ) -> Option<(TopicIdAndPartitionIndex, CleanableRange)> {
+    async fn dirtiest(&self, shard: &Rc<Shard>) -> Option<(TopicIdPartition, CleanableRange)> {
         let of_shards = shard.broadcast(|| ListDirtyPartitionsShardRequest).await;
         let candidates: Vec<_> = of_shards.into_iter().flatten().collect();
         if candidates.is_empty() {
@@ -178,7 +175,7 @@ impl LogCleaner {
             let checks = candidates.into_iter();
             Vec::from_iter(checks.map(|(key, check)| (key, check.run_blocking(now))))
         });
-        let mut dirtiest: Option<(TopicIdAndPartitionIndex, CleanableRange)> = None;
+        let mut dirtiest: Option<(TopicIdPartition, CleanableRange)> = None;
         let looked = looked.await;
         let is_clean = |found: &Option<CleanableRange>| found.is_none_or(|it| !it.is_due);
         if looked.iter().all(|(_, it)| it.as_ref().is_ok_and(is_clean)) {
@@ -201,12 +198,7 @@ impl LogCleaner {
         dirtiest
     }
 
-    async fn compact(
-        &self,
-        shard: &Rc<Shard>,
-        key: TopicIdAndPartitionIndex,
-        cleanable: CleanableRange,
-    ) {
+    async fn compact(&self, shard: &Rc<Shard>, key: TopicIdPartition, cleanable: CleanableRange) {
         if !self.busy.borrow_mut().insert(key) {
             return;
         }

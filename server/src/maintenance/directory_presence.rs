@@ -13,7 +13,7 @@ use engine::KraftBrokerRunCheckpoint;
 use protocol::ids::Uuid;
 use ring::{DiskCallKind, MountedFileSystem};
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ async fn check_until_offline(shard: Rc<Shard>, id: Uuid, disk: MountedFileSystem
 }
 
 async fn record_run(shard: &Shard, id: Uuid, disk: MountedFileSystem) {
-    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static FAILURES: LineLimit = LineLimit::few();
     let Some(status) = shard.node.kraft_broker() else {
         return;
     };

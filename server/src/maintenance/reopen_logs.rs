@@ -9,7 +9,7 @@ use std::time::Duration;
 use engine::{LogOpenError, TopicPartition};
 
 use crate::metadata::assign_directories::{report_directories, unreported_directory};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard::partition_lifecycle::MissingLogReason;
 
@@ -51,7 +51,7 @@ pub async fn reopen_forever(shard: Rc<Shard>) {
 
 /// Creates or opens the log of a partition, unless the partition was deleted or is no longer offline: other tasks
 /// get the lock between two partitions of a round.
-async fn reopen(shard: &Rc<Shard>, key: TopicIdAndPartitionIndex) -> Result<(), LogOpenError> {
+async fn reopen(shard: &Rc<Shard>, key: TopicIdPartition) -> Result<(), LogOpenError> {
     if !shard.owns(&key) || !shard.node.offline.contains(&key) || shard.partition(&key).is_some() {
         return Ok(());
     }
@@ -91,7 +91,7 @@ mod tests {
         with_broker(async |broker, _| {
             let shard = &broker.shard;
             broker.publish(0).await;
-            let key = TopicIdAndPartitionIndex {
+            let key = TopicIdPartition {
                 topic_id: shard.image().topic("t").unwrap().id,
                 partition: PartitionIndex(0),
             };

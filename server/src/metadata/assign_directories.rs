@@ -15,13 +15,13 @@ use engine::log::Log;
 use protocol::ids::{BrokerId, Offset, Uuid};
 use ring::event::LocalNotify;
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::SharedNodeState;
 use crate::node::integer_hash_map::TrustedKeyMap;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::metadata_mode::MetadataMode;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// A directory that no broker has. Unlike `LOST`, which an empty log leaves as soon as it can be written, it tells
@@ -40,7 +40,7 @@ pub fn directory_of_incomplete_log(end: Offset) -> Uuid {
 /// replica. Owned by the metadata shard.
 #[derive(Default)]
 pub struct UnsentReplicaDirectoryAssignments {
-    by_replica: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Uuid>>,
+    by_replica: RefCell<TrustedKeyMap<TopicIdPartition, Uuid>>,
     added: LocalNotify,
 }
 
@@ -70,14 +70,14 @@ impl UnsentReplicaDirectoryAssignments {
     }
 }
 
-fn key_of(assigned: &AssignedDirectory) -> TopicIdAndPartitionIndex {
-    TopicIdAndPartitionIndex::new(assigned.partition.topic, assigned.partition.index)
+fn key_of(assigned: &AssignedDirectory) -> TopicIdPartition {
+    TopicIdPartition::new(assigned.partition.topic, assigned.partition.index)
 }
 
 /// Returns the directory of a replica if the metadata names another one or none.
 pub fn unreported_directory(
     node: &SharedNodeState,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     recorded: &PartitionImage,
     log: &Log,
 ) -> Option<AssignedDirectory> {
@@ -131,7 +131,7 @@ pub fn is_withheld(shard: &Shard, partition: &Partition) -> bool {
 ///
 /// A partition without other replicas does get its leader: not even an unclean election could give it one later.
 pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &Log) -> bool {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
+    static LINES: LineLimit = LineLimit::new(100, 1);
     if node.kraft_broker().is_none() || !waits_for(node.broker_id, state) {
         return false;
     }
@@ -181,7 +181,7 @@ pub async fn record_deleted_logs(shard: &Rc<Shard>, status: &KraftBrokerStatus) 
     let unrecorded = || {
         let (image, deleted) = (shard.image(), directories.deleted_logs());
         let due = deleted.iter().filter_map(|name| {
-            let key = TopicIdAndPartitionIndex::new(image.topic(&name.topic)?.id, name.partition);
+            let key = TopicIdPartition::new(image.topic(&name.topic)?.id, name.partition);
             let state = key.state_in(&image).filter(|state| waits_for(me, state))?;
             let is_due = directory_of(state, me) != Some(DIRECTORY_OF_DELETED_LOGS);
             is_due.then(|| key.assigned_to(DIRECTORY_OF_DELETED_LOGS))

@@ -9,11 +9,11 @@ use controller::image::{
 };
 use controller::topic_config::topic_key;
 
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 
 /// One request may change thousands of topics.
-static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 100);
+static LINES: LineLimit = LineLimit::new(1000, 100);
 
 /// Logs the topics that a standalone node has created, grown or deleted. In a cluster the controller does.
 pub fn log_topics(differences: &MetadataDelta<'_>) {
@@ -34,7 +34,7 @@ pub fn log_topics(differences: &MetadataDelta<'_>) {
 
 /// Logs the cancelled reassignments that go on, since the request succeeds and the replicas stay.
 pub fn log_delayed_cancellations(differences: &MetadataDelta<'_>) {
-    static CANCELLATIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+    static CANCELLATIONS: LineLimit = LineLimit::few();
     let is_cancelled = |it: &PartitionImage| !it.adding.is_empty() && it.adding == it.removing;
     for topic in &differences.topics {
         let (Some(before), Some(after)) = (topic.before, topic.after) else {
@@ -73,22 +73,22 @@ pub fn log_settings(differences: &MetadataDelta<'_>, image: &MetadataImage) {
             let [before, after] =
                 [config.before, config.after].map(|it| it.map_or(&none, |it| &**it));
             let changes = changes(*kind, before, after);
-            tracing::info!(resource = ?kind, name = %QuotedTextForLogging(name), "settings were changed: {changes}{more}");
+            tracing::info!(resource = ?kind, name = %Quoted(name), "settings were changed: {changes}{more}");
         }
     }
 }
 
 /// Logs the ACLs that were created or deleted, and warns about hosts that Kafka and chiplog accept but never match.
 pub fn log_acls(before: &AclIndex, after: &AclIndex) {
-    static ACL_LINES: LoggingRateLimiter = LoggingRateLimiter::new(200, 200);
-    static HOST_LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static ACL_LINES: LineLimit = LineLimit::new(200, 200);
+    static HOST_LINES: LineLimit = LineLimit::few();
     for changed in after.differences(before) {
         for (what, acl) in [("deleted", changed.before), ("created", changed.after)] {
             if let Some(acl) = acl
                 && let Some(more) = ACL_LINES.due(())
             {
                 let (pattern, entry) = (acl.pattern.to_string(), acl.entry.to_string());
-                tracing::info!(pattern = %QuotedTextForLogging(&pattern), entry = %QuotedTextForLogging(&entry), "an ACL was {what}{more}");
+                tracing::info!(pattern = %Quoted(&pattern), entry = %Quoted(&entry), "an ACL was {what}{more}");
             }
         }
         if let Some(entry) = changed.after.map(|acl| &acl.entry)
@@ -97,7 +97,7 @@ pub fn log_acls(before: &AclIndex, after: &AclIndex) {
             && let Some(more) = HOST_LINES.due(&entry.host)
         {
             tracing::warn!(
-                host = %QuotedTextForLogging(&entry.host),
+                host = %Quoted(&entry.host),
                 "the host of an ACL matches no client: use * or one IP address, and write IPv6 in full, such as \
                  0:0:0:0:0:0:0:1{more}"
             );
@@ -117,9 +117,9 @@ fn changes(kind: ConfigResourceType, before: &ConfigOverrides, after: &ConfigOve
             _ => dynamic::find(key).is_some_and(|it| !it.is_sensitive()),
         };
         match after.get(key) {
-            Some(value) if is_public => format!("{key}={}", QuotedTextForLogging(value)),
-            Some(_) => format!("{} is set", QuotedTextForLogging(key)),
-            None => format!("{} is removed", QuotedTextForLogging(key)),
+            Some(value) if is_public => format!("{key}={}", Quoted(value)),
+            Some(_) => format!("{} is set", Quoted(key)),
+            None => format!("{} is removed", Quoted(key)),
         }
     });
     texts.collect::<Vec<_>>().join(", ")

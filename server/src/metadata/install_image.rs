@@ -20,9 +20,9 @@ use controller::replica_directories::AssignedDirectory;
 use engine::TopicPartition;
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::metadata::assign_directories::{directory_due_for_controller, unreported_directory};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason;
 use crate::shard::{Shard, tiered_replicas};
@@ -95,7 +95,7 @@ pub struct InstallMetadataImageShardRequest {
     pub image: Arc<MetadataImage>,
     pub deleted: Arc<[Arc<TopicImage>]>,
     /// The partitions that exist, and of which the node is no longer a replica.
-    pub moved_away: Arc<[TopicIdAndPartitionIndex]>,
+    pub moved_away: Arc<[TopicIdPartition]>,
     /// The effective configuration of the node.
     pub live: Arc<ServerConfig>,
     /// The offset of the last record in the image.
@@ -127,7 +127,7 @@ impl ShardRequest for InstallMetadataImageShardRequest {
                 // A controller with ZooKeeper deletes no replica that is offline.
                 for topic in self.deleted.iter() {
                     for index in topic.partitions.keys() {
-                        let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+                        let key = TopicIdPartition::new(topic.id, *index);
                         tiered_replicas::forget(&shard, &key);
                     }
                 }
@@ -140,10 +140,10 @@ impl ShardRequest for InstallMetadataImageShardRequest {
 /// The partitions in a list of indexes by topic id.
 pub(super) fn keys_in(
     partitions: &BTreeMap<Uuid, Vec<PartitionIndex>>,
-) -> impl Iterator<Item = TopicIdAndPartitionIndex> {
+) -> impl Iterator<Item = TopicIdPartition> {
     partitions.iter().flat_map(|(topic_id, indexes)| {
         let indexes = indexes.iter();
-        indexes.map(move |index| TopicIdAndPartitionIndex::new(*topic_id, *index))
+        indexes.map(move |index| TopicIdPartition::new(*topic_id, *index))
     })
 }
 
@@ -159,7 +159,7 @@ fn configure_partitions(
         };
         let keys = indexes
             .iter()
-            .map(|it| TopicIdAndPartitionIndex::new(*topic_id, *it));
+            .map(|it| TopicIdPartition::new(*topic_id, *it));
         let open: Vec<_> = keys.filter_map(|key| shard.partition(&key)).collect();
         if open.is_empty() {
             continue;
@@ -203,7 +203,7 @@ async fn create_partitions(
         let Some(state) = topic.partition(*index) else {
             continue;
         };
-        let key = TopicIdAndPartitionIndex::new(topic_id, *index);
+        let key = TopicIdPartition::new(topic_id, *index);
         if !shard.owns(&key) || !state.replicas.contains(&shard.node.broker_id) {
             continue;
         }
@@ -235,14 +235,14 @@ async fn create_partitions(
 async fn remove_partitions(shard: &Rc<Shard>, topic: &TopicImage) {
     shard.node.offline.remove_topic(topic.id);
     for index in topic.partitions.keys() {
-        let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+        let key = TopicIdPartition::new(topic.id, *index);
         // A failure is logged, and the next start renames the log.
         let _ = shard.delete_partition(&key).await;
     }
 }
 
-async fn remove_moved_replica(shard: &Rc<Shard>, key: &TopicIdAndPartitionIndex) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 1);
+async fn remove_moved_replica(shard: &Rc<Shard>, key: &TopicIdPartition) {
+    static LINES: LineLimit = LineLimit::new(1000, 1);
     shard.node.offline.remove(key);
     if let Some(partition) = shard.partition(key)
         && let Some(more) = LINES.due(key)

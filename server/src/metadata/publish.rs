@@ -22,7 +22,7 @@ use crate::metadata::install_image::{
 use crate::metadata::{assign_directories, change_logging};
 use crate::node::connection_limits;
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 
 /// Publishes the newest image of the node's store. Returns once all shards use it, or a newer one, and have its
@@ -150,18 +150,18 @@ fn moved_away(
     before: &MetadataImage,
     image: &MetadataImage,
     changed: &BTreeMap<Uuid, Vec<PartitionIndex>>,
-) -> Vec<TopicIdAndPartitionIndex> {
-    let is_moved = |key: &TopicIdAndPartitionIndex| {
+) -> Vec<TopicIdPartition> {
+    let is_moved = |key: &TopicIdPartition| {
         let states = key.state_in(before).zip(key.state_in(image));
         states.is_some_and(|(old, new)| old.replicas.contains(&me) && !new.replicas.contains(&me))
     };
     keys_in(changed).filter(is_moved).collect()
 }
 
-fn partitions_of(topics: &[Arc<TopicImage>]) -> Vec<TopicIdAndPartitionIndex> {
+fn partitions_of(topics: &[Arc<TopicImage>]) -> Vec<TopicIdPartition> {
     let keys = topics.iter().flat_map(|topic| {
         let indexes = topic.partitions.keys();
-        indexes.map(move |index| TopicIdAndPartitionIndex::new(topic.id, *index))
+        indexes.map(move |index| TopicIdPartition::new(topic.id, *index))
     });
     keys.collect()
 }

@@ -11,7 +11,7 @@ use protocol::api::ApiKey;
 use super::scalars::ShardLocalCounter;
 use super::windows::WindowedCounter;
 use super::with_counters;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// The number of combinations of listener, name and version on a shard. Further ones count as [`OTHER_SOFTWARE`].
 const CLIENT_SOFTWARE_MAX: usize = 100;
@@ -224,7 +224,7 @@ impl ClientSoftwareCounters {
 }
 
 fn log_too_much_software() {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     if let Some(more) = LINES.due(()) {
         tracing::info!(
             max = CLIENT_SOFTWARE_MAX,

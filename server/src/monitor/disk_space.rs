@@ -13,7 +13,7 @@ use metrics::{MetricSamplesOfScrape, MetricSeries};
 use ring::DiskCallKind;
 
 use super::NodeHealthAndMetricsSource;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::node::SharedNodeState;
 use crate::shard::Shard;
 
@@ -88,7 +88,7 @@ async fn measure_forever(
     monitor: Arc<NodeHealthAndMetricsSource>,
     path: PathBuf,
 ) {
-    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static FAILURES: LineLimit = LineLimit::few();
     while let Some(n) = shard.node.directories.usable_at(&path) {
         let directories = shard.node.directories.clone();
         let disk = directories.disk_at(n);

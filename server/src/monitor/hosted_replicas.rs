@@ -9,7 +9,7 @@ use protocol::ids::PartitionIndex;
 
 use super::shard_snapshot::ShardStateMetricsSnapshot;
 use crate::node::SharedNodeState;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
 
 /// A replica that the image assigns to this node.
@@ -29,8 +29,8 @@ pub(super) struct HostedReplicaForMetrics<'a> {
 pub(super) struct HostedReplicasForMetrics<'a>(pub Vec<HostedReplicaForMetrics<'a>>);
 
 impl HostedReplicaForMetrics<'_> {
-    fn key(&self) -> TopicIdAndPartitionIndex {
-        TopicIdAndPartitionIndex::new(self.topic.id, self.index)
+    fn key(&self) -> TopicIdPartition {
+        TopicIdPartition::new(self.topic.id, self.index)
     }
 }
 
@@ -40,7 +40,7 @@ impl<'a> HostedReplicasForMetrics<'a> {
         for topic in image.topics() {
             for (index, metadata) in &topic.partitions {
                 if metadata.replicas.contains(&node.broker_id) {
-                    let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+                    let key = TopicIdPartition::new(topic.id, *index);
                     replicas.push(HostedReplicaForMetrics {
                         topic,
                         index: *index,
@@ -58,7 +58,7 @@ impl<'a> HostedReplicasForMetrics<'a> {
     }
 
     /// The replicas of each shard.
-    pub fn keys_by_shard(&self, shards: usize) -> Vec<Vec<TopicIdAndPartitionIndex>> {
+    pub fn keys_by_shard(&self, shards: usize) -> Vec<Vec<TopicIdPartition>> {
         let mut keys = vec![Vec::new(); shards];
         for replica in &self.0 {
             keys[replica.shard].push(replica.key());

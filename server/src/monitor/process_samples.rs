@@ -5,7 +5,7 @@ use std::io;
 
 use metrics::{MetricSamplesOfScrape, MetricSeries};
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// The unit of times in `/proc`, which is part of Linux's interface.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -63,7 +63,7 @@ fn read(name: &str) -> Option<String> {
 }
 
 fn logged<T>(name: &str, result: io::Result<T>) -> Option<T> {
-    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::new(1, 1);
+    static FAILURES: LineLimit = LineLimit::new(1, 1);
     let log = |error: &io::Error| {
         if let Some(more) = FAILURES.due(()) {
             tracing::warn!(%error, "could not read /proc/self/{name}; series of the process are missing{more}");

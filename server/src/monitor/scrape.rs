@@ -18,7 +18,7 @@ use super::{
     NodeHealthAndMetricsSource, ShardUnresponsiveError, coordinator_samples, disk_space,
     kafka_exporter_samples, kraft_samples, leader_offsets, process_samples, replica_samples,
 };
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::metrics::turn_budget::ShardTaskYieldBudget;
 use crate::metrics::{self as shard_counters, ShardCountersSnapshot};
 use crate::node::SharedNodeState;
@@ -32,7 +32,7 @@ impl NodeHealthAndMetricsSource {
     /// # Errors
     /// If a shard does not respond within 5 s.
     pub fn scrape(&self) -> Result<MetricSamplesOfScrape, ShardUnresponsiveError> {
-        static OMISSIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+        static OMISSIONS: LineLimit = LineLimit::few();
         let (began, mut samples) = (Instant::now(), MetricSamplesOfScrape::new());
         if let Some(node) = self.node() {
             self.add_running_node(&mut samples, node)?;

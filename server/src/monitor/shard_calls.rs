@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use super::{BrokerLifecycleState, NodeHealthAndMetricsSource};
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 /// The time for all shards to respond. Prometheus gives a scrape 10 s by default.
@@ -41,7 +41,7 @@ impl NodeHealthAndMetricsSource {
         T: Send + 'static,
         F: AsyncFnOnce(Rc<Shard>) -> T + Send + 'static,
     {
-        static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+        static FAILURES: LineLimit = LineLimit::few();
         let is_starting = matches!(
             self.state(),
             BrokerLifecycleState::Starting | BrokerLifecycleState::Recovery

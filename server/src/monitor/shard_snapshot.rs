@@ -13,7 +13,7 @@ use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::transactions::Transactions;
 use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
 use crate::metrics::turn_budget::ShardTaskYieldBudget;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::partition::replica_metrics::ReplicaMetricsSnapshot;
 use crate::shard::Shard;
 use crate::zk::{self, ZkClientStatistics};
@@ -44,7 +44,7 @@ pub(super) struct ShardStateMetricsSnapshot {
 impl ShardStateMetricsSnapshot {
     pub async fn take(
         shard: &Rc<Shard>,
-        keys: &[TopicIdAndPartitionIndex],
+        keys: &[TopicIdPartition],
         budget: &mut ShardTaskYieldBudget,
     ) -> ShardStateMetricsSnapshot {
         let fetchers = shard.service::<ReplicaFetcherManager>();

@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use crate::node::integer_hash_map::TrustedKeyMap;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 
 /// With 200,000 partitions, a new topic copies about 800 entries.
 const CHUNKS: usize = 256;
 /// This number of a topic's consecutive partitions is in one chunk.
 const PARTITIONS_IN_A_RUN: u64 = 1024;
 
-type PartitionOwnerTableChunk = TrustedKeyMap<TopicIdAndPartitionIndex, u32>;
+type PartitionOwnerTableChunk = TrustedKeyMap<TopicIdPartition, u32>;
 
 /// The numbers of the shards that own the replicas of this node.
 #[derive(Clone)]
@@ -28,12 +28,12 @@ impl Default for PartitionOwnerTable {
 }
 
 impl PartitionOwnerTable {
-    pub(super) fn insert(&mut self, key: TopicIdAndPartitionIndex, shard: usize) {
+    pub(super) fn insert(&mut self, key: TopicIdPartition, shard: usize) {
         let shard = u32::try_from(shard).expect("num.shards has 32 bits");
         self.chunk_mut(&key).insert(key, shard);
     }
 
-    pub(super) fn remove(&mut self, key: &TopicIdAndPartitionIndex) {
+    pub(super) fn remove(&mut self, key: &TopicIdPartition) {
         let chunk = self.chunk_mut(key);
         chunk.remove(key);
         if chunk.len() < chunk.capacity() / 4 {
@@ -42,7 +42,7 @@ impl PartitionOwnerTable {
     }
 
     /// `None` if the node has no replica of the partition.
-    pub fn shard_of(&self, key: &TopicIdAndPartitionIndex) -> Option<usize> {
+    pub fn shard_of(&self, key: &TopicIdPartition) -> Option<usize> {
         self.0[chunk_of(key)].get(key).map(|shard| *shard as usize)
     }
 
@@ -51,12 +51,12 @@ impl PartitionOwnerTable {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    fn chunk_mut(&mut self, key: &TopicIdAndPartitionIndex) -> &mut PartitionOwnerTableChunk {
+    fn chunk_mut(&mut self, key: &TopicIdPartition) -> &mut PartitionOwnerTableChunk {
         Arc::make_mut(&mut Arc::make_mut(&mut self.0)[chunk_of(key)])
     }
 }
 
-fn chunk_of(key: &TopicIdAndPartitionIndex) -> usize {
+fn chunk_of(key: &TopicIdPartition) -> usize {
     let run = key.partition.0 as u64 / PARTITIONS_IN_A_RUN;
     (key.topic_number().wrapping_add(run) % CHUNKS as u64) as usize
 }
@@ -67,9 +67,9 @@ mod tests {
 
     use super::*;
 
-    fn key(topic: u128, partition: i32) -> TopicIdAndPartitionIndex {
+    fn key(topic: u128, partition: i32) -> TopicIdPartition {
         let id = topic.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-        TopicIdAndPartitionIndex::new(Uuid(id.to_be_bytes()), PartitionIndex(partition))
+        TopicIdPartition::new(Uuid(id.to_be_bytes()), PartitionIndex(partition))
     }
 
     #[test]

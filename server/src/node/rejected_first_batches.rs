@@ -44,7 +44,7 @@ struct RejectedFirstProducerBatchErrors {
 
 /// A batch of a produce request.
 #[derive(Clone, Copy)]
-pub struct ProduceRequestPartitionBatch<'a> {
+pub struct ProducedBatch<'a> {
     pub topic: &'a str,
     pub partition: PartitionIndex,
     pub bytes: &'a [u8],
@@ -63,12 +63,7 @@ impl Default for RejectedFirstProducerBatchTracker {
 
 impl RejectedFirstProducerBatchTracker {
     /// A batch was rejected with an error after which producers send it again.
-    pub fn on_rejected(
-        &self,
-        batch: ProduceRequestPartitionBatch<'_>,
-        error: ErrorCode,
-        now: Instant,
-    ) {
+    pub fn on_rejected(&self, batch: ProducedBatch<'_>, error: ErrorCode, now: Instant) {
         let first = self.identify(batch);
         let Some((key, _)) = first.filter(|(_, header)| header.base_sequence == 0) else {
             return;
@@ -88,7 +83,7 @@ impl RejectedFirstProducerBatchTracker {
     /// the log has a batch of the producer, as it does if another leader has stored the first one.
     pub fn admit(
         &self,
-        batch: ProduceRequestPartitionBatch<'_>,
+        batch: ProducedBatch<'_>,
         now: Instant,
         is_known: impl FnOnce(ProducerId) -> bool,
     ) -> Result<(), ErrorCode> {
@@ -145,7 +140,7 @@ impl RejectedFirstProducerBatchTracker {
     }
 
     /// `None` unless the batch is of an idempotent producer.
-    fn identify(&self, batch: ProduceRequestPartitionBatch<'_>) -> Option<(u64, BatchHeader)> {
+    fn identify(&self, batch: ProducedBatch<'_>) -> Option<(u64, BatchHeader)> {
         let header = BatchHeader::parse(batch.bytes).ok()?;
         let (producer, epoch) = (header.producer_id.0, header.producer_epoch.0);
         let key = (batch.topic, batch.partition.0, producer, epoch);
@@ -173,8 +168,8 @@ mod tests {
         batch.finish()
     }
 
-    fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> ProduceRequestPartitionBatch<'a> {
-        ProduceRequestPartitionBatch {
+    fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> ProducedBatch<'a> {
+        ProducedBatch {
             topic,
             partition: PartitionIndex(0),
             bytes,

@@ -8,17 +8,17 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
 use protocol::ids::BrokerId;
-use replication::LeaderEpochAndEndOffset;
+use replication::EpochEnd;
 
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::logging::rate_limit::LineLimit;
+use crate::partition::TopicIdPartition;
 
 /// The comparison of one partition with one follower.
 #[derive(Clone, Copy)]
 pub struct PendingReplicaComparison {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The end of this broker's log at its start, with the epoch of the last record.
-    pub at_start: LeaderEpochAndEndOffset,
+    pub at_start: EpochEnd,
     /// When the follower was first kept from truncating its log.
     pub held_since: Option<Instant>,
 }
@@ -28,9 +28,9 @@ pub struct ReplicaComparisons(Mutex<ReplicaComparisonsState>);
 
 #[derive(Default)]
 struct ReplicaComparisonsState {
-    pending: HashMap<BrokerId, HashMap<TopicIdAndPartitionIndex, PendingReplicaComparison>>,
+    pending: HashMap<BrokerId, HashMap<TopicIdPartition, PendingReplicaComparison>>,
     /// The replicas that lack committed records, with the end of their logs at the start.
-    incomplete: HashMap<TopicIdAndPartitionIndex, LeaderEpochAndEndOffset>,
+    incomplete: HashMap<TopicIdPartition, EpochEnd>,
 }
 
 impl ReplicaComparisons {
@@ -41,15 +41,15 @@ impl ReplicaComparisons {
     }
 
     /// Lets the follower truncate its log, unless this broker's is incomplete.
-    pub fn finish(&self, follower: BrokerId, key: &TopicIdAndPartitionIndex) {
+    pub fn finish(&self, follower: BrokerId, key: &TopicIdPartition) {
         if let Some(of_follower) = self.lock().pending.get_mut(&follower) {
             of_follower.remove(key);
         }
     }
 
     /// Whether a follower whose log diverges has to keep it for now. Records the first time.
-    pub fn hold_truncation(&self, follower: BrokerId, key: &TopicIdAndPartitionIndex) -> bool {
-        static HELD: LoggingRateLimiter = LoggingRateLimiter::few();
+    pub fn hold_truncation(&self, follower: BrokerId, key: &TopicIdPartition) -> bool {
+        static HELD: LineLimit = LineLimit::few();
         let mut state = self.lock();
         let of_follower = state.pending.get_mut(&follower);
         match of_follower.and_then(|it| it.get_mut(key)) {
@@ -74,15 +74,15 @@ impl ReplicaComparisons {
     }
 
     /// Another replica was elected, from which this one gets its records, or no other is left.
-    pub fn unmark_incomplete(&self, key: &TopicIdAndPartitionIndex) {
+    pub fn unmark_incomplete(&self, key: &TopicIdPartition) {
         self.lock().incomplete.remove(key);
     }
 
-    pub fn is_incomplete(&self, key: &TopicIdAndPartitionIndex) -> bool {
+    pub fn is_incomplete(&self, key: &TopicIdPartition) -> bool {
         self.lock().incomplete.contains_key(key)
     }
 
-    pub fn incomplete(&self) -> HashMap<TopicIdAndPartitionIndex, LeaderEpochAndEndOffset> {
+    pub fn incomplete(&self) -> HashMap<TopicIdPartition, EpochEnd> {
         self.lock().incomplete.clone()
     }
 

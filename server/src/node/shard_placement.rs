@@ -25,7 +25,7 @@ use controller::MetadataImage;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use crate::node::partition_owners::PartitionOwnerTable;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 
 /// Replicas of this node that are placed together, and the brokers of their cluster.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub struct ReplicasToPlaceOnShards {
 }
 
 struct ReplicaToPlaceOnShard {
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     /// `None` if the assignment is not known.
     preferred_leader: Option<BrokerId>,
     replication_factor: usize,
@@ -52,7 +52,7 @@ impl ReplicasToPlaceOnShards {
 
     /// Adds this node's replica of a partition. `assignment` begins with the preferred leader, and is empty if it
     /// is not known.
-    pub fn add(&mut self, key: TopicIdAndPartitionIndex, assignment: &[BrokerId]) {
+    pub fn add(&mut self, key: TopicIdPartition, assignment: &[BrokerId]) {
         self.add_brokers(assignment);
         self.replicas.push(ReplicaToPlaceOnShard {
             key,
@@ -88,7 +88,7 @@ struct ReplicaPlacedOnShard {
 }
 
 /// A partition without a shard, and the preferred leader for which it will be counted.
-type ReplicaWithoutShard = (TopicIdAndPartitionIndex, Option<BrokerId>);
+type ReplicaWithoutShard = (TopicIdPartition, Option<BrokerId>);
 
 impl ShardPlacementPlanner {
     /// For the broker `me`, which has at least one shard.
@@ -128,7 +128,7 @@ impl ShardPlacementPlanner {
     }
 
     /// The node has these replicas no longer. Those without a shard are ignored.
-    pub fn release(&mut self, keys: &[TopicIdAndPartitionIndex]) {
+    pub fn release(&mut self, keys: &[TopicIdPartition]) {
         for key in keys {
             if let Some(placed) = self.placed.remove(&sort_key(key)) {
                 self.counts.remove(placed);
@@ -168,7 +168,7 @@ impl ShardPlacementPlanner {
         brokers: usize,
     ) {
         let shards = self.counts.shards();
-        let shard_of_round = |key: &TopicIdAndPartitionIndex| {
+        let shard_of_round = |key: &TopicIdPartition| {
             let round = key.partition.0 as u64 / brokers as u64;
             (key.topic_number().wrapping_add(round) % shards as u64) as usize
         };
@@ -220,7 +220,7 @@ impl ShardPlacementPlanner {
     }
 }
 
-fn sort_key(key: &TopicIdAndPartitionIndex) -> (Uuid, PartitionIndex) {
+fn sort_key(key: &TopicIdPartition) -> (Uuid, PartitionIndex) {
     (key.topic_id, key.partition)
 }
 

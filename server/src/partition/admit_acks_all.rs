@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use engine::append::AppendError;
 use protocol::error::ErrorCode;
 use protocol::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use replication::LocalLeaderReplicaState;
+use replication::Leader;
 
 use super::{AppendOutcome, Partition, PartitionMutableState, kafka_error};
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
 pub(super) const REMEMBERED_FOR: Duration = Duration::from_secs(30);
@@ -42,9 +42,9 @@ impl Partition {
         self.state.borrow_mut().rejection = Some(LastAppendRejection { error, at });
     }
 
-    fn log_too_few(&self, leader: &LocalLeaderReplicaState) {
-        static OF_TOPICS: LoggingRateLimiter = LoggingRateLimiter::few();
-        static OF_COORDINATORS: LoggingRateLimiter = LoggingRateLimiter::few();
+    fn log_too_few(&self, leader: &Leader) {
+        static OF_TOPICS: LineLimit = LineLimit::few();
+        static OF_COORDINATORS: LineLimit = LineLimit::few();
         let (lines, rejected) = match &*self.topic {
             CONSUMER_OFFSETS => (&OF_COORDINATORS, "groups cannot form or commit offsets"),
             TRANSACTION_STATE => (&OF_COORDINATORS, "transactions cannot begin or end"),

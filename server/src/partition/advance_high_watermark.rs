@@ -8,11 +8,11 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use replication::{LocalLeaderReplicaState, ReplicaRole};
+use replication::{Leader, ReplicaRole};
 
 use super::delete_records::DelayedDeleteRecords;
 use super::{AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// An unknown number of committed bytes: more than any fetch waits for.
 pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
@@ -44,7 +44,7 @@ impl Partition {
 
     /// Reports a follower's fetch, or a change of the in-sync replicas, to the leader's state, if this
     /// node leads.
-    pub fn on_replica_progress(&self, progress: impl FnOnce(&mut LocalLeaderReplicaState)) {
+    pub fn on_replica_progress(&self, progress: impl FnOnce(&mut Leader)) {
         self.update(|state, completed| {
             let Some(leader) = state.role.leader_mut() else {
                 return;
@@ -75,8 +75,8 @@ impl Partition {
         });
     }
 
-    fn log_timeout(&self, leader: &LocalLeaderReplicaState) {
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    fn log_timeout(&self, leader: &Leader) {
+        static LINES: LineLimit = LineLimit::few();
         if let Some(more) = LINES.due(&self.topic) {
             let reason = match leader.require_in_sync() {
                 Ok(()) => "followers that count as in sync have not fetched them",

@@ -15,14 +15,14 @@ use super::advance_high_watermark::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
 use super::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
 use crate::metrics::scalars::ShardCounterKind;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::result_collector::ResultCollector;
 
 /// The limit of a wrapper's decompressed records.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// What a leader returned for a partition.
 #[derive(Debug)]
-pub struct PartitionRecordsFromLeader {
+pub struct FetchedRecords {
     /// Its batches from the requested offset on. The last one may be incomplete.
     pub records: Bytes,
     pub high_watermark: Offset,
@@ -35,7 +35,7 @@ impl Partition {
     /// again, so that nothing is appended behind batches that could not be written.
     pub fn append_fetched(
         self: &Rc<Self>,
-        fetched: PartitionRecordsFromLeader,
+        fetched: FetchedRecords,
         epoch: LeaderEpoch,
         done: impl FnOnce(Result<(), ErrorCode>) + 'static,
     ) {
@@ -64,12 +64,12 @@ impl Partition {
     fn append_chunk(
         self: &Rc<Self>,
         batches: Bytes,
-        fetched: PartitionRecordsFromLeader,
+        fetched: FetchedRecords,
         epoch: LeaderEpoch,
         done: impl FnOnce(Result<(), ErrorCode>) + 'static,
     ) {
         let (this, bytes) = (self.clone(), batches.len() as u64);
-        let gather = PerPartitionResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
+        let gather = ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
             this.on_fetched(&fetched, epoch);
             done(match outcomes[0].error {
                 ErrorCode::None => {
@@ -126,7 +126,7 @@ impl Partition {
     }
 
     /// The records are appended. The high watermark and the log start follow the leader's.
-    fn on_fetched(&self, fetched: &PartitionRecordsFromLeader, epoch: LeaderEpoch) {
+    fn on_fetched(&self, fetched: &FetchedRecords, epoch: LeaderEpoch) {
         self.update(|state, completed| {
             let Some(log) = state.log.get().filter(|_| state.role.epoch() == epoch) else {
                 return;

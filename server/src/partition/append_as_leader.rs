@@ -20,7 +20,7 @@ use crate::partition::kafka_error;
 
 /// Appends that arrived while an earlier one is being prepared, or during a pause.
 #[derive(Default)]
-pub(super) struct AppendsAwaitingValidation {
+pub(super) struct ValidationQueue {
     /// A task prepares an append or begins a leader epoch, and then handles those that wait.
     is_preparing: bool,
     /// See [`Partition::pause_appends`].
@@ -36,7 +36,7 @@ struct AppendAwaitingValidation {
 }
 
 /// An append that is prepared on another thread, because that takes long.
-struct OffloadedAppendValidation {
+struct OffloadedValidation {
     preparation: UnvalidatedAppend,
     /// The leader epoch in which it was accepted.
     epoch: LeaderEpoch,
@@ -44,7 +44,7 @@ struct OffloadedAppendValidation {
     size: ProducedRecordSetSize,
 }
 
-impl AppendsAwaitingValidation {
+impl ValidationQueue {
     pub(super) fn is_busy(&self) -> bool {
         self.is_preparing
     }
@@ -64,7 +64,7 @@ impl Partition {
             origin,
             wait,
         };
-        let AppendsAwaitingValidation {
+        let ValidationQueue {
             is_preparing,
             is_paused,
             ..
@@ -124,7 +124,7 @@ impl Partition {
     }
 
     /// Prepares an append on another thread, then handles those that arrived meanwhile.
-    async fn prepare(self: Rc<Self>, first: OffloadedAppendValidation) {
+    async fn prepare(self: Rc<Self>, first: OffloadedValidation) {
         let mut next = Some(first);
         while let Some(large) = next {
             let (preparation, now) = (large.preparation, clock::now_ms());
@@ -140,7 +140,7 @@ impl Partition {
 
     /// Handles waiting appends, and returns the first that takes long to prepare. If there is none, new appends
     /// no longer wait.
-    fn admit_waiting(self: &Rc<Self>) -> Option<OffloadedAppendValidation> {
+    fn admit_waiting(self: &Rc<Self>) -> Option<OffloadedValidation> {
         let next = || self.state.borrow_mut().arriving.next_unless_paused();
         let large = std::iter::from_fn(next).find_map(|arrival| self.admit(arrival));
         if large.is_none() {
@@ -151,10 +151,7 @@ impl Partition {
     }
 
     /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
-    fn admit(
-        self: &Rc<Self>,
-        arrival: AppendAwaitingValidation,
-    ) -> Option<OffloadedAppendValidation> {
+    fn admit(self: &Rc<Self>, arrival: AppendAwaitingValidation) -> Option<OffloadedValidation> {
         let state = self.state.borrow();
         let (wait, size) = (arrival.wait, ProducedRecordSetSize::of(&arrival.batches));
         let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {
@@ -175,7 +172,7 @@ impl Partition {
                 match preparation.run_if_small(Some(clock::now_ms())) {
                     Some(prepared) => prepared,
                     None => {
-                        return Some(OffloadedAppendValidation {
+                        return Some(OffloadedValidation {
                             preparation,
                             epoch,
                             wait,

@@ -10,8 +10,8 @@ use protocol::ids::Offset;
 
 use super::advance_high_watermark::CompletedDelayedOperations;
 use super::{Partition, PartitionMutableState};
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::logging::rate_limit::LineLimit;
+use crate::partition::result_collector::ResultCollector;
 
 /// The value that means the high watermark in a request.
 const HIGH_WATERMARK: Offset = Offset(-1);
@@ -21,7 +21,7 @@ pub struct DelayedDeleteRecords {
     /// When the wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
     /// The low watermarks of the request.
-    pub gather: Rc<PerPartitionResultCollector<Result<Offset, ErrorCode>>>,
+    pub gather: Rc<ResultCollector<Result<Offset, ErrorCode>>>,
     /// The index of this partition's low watermark.
     pub slot: usize,
 }
@@ -99,7 +99,7 @@ fn delete_before(
     if before < Offset::ZERO || before > high_watermark {
         return Err(ErrorCode::OffsetOutOfRange);
     }
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 5);
+    static LINES: LineLimit = LineLimit::new(1000, 5);
     if log.advance_log_start(before)
         && let Some(more) = LINES.due(log.topic_partition())
     {

@@ -10,28 +10,28 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use protocol::ids::BrokerId;
-use replication::LocalLeaderReplicaState;
+use replication::Leader;
 
-use super::TopicIdAndPartitionIndex;
-use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
+use super::TopicIdPartition;
+use crate::partition::fetch_watcher::FetchWatcher;
 
 /// The marked partitions of a session.
-pub struct FetchSessionChangedPartitions {
+pub struct DirtyPartitions {
     follower: BrokerId,
     /// By the order in which they are read.
-    marked: RefCell<BTreeMap<u64, TopicIdAndPartitionIndex>>,
+    marked: RefCell<BTreeMap<u64, TopicIdPartition>>,
     /// The number of appends since the last response to the follower.
     appends: Cell<u32>,
     /// When the follower last fetched.
     last_fetch: Cell<Option<Instant>>,
     /// The fetch that waits for more bytes.
-    waiting: RefCell<Option<Rc<DelayedFetchWakeCondition>>>,
+    waiting: RefCell<Option<Rc<FetchWatcher>>>,
 }
 
-impl FetchSessionChangedPartitions {
+impl DirtyPartitions {
     /// The marks of a new fetch session of `follower`.
-    pub fn new(follower: BrokerId) -> Rc<FetchSessionChangedPartitions> {
-        Rc::new(FetchSessionChangedPartitions {
+    pub fn new(follower: BrokerId) -> Rc<DirtyPartitions> {
+        Rc::new(DirtyPartitions {
             follower,
             marked: RefCell::default(),
             appends: Cell::new(0),
@@ -40,8 +40,8 @@ impl FetchSessionChangedPartitions {
         })
     }
 
-    /// Removes all marks. The caller has to call [`FetchSessionPartitionDirtyFlag::on_read`] for each.
-    pub fn take(&self) -> impl Iterator<Item = TopicIdAndPartitionIndex> + use<> {
+    /// Removes all marks. The caller has to call [`DirtyFlag::on_read`] for each.
+    pub fn take(&self) -> impl Iterator<Item = TopicIdPartition> + use<> {
         self.marked.take().into_values()
     }
 
@@ -56,7 +56,7 @@ impl FetchSessionChangedPartitions {
     }
 
     /// Wakes `watch` after enough appends, and no earlier one.
-    pub fn wait(&self, watch: Option<Rc<DelayedFetchWakeCondition>>) {
+    pub fn wait(&self, watch: Option<Rc<FetchWatcher>>) {
         if let Some(earlier) = self.waiting.replace(watch) {
             earlier.cancel();
         }
@@ -64,24 +64,24 @@ impl FetchSessionChangedPartitions {
 }
 
 /// The mark of one partition of a session.
-pub struct FetchSessionPartitionDirtyFlag {
-    session: Rc<FetchSessionChangedPartitions>,
-    key: TopicIdAndPartitionIndex,
+pub struct DirtyFlag {
+    session: Rc<DirtyPartitions>,
+    key: TopicIdPartition,
     place: Cell<u64>,
     is_set: Cell<bool>,
     /// When the partition was added to the session.
     since: Instant,
 }
 
-impl FetchSessionPartitionDirtyFlag {
+impl DirtyFlag {
     /// Adds a partition to a session, and marks it.
     pub fn new(
-        session: &Rc<FetchSessionChangedPartitions>,
-        key: TopicIdAndPartitionIndex,
+        session: &Rc<DirtyPartitions>,
+        key: TopicIdPartition,
         place: u64,
         now: Instant,
-    ) -> Rc<FetchSessionPartitionDirtyFlag> {
-        let mark = Rc::new(FetchSessionPartitionDirtyFlag {
+    ) -> Rc<DirtyFlag> {
+        let mark = Rc::new(DirtyFlag {
             session: session.clone(),
             key,
             place: Cell::new(place),
@@ -118,7 +118,7 @@ impl FetchSessionPartitionDirtyFlag {
         self.is_set.set(false);
     }
 
-    pub(super) fn set_unless_in_sync(&self, leader: &LocalLeaderReplicaState) {
+    pub(super) fn set_unless_in_sync(&self, leader: &Leader) {
         if !leader.isr().contains(&self.session.follower) {
             self.set();
         }
@@ -141,7 +141,7 @@ impl FetchSessionPartitionDirtyFlag {
     }
 
     /// Reports the session's last fetch to a leader that has not seen it, because nothing had changed.
-    pub(super) fn report_fetch(&self, leader: &mut LocalLeaderReplicaState) {
+    pub(super) fn report_fetch(&self, leader: &mut Leader) {
         let last = self.session.last_fetch.get();
         if let Some(at) = last.filter(|at| *at >= self.since) {
             leader.on_unchanged_fetch(self.session.follower, at);

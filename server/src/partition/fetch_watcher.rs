@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 /// What a delayed fetch still needs from one shard, and the callback that wakes it.
-pub struct DelayedFetchWakeCondition {
+pub struct FetchWatcher {
     needed_bytes: Cell<u64>,
     needed_appends: Cell<u32>,
     /// `None` once the fetch is woken or cancelled.
@@ -16,10 +16,10 @@ pub struct DelayedFetchWakeCondition {
     is_over: Cell<bool>,
 }
 
-impl DelayedFetchWakeCondition {
+impl FetchWatcher {
     /// A watch that calls `wake` after `needed_bytes` committed bytes.
-    pub fn new(needed_bytes: u64, wake: impl FnOnce() + 'static) -> Rc<DelayedFetchWakeCondition> {
-        Rc::new(DelayedFetchWakeCondition {
+    pub fn new(needed_bytes: u64, wake: impl FnOnce() + 'static) -> Rc<FetchWatcher> {
+        Rc::new(FetchWatcher {
             needed_bytes: Cell::new(needed_bytes),
             needed_appends: Cell::new(0),
             wake: Cell::new(Some(Box::new(wake))),

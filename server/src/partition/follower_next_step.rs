@@ -9,12 +9,11 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use replication::{
-    FollowerActionAfterFetch, FollowerFetchPosition, LeaderEpochAndEndOffset, LeaderFetchResult,
-    LocalFollowerReplicaState, ReplicaRole,
+    AfterFetch, EpochEnd, Follower, FollowerFetchPosition, LeaderFetchResult, ReplicaRole,
 };
 
 use super::Partition;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 impl Partition {
     /// The leader that this node follows.
@@ -34,7 +33,7 @@ impl Partition {
         Ok(position(follower, &log))
     }
 
-    /// The position of a log that must be truncated before it is fetched: see [`LocalFollowerReplicaState::must_truncate`].
+    /// The position of a log that must be truncated before it is fetched: see [`Follower::must_truncate`].
     pub fn unconfirmed_position(&self) -> Option<FollowerFetchPosition> {
         let state = self.state.borrow();
         let (ReplicaRole::Following(follower), Some(log)) = (&state.role, state.log.get()) else {
@@ -48,8 +47,8 @@ impl Partition {
         &self,
         requested: &FollowerFetchPosition,
         response: LeaderFetchResult,
-    ) -> FollowerActionAfterFetch {
-        static DENIALS: LoggingRateLimiter = LoggingRateLimiter::few();
+    ) -> AfterFetch {
+        static DENIALS: LineLimit = LineLimit::few();
         if matches!(
             response,
             LeaderFetchResult::Rejected(ErrorCode::TopicAuthorizationFailed)
@@ -72,7 +71,7 @@ impl Partition {
         &self,
         requested: &FollowerFetchPosition,
         leaders: Range<Offset>,
-    ) -> FollowerActionAfterFetch {
+    ) -> AfterFetch {
         if let ReplicaRole::Following(follower) = &mut self.state.borrow_mut().role {
             follower.on_out_of_range(requested, &leaders);
         }
@@ -89,27 +88,24 @@ impl Partition {
         })
     }
 
-    fn next_step(
-        &self,
-        decide: impl FnOnce(&LocalFollowerReplicaState, &Log) -> FollowerActionAfterFetch,
-    ) -> FollowerActionAfterFetch {
+    fn next_step(&self, decide: impl FnOnce(&Follower, &Log) -> AfterFetch) -> AfterFetch {
         let state = self.state.borrow();
         match (&state.role, state.log.get()) {
             (ReplicaRole::Following(follower), Some(log)) => decide(follower, log),
-            _ => FollowerActionAfterFetch::AwaitEpoch,
+            _ => AfterFetch::AwaitEpoch,
         }
     }
 }
 
-fn position(follower: &LocalFollowerReplicaState, log: &Log) -> FollowerFetchPosition {
+fn position(follower: &Follower, log: &Log) -> FollowerFetchPosition {
     let last_epoch = log.latest_epoch().unwrap_or(LeaderEpoch::NONE);
     follower.position(log.log_start_offset()..log.log_end_offset(), last_epoch)
 }
 
 /// The end of the last epoch up to the given one.
-pub fn end_of(log: &Log, epoch: LeaderEpoch) -> Option<LeaderEpochAndEndOffset> {
+pub fn end_of(log: &Log, epoch: LeaderEpoch) -> Option<EpochEnd> {
     let end = log.offset_for_leader_epoch(epoch)?;
-    Some(LeaderEpochAndEndOffset {
+    Some(EpochEnd {
         epoch: end.leader_epoch,
         end: end.end_offset,
     })

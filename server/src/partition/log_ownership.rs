@@ -8,7 +8,7 @@ use engine::log::Log;
 use protocol::ids::Offset;
 
 pub(super) struct PartitionLogHolder {
-    place: OwnedOrLentPartitionLog,
+    place: LogOwnership,
     /// The smallest log end offset since a move between directories last checked.
     truncated_to: Option<Offset>,
     /// Responses may still be sent from the log's files below this offset.
@@ -19,7 +19,7 @@ pub(super) struct PartitionLogHolder {
     clippy::large_enum_variant,
     reason = "the log is nearly always on the shard"
 )]
-enum OwnedOrLentPartitionLog {
+enum LogOwnership {
     OnShard(Log),
     /// It is being truncated on another thread, and gets this configuration when it is back.
     Lent(Option<Arc<LogConfig>>),
@@ -29,7 +29,7 @@ enum OwnedOrLentPartitionLog {
 impl PartitionLogHolder {
     pub(super) fn new(log: Log) -> PartitionLogHolder {
         PartitionLogHolder {
-            place: OwnedOrLentPartitionLog::OnShard(log),
+            place: LogOwnership::OnShard(log),
             truncated_to: None,
             sent_below: Offset::ZERO,
         }
@@ -38,15 +38,15 @@ impl PartitionLogHolder {
     /// The log, if it is on the shard.
     pub(super) fn get(&self) -> Option<&Log> {
         match &self.place {
-            OwnedOrLentPartitionLog::OnShard(log) => Some(log),
-            OwnedOrLentPartitionLog::Lent(_) | OwnedOrLentPartitionLog::Retired => None,
+            LogOwnership::OnShard(log) => Some(log),
+            LogOwnership::Lent(_) | LogOwnership::Retired => None,
         }
     }
 
     pub(super) fn get_mut(&mut self) -> Option<&mut Log> {
         match &mut self.place {
-            OwnedOrLentPartitionLog::OnShard(log) => Some(log),
-            OwnedOrLentPartitionLog::Lent(_) | OwnedOrLentPartitionLog::Retired => None,
+            LogOwnership::OnShard(log) => Some(log),
+            LogOwnership::Lent(_) | LogOwnership::Retired => None,
         }
     }
 
@@ -58,31 +58,31 @@ impl PartitionLogHolder {
 
     pub(super) fn set_config(&mut self, config: Arc<LogConfig>) {
         match &mut self.place {
-            OwnedOrLentPartitionLog::OnShard(log) => log.set_config(config),
-            OwnedOrLentPartitionLog::Lent(changed) => *changed = Some(config),
-            OwnedOrLentPartitionLog::Retired => {}
+            LogOwnership::OnShard(log) => log.set_config(config),
+            LogOwnership::Lent(changed) => *changed = Some(config),
+            LogOwnership::Retired => {}
         }
     }
 
     /// Takes the log for a truncation, until [`PartitionLogHolder::take_back`].
     pub(super) fn lend(&mut self) -> Option<Log> {
-        self.take(OwnedOrLentPartitionLog::Lent(None))
+        self.take(LogOwnership::Lent(None))
     }
 
     /// The log is truncated. Responses that are still being sent end at `sent_below`.
     pub(super) fn take_back(&mut self, mut log: Log, sent_below: Offset) {
-        if let OwnedOrLentPartitionLog::Lent(Some(config)) = &self.place {
+        if let LogOwnership::Lent(Some(config)) = &self.place {
             log.set_config(config.clone());
         }
         let end = log.log_end_offset();
         self.truncated_to = Some(self.truncated_to.map_or(end, |earlier| earlier.min(end)));
         self.sent_below = sent_below;
-        self.place = OwnedOrLentPartitionLog::OnShard(log);
+        self.place = LogOwnership::OnShard(log);
     }
 
     /// Takes the log permanently, when the partition is closed.
     pub(super) fn retire(&mut self) -> Option<Log> {
-        self.take(OwnedOrLentPartitionLog::Retired)
+        self.take(LogOwnership::Retired)
     }
 
     /// Records below `end` may be in a response that is being sent.
@@ -103,12 +103,12 @@ impl PartitionLogHolder {
     }
 
     pub(super) fn is_lent(&self) -> bool {
-        matches!(self.place, OwnedOrLentPartitionLog::Lent(_))
+        matches!(self.place, LogOwnership::Lent(_))
     }
 
-    fn take(&mut self, next: OwnedOrLentPartitionLog) -> Option<Log> {
+    fn take(&mut self, next: LogOwnership) -> Option<Log> {
         match std::mem::replace(&mut self.place, next) {
-            OwnedOrLentPartitionLog::OnShard(log) => Some(log),
+            LogOwnership::OnShard(log) => Some(log),
             absent => {
                 self.place = absent;
                 None

@@ -9,13 +9,13 @@ use std::sync::{Mutex, MutexGuard};
 
 use protocol::ids::Uuid;
 
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 
 /// The partitions of the node whose log is unavailable.
 #[derive(Default)]
 pub struct OfflinePartitions {
     changes: AtomicU64,
-    keys: Mutex<HashMap<TopicIdAndPartitionIndex, Cause>>,
+    keys: Mutex<HashMap<TopicIdPartition, Cause>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ enum Cause {
 }
 
 impl OfflinePartitions {
-    pub fn add(&self, key: TopicIdAndPartitionIndex) {
+    pub fn add(&self, key: TopicIdPartition) {
         let mut keys = self.lock();
         let is_new = !keys.contains_key(&key);
         keys.entry(key).or_insert(Cause::Unavailable);
@@ -35,24 +35,24 @@ impl OfflinePartitions {
     }
 
     /// Keeps a partition offline until [`Self::end_refusal`].
-    pub fn refuse(&self, key: TopicIdAndPartitionIndex) {
+    pub fn refuse(&self, key: TopicIdPartition) {
         let is_new = self.lock().insert(key, Cause::Refused).is_none();
         self.changes.fetch_add(is_new.into(), Ordering::Release);
     }
 
     /// The partition stays offline, and comes back as after a failure of its log.
-    pub fn end_refusal(&self, key: &TopicIdAndPartitionIndex) {
+    pub fn end_refusal(&self, key: &TopicIdPartition) {
         if let Some(cause) = self.lock().get_mut(key) {
             *cause = Cause::Unavailable;
         }
     }
 
-    pub fn is_refused(&self, key: &TopicIdAndPartitionIndex) -> bool {
+    pub fn is_refused(&self, key: &TopicIdPartition) -> bool {
         self.changes() > 0 && self.lock().get(key) == Some(&Cause::Refused)
     }
 
     /// Removes a partition whose log is available again, unless it is refused.
-    pub fn remove(&self, key: &TopicIdAndPartitionIndex) {
+    pub fn remove(&self, key: &TopicIdPartition) {
         let was_offline = !self.is_refused(key) && self.lock().remove(key).is_some();
         self.changes
             .fetch_add(was_offline.into(), Ordering::Release);
@@ -63,7 +63,7 @@ impl OfflinePartitions {
         self.changes.load(Ordering::Acquire)
     }
 
-    pub fn keys(&self) -> Vec<TopicIdAndPartitionIndex> {
+    pub fn keys(&self) -> Vec<TopicIdPartition> {
         if self.changes() == 0 {
             return Vec::new();
         }
@@ -77,11 +77,11 @@ impl OfflinePartitions {
         }
     }
 
-    pub fn contains(&self, key: &TopicIdAndPartitionIndex) -> bool {
+    pub fn contains(&self, key: &TopicIdPartition) -> bool {
         self.changes() > 0 && self.lock().contains_key(key)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<TopicIdAndPartitionIndex, Cause>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<TopicIdPartition, Cause>> {
         self.keys.lock().expect("lock poisoned")
     }
 }
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn a_partition_is_offline_until_it_is_deleted() {
-        let key = |partition| TopicIdAndPartitionIndex {
+        let key = |partition| TopicIdPartition {
             topic_id: Uuid::METADATA_TOPIC,
             partition: PartitionIndex(partition),
         };

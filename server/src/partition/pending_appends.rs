@@ -1,5 +1,5 @@
 //! The appends of a partition that have no response yet: first they wait for their write, and with acks=all then
-//! for the high watermark. `LocalLeaderReplicaState::outcome` alone decides whether one with acks=all is acknowledged.
+//! for the high watermark. `Leader::outcome` alone decides whether one with acks=all is acknowledged.
 //!
 //! A leader that is replaced rejects its uncommitted appends, although the new leader may have them. It does so only
 //! once that broker leads. Until then Kafka would reject a producer's first retry and find the next batch out of
@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use engine::append::LogAppendInfo;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use replication::LocalLeaderReplicaState;
+use replication::Leader;
 
 use super::advance_high_watermark::CompletedDelayedOperations;
-use super::result_collector::PerPartitionResultCollector;
+use super::result_collector::ResultCollector;
 use super::{Acks, AppendOutcome, DelayedProduce};
 use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::metrics::topics::{ProducedRecordSetSize, TopicCounters};
@@ -89,7 +89,7 @@ impl UnacknowledgedAppends {
         &mut self,
         token: u64,
         result: Result<LogAppendInfo, AppendOutcome>,
-        leader: Option<&LocalLeaderReplicaState>,
+        leader: Option<&Leader>,
         completed: &mut CompletedDelayedOperations,
     ) {
         let (front, wait, size) = self.unwritten.pop_front().expect("a result has its waiter");
@@ -138,7 +138,7 @@ impl UnacknowledgedAppends {
     /// The high watermark has advanced.
     pub(super) fn on_committed(
         &mut self,
-        leader: &LocalLeaderReplicaState,
+        leader: &Leader,
         completed: &mut CompletedDelayedOperations,
     ) {
         while let Some(result) = (self.uncommitted.front()).and_then(|it| leader.outcome(it.end)) {
@@ -194,7 +194,7 @@ impl UnacknowledgedAppends {
             let ignored = DelayedProduce {
                 acks: Acks::None,
                 deadline: wait.deadline,
-                gather: PerPartitionResultCollector::new(1, drop),
+                gather: ResultCollector::new(1, drop),
                 slot: 0,
             };
             reject(std::mem::replace(wait, ignored), completed);

@@ -11,7 +11,7 @@ use super::Partition;
 use super::task_states::{LogCleanupTaskState, LogFlushTaskState, LogWriteTaskState};
 
 /// Keeps a partition's files unchanged until it is dropped.
-pub struct PartitionFilesLockGuard {
+pub struct FilesGuard {
     partition: Rc<Partition>,
 }
 
@@ -36,12 +36,12 @@ impl Partition {
     }
 
     /// Waits for the tasks that change the files, and prevents new ones. `None` if the partition is closed.
-    pub async fn hold(self: &Rc<Self>) -> Option<PartitionFilesLockGuard> {
+    pub async fn hold(self: &Rc<Self>) -> Option<FilesGuard> {
         // The cleaner first, because a task that deletes old segments may wait for the writer.
         self.wait_until(|state| state.cleaner.try_begin()).await;
         self.wait_until(|state| state.writer.try_hold()).await;
         self.wait_until(|state| state.flusher.try_begin()).await;
-        let held = PartitionFilesLockGuard {
+        let held = FilesGuard {
             partition: self.clone(),
         };
         let has_log = self.state.borrow().log.get().is_some();
@@ -49,7 +49,7 @@ impl Partition {
     }
 }
 
-impl PartitionFilesLockGuard {
+impl FilesGuard {
     pub fn log(&self) -> Ref<'_, Log> {
         Ref::map(self.partition.state.borrow(), |state| {
             state.log.get().expect("a held partition has a log")
@@ -70,7 +70,7 @@ impl PartitionFilesLockGuard {
     }
 }
 
-impl Drop for PartitionFilesLockGuard {
+impl Drop for FilesGuard {
     fn drop(&mut self) {
         let partition = &self.partition;
         let mut state = partition.state.borrow_mut();

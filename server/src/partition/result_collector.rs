@@ -9,21 +9,18 @@ use std::rc::Rc;
 type CollectorCallback<T> = Box<dyn FnOnce(Vec<T>)>;
 
 /// The slots, and the function that gets their values.
-pub struct PerPartitionResultCollector<T> {
+pub struct ResultCollector<T> {
     slots: RefCell<Vec<Option<T>>>,
     missing: Cell<usize>,
     complete: Cell<Option<CollectorCallback<T>>>,
 }
 
-impl<T> PerPartitionResultCollector<T> {
+impl<T> ResultCollector<T> {
     /// Creates `n` empty slots. `complete` gets all values in the order of the slots, as soon as the
     /// last one is filled.
-    pub fn new(
-        n: usize,
-        complete: impl FnOnce(Vec<T>) + 'static,
-    ) -> Rc<PerPartitionResultCollector<T>> {
+    pub fn new(n: usize, complete: impl FnOnce(Vec<T>) + 'static) -> Rc<ResultCollector<T>> {
         assert!(n > 0, "a gather of nothing would never complete");
-        Rc::new(PerPartitionResultCollector {
+        Rc::new(ResultCollector {
             slots: RefCell::new((0..n).map(|_| None).collect()),
             missing: Cell::new(n),
             complete: Cell::new(Some(Box::new(complete))),
@@ -54,7 +51,7 @@ mod tests {
     #[test]
     fn values_are_passed_on_in_slot_order_once_all_are_filled() {
         let given = Rc::new(RefCell::new(Vec::new()));
-        let gather = PerPartitionResultCollector::new(2, {
+        let gather = ResultCollector::new(2, {
             let given = given.clone();
             move |values| given.borrow_mut().extend(values)
         });
@@ -67,7 +64,7 @@ mod tests {
     #[test]
     fn a_slot_is_filled_only_once() {
         let twice = std::panic::catch_unwind(|| {
-            let gather = PerPartitionResultCollector::new(2, |_| {});
+            let gather = ResultCollector::new(2, |_| {});
             gather.put(0, 1);
             gather.put(0, 2);
         });

@@ -11,10 +11,7 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::role_change_effects::ReplicaRoleKind;
-use replication::{
-    AssignedReplicasAndIsr, LocalFollowerReplicaState, LocalLeaderReplicaState, MakeLeaderParams,
-    ReplicaRole,
-};
+use replication::{AssignedReplicasAndIsr, Follower, Leader, MakeLeaderParams, ReplicaRole};
 
 use super::advance_high_watermark::{CompletedDelayedOperations, UNKNOWN_BYTES};
 use super::replica_metrics::PartitionReassignmentMetricState;
@@ -32,14 +29,9 @@ pub(super) fn role_of(
 ) -> ReplicaRole {
     let (epoch, leader) = (metadata.leader_epoch, metadata.leader);
     if leader != Some(me) {
-        return ReplicaRole::Following(LocalFollowerReplicaState::new(
-            epoch,
-            leader,
-            high_watermark,
-            log_end,
-        ));
+        return ReplicaRole::Following(Follower::new(epoch, leader, high_watermark, log_end));
     }
-    ReplicaRole::Leading(LocalLeaderReplicaState::new(&MakeLeaderParams {
+    ReplicaRole::Leading(Leader::new(&MakeLeaderParams {
         epoch,
         me,
         replicas: replicas_of(metadata),
@@ -50,7 +42,7 @@ pub(super) fn role_of(
     }))
 }
 
-fn update_live_brokers(leader: &mut LocalLeaderReplicaState, live: &[(BrokerId, BrokerEpoch)]) {
+fn update_live_brokers(leader: &mut Leader, live: &[(BrokerId, BrokerEpoch)]) {
     leader.on_brokers_change(|broker| {
         let known = live.iter().find(|(id, _)| *id == broker);
         known.map(|(_, epoch)| *epoch)
@@ -67,7 +59,7 @@ fn replicas_of(metadata: &PartitionImage) -> AssignedReplicasAndIsr<'_> {
 
 impl Partition {
     /// The leader's state; NOT_LEADER_OR_FOLLOWER if this node does not lead.
-    pub fn leader(&self) -> Result<Ref<'_, LocalLeaderReplicaState>, ErrorCode> {
+    pub fn leader(&self) -> Result<Ref<'_, Leader>, ErrorCode> {
         let leader = Ref::filter_map(self.state.borrow(), |state| state.role.leader());
         leader.map_err(|_| ErrorCode::NotLeaderOrFollower)
     }
@@ -79,10 +71,7 @@ impl Partition {
 
     /// The leader's state for a client that knows the leader epoch `known`, or none if that is negative:
     /// a client that knows an older epoch is fenced, one that knows a newer one must wait (KIP-320).
-    pub fn leader_in(
-        &self,
-        known: LeaderEpoch,
-    ) -> Result<Ref<'_, LocalLeaderReplicaState>, ErrorCode> {
+    pub fn leader_in(&self, known: LeaderEpoch) -> Result<Ref<'_, Leader>, ErrorCode> {
         self.check_epoch(known)?;
         self.leader()
     }
@@ -225,10 +214,7 @@ impl PartitionMutableState {
         }
         // A leader's last writes may still wait for their flush, and are reported later.
         let written = log.log_end_offset();
-        let log_end = self
-            .role
-            .leader()
-            .map_or(written, LocalLeaderReplicaState::log_end);
+        let log_end = self.role.leader().map_or(written, Leader::log_end);
         let has_led = self.role.leader().is_some();
         if has_led {
             self.log.on_sent(written);

@@ -15,10 +15,10 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The write and the flush in progress.
 #[derive(Debug, Default)]
-pub(super) struct InFlightLogWriteAndFlush {
-    write: Option<InFlightLogWriteOrFlush>,
+pub(super) struct DiskOperations {
+    write: Option<DiskOperation>,
     /// Only if appends wait for it.
-    flush: Option<InFlightLogWriteOrFlush>,
+    flush: Option<DiskOperation>,
     /// This wait has been logged.
     is_reported: bool,
     /// See [`Partition::decline_leadership`].
@@ -26,12 +26,12 @@ pub(super) struct InFlightLogWriteAndFlush {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct InFlightLogWriteOrFlush {
+struct DiskOperation {
     disk: MountedFileSystem,
     since: Instant,
 }
 
-impl InFlightLogWriteOrFlush {
+impl DiskOperation {
     fn hanging_for(self, now: Instant) -> Duration {
         let waited = now.saturating_duration_since(self.since);
         match waited < WAIT_MAX {
@@ -41,7 +41,7 @@ impl InFlightLogWriteOrFlush {
     }
 }
 
-type Place = fn(&mut InFlightLogWriteAndFlush) -> &mut Option<InFlightLogWriteOrFlush>;
+type Place = fn(&mut DiskOperations) -> &mut Option<DiskOperation>;
 
 /// A write or flush in progress.
 #[must_use]
@@ -80,8 +80,7 @@ impl Partition {
 
     fn watch_disk(&self, place: Place, disk: MountedFileSystem) -> DiskWait<'_> {
         let since = ring::timer::now();
-        *place(&mut self.state.borrow_mut().disk_waits) =
-            Some(InFlightLogWriteOrFlush { disk, since });
+        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskOperation { disk, since });
         DiskWait {
             partition: self,
             place,
@@ -147,7 +146,7 @@ mod tests {
     fn a_write_on_a_disk_that_makes_progress_hangs_late() {
         // No test writes to this file system.
         let (disk, since) = (MountedFileSystem::holding("/proc".as_ref()), Instant::now());
-        let wait = InFlightLogWriteOrFlush { disk, since };
+        let wait = DiskOperation { disk, since };
         let after = |seconds| wait.hanging_for(since + Duration::from_secs(seconds));
         assert_eq!([after(29), after(30)], [Duration::ZERO, WAIT_MAX]);
         let _pending = disk.begin_write(since + Duration::from_secs(3));

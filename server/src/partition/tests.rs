@@ -30,10 +30,10 @@ use ring::event::LocalNotify;
 
 use crate::clock;
 use crate::partition::delete_records::DelayedDeleteRecords;
-use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::result_collector::ResultCollector;
 use crate::partition::{
-    Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition, TopicIdAndPartitionIndex,
+    Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition, TopicIdPartition,
 };
 
 const ME: BrokerId = BrokerId(0);
@@ -118,7 +118,7 @@ fn open(
     let log = directory.create_log(&name, topic_id, config, clock::now_ms());
     let opening = OpenPartitionArgs {
         topic: "t".into(),
-        key: TopicIdAndPartitionIndex {
+        key: TopicIdPartition {
             topic_id,
             partition,
         },
@@ -149,7 +149,7 @@ fn append_batch(partition: &Rc<Partition>, acks: Acks, batch: Bytes) -> Produced
     let wait = DelayedProduce {
         acks,
         deadline: ring::timer::now() + Duration::from_secs(60),
-        gather: PerPartitionResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
+        gather: ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
             *completed.outcome.borrow_mut() = outcomes.into_iter().next();
             completed.completed.notify();
         }),
@@ -181,7 +181,7 @@ fn producers_and_fetchers_wait_for_followers() {
         assert_eq!(partition.high_watermark(), Offset(0));
         let woken = Rc::new(LocalNotify::new());
         let wake = woken.clone();
-        partition.watch(DelayedFetchWakeCondition::new(1, move || wake.notify()));
+        partition.watch(FetchWatcher::new(1, move || wake.notify()));
 
         fetched_by_other(&partition, 0, 1);
         assert_eq!(committed.error().await, ErrorCode::None);
@@ -240,9 +240,7 @@ fn deleted_records_are_reported_once_every_replica_deleted_them() {
             let low_watermarks = low_watermarks.clone();
             let wait = DelayedDeleteRecords {
                 deadline: ring::timer::now() + Duration::from_secs(60),
-                gather: PerPartitionResultCollector::new(1, move |low| {
-                    low_watermarks.borrow_mut().extend(low)
-                }),
+                gather: ResultCollector::new(1, move |low| low_watermarks.borrow_mut().extend(low)),
                 slot: 0,
             };
             partition.delete_records(Offset(before), wait);

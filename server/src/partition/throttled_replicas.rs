@@ -5,7 +5,7 @@ use config::throttled_replicas::ThrottledReplicas;
 use protocol::ids::BrokerId;
 use replication::ReplicaRole;
 
-use super::{Partition, TopicIdAndPartitionIndex};
+use super::{Partition, TopicIdPartition};
 
 /// Whether this node's replica is throttled as a leader and as a follower.
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +15,7 @@ pub(super) struct ReplicaThrottleFlags {
 }
 
 impl ReplicaThrottleFlags {
-    pub(super) fn new(replicas: &ThrottledReplicas, key: &TopicIdAndPartitionIndex) -> Self {
+    pub(super) fn new(replicas: &ThrottledReplicas, key: &TopicIdPartition) -> Self {
         ReplicaThrottleFlags {
             leading: replicas.leading.contains(key.partition),
             following: replicas.following.contains(key.partition),

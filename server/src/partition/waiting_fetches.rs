@@ -4,34 +4,34 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use replication::{LocalLeaderReplicaState, fetch_linger};
+use replication::{Leader, fetch_linger};
 
 use super::Partition;
-use super::fetch_session_changes::FetchSessionPartitionDirtyFlag;
-use super::fetch_watcher::DelayedFetchWakeCondition;
+use super::fetch_session_changes::DirtyFlag;
+use super::fetch_watcher::FetchWatcher;
 use super::task_states::LogWriteTaskState;
 
 /// A write to the page cache takes much less, unless its disk stalls.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
-pub(super) struct FetchesWaitingOnPartition {
+pub(super) struct WaitingFetches {
     /// They wait for committed records.
-    consumers: Vec<Rc<DelayedFetchWakeCondition>>,
+    consumers: Vec<Rc<FetchWatcher>>,
     /// Without a session. They also read what is not committed.
-    followers: Vec<Rc<DelayedFetchWakeCondition>>,
-    sessions: Vec<Rc<FetchSessionPartitionDirtyFlag>>,
+    followers: Vec<Rc<FetchWatcher>>,
+    sessions: Vec<Rc<DirtyFlag>>,
 }
 
 impl Partition {
     /// Registers a fetch that waits for committed bytes. It is registered once, even if it names this
     /// partition several times.
-    pub fn watch(&self, watch: Rc<DelayedFetchWakeCondition>) {
+    pub fn watch(&self, watch: Rc<FetchWatcher>) {
         add_watch(&mut self.state.borrow_mut().fetches.consumers, watch);
     }
 
     /// Registers a follower that waits for more appended bytes, like [`Partition::watch`].
-    pub fn watch_appends(&self, watch: Rc<DelayedFetchWakeCondition>) {
+    pub fn watch_appends(&self, watch: Rc<FetchWatcher>) {
         add_watch(&mut self.state.borrow_mut().fetches.followers, watch);
     }
 
@@ -46,7 +46,7 @@ impl Partition {
     pub async fn wait_for_write(&self) {
         if self.commits_by_write() {
             let (sender, written) = ring::event::oneshot();
-            let watch = DelayedFetchWakeCondition::new(0, || sender.send(()));
+            let watch = FetchWatcher::new(0, || sender.send(()));
             self.watch_appends(watch.clone());
             let _ = ring::timer::timeout(WRITE_WAIT_MAX, written).await;
             watch.cancel();
@@ -59,7 +59,7 @@ impl Partition {
     }
 
     /// Sets `mark` on every change that must be reported to the follower.
-    pub fn add_mark(&self, mark: &Rc<FetchSessionPartitionDirtyFlag>) {
+    pub fn add_mark(&self, mark: &Rc<DirtyFlag>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
             marks.push(mark.clone());
@@ -67,7 +67,7 @@ impl Partition {
     }
 
     /// The partition left the session of `mark`.
-    pub fn remove_mark(&self, mark: &Rc<FetchSessionPartitionDirtyFlag>) {
+    pub fn remove_mark(&self, mark: &Rc<DirtyFlag>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         marks.retain(|known| !Rc::ptr_eq(known, mark));
     }
@@ -81,10 +81,7 @@ impl Partition {
     }
 }
 
-fn add_watch(
-    watches: &mut Vec<Rc<DelayedFetchWakeCondition>>,
-    watch: Rc<DelayedFetchWakeCondition>,
-) {
+fn add_watch(watches: &mut Vec<Rc<FetchWatcher>>, watch: Rc<FetchWatcher>) {
     let last = watches.last();
     if last.is_some_and(|last| Rc::ptr_eq(last, &watch)) {
         return;
@@ -93,7 +90,7 @@ fn add_watch(
     watches.push(watch);
 }
 
-impl FetchesWaitingOnPartition {
+impl WaitingFetches {
     /// The leader's log has grown by `appends` appends with `bytes` bytes.
     pub(super) fn on_appended(&mut self, appends: usize, bytes: u64) {
         self.followers.retain(|watch| !watch.is_over());
@@ -123,14 +120,14 @@ impl FetchesWaitingOnPartition {
         self.sessions.iter().for_each(|mark| mark.set());
     }
 
-    pub(super) fn mark_out_of_sync(&self, leader: &LocalLeaderReplicaState) {
+    pub(super) fn mark_out_of_sync(&self, leader: &Leader) {
         for mark in &self.sessions {
             mark.set_unless_in_sync(leader);
         }
     }
 
     /// Reports fetches that did not read this partition, because nothing had changed.
-    pub(super) fn report_unchanged(&self, leader: &mut LocalLeaderReplicaState) {
+    pub(super) fn report_unchanged(&self, leader: &mut Leader) {
         for mark in &self.sessions {
             mark.report_fetch(leader);
         }

@@ -15,7 +15,7 @@ use ring::affinity::spawn_unpinned;
 
 use super::bucket::QuotaRateAndBurst;
 use super::bucket_registry::QuotaBucketRegistry;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::text::Quoted;
 
 /// The rates of all addresses, which the shards share.
 pub struct PerIpConnectionRateLimiter {
@@ -107,7 +107,7 @@ impl PerIpConnectionRateLimiter {
             Ok(addresses) => addresses,
             Err(error) => {
                 tracing::error!(
-                    host = %QuotedTextForLogging(&host),
+                    host = %Quoted(&host),
                     %error,
                     "cannot enforce a connection_creation_rate: unknown host"
                 );

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::bucket::{QuotaBucket, QuotaBucketWithLimit, QuotaRateAndBurst};
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// The number of buckets, of about 80 bytes each.
 const BUCKETS_MAX: usize = 100_000;
@@ -94,7 +94,7 @@ impl QuotaBucketRegistry {
         limit: QuotaRateAndBurst,
         now: Instant,
     ) -> Arc<QuotaBucket> {
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+        static LINES: LineLimit = LineLimit::few();
         if let Some(more) = LINES.due(()) {
             tracing::warn!(
                 max = self.buckets_max,

@@ -11,8 +11,8 @@ use super::bucket::QuotaRateAndBurst;
 use super::client_quotas::ResolvedQuotasOfClient;
 use super::request_quotas::QuotasOfRequest;
 use super::shard_quotas::ShardQuotas;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 
 /// The longest throttle time. The end of a held connection may be noticed only after it, and Java's clients wait
 /// for all of it even if their quota is raised.
@@ -135,11 +135,11 @@ impl SharedConnectionThrottleState {
             return;
         }
         self.logged_at.set(Some(now));
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+        static LINES: LineLimit = LineLimit::few();
         if let Some(more) = LINES.due((&client.user, &client.client_id, kind)) {
             tracing::info!(
-                user = %QuotedTextForLogging(&client.user),
-                client_id = %QuotedTextForLogging(&client.client_id),
+                user = %Quoted(&client.user),
+                client_id = %Quoted(&client.client_id),
                 quota = kind.key(),
                 throttle_time_ms = delay.as_millis() as u64,
                 "a client exceeds its quota and has to wait{more}"

@@ -16,10 +16,10 @@ use engine::log::Log;
 use engine::{LogOpenError, TopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
-use replication::role_change_effects::{ReplicaRoleChangeAction, ReplicaRoleKind};
+use replication::role_change_effects::{ReplicaRoleKind, RoleAction};
 
 use super::Shard;
-use crate::partition::{OpenPartitionArgs, Partition, TopicIdAndPartitionIndex};
+use crate::partition::{OpenPartitionArgs, Partition, TopicIdPartition};
 
 /// Why a partition has no open log. The id is the one that a new log stores for its topic.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +36,7 @@ impl Shard {
     pub async fn prepare_log<'a>(
         &self,
         topic: &Arc<str>,
-        key: TopicIdAndPartitionIndex,
+        key: TopicIdPartition,
         settings: &'a TopicSettings,
         absence: MissingLogReason,
     ) -> Result<OpenPartitionArgs<'a>, LogOpenError> {
@@ -131,15 +131,12 @@ impl Shard {
     /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
     pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
         if partition.role_kind() == ReplicaRoleKind::Following {
-            self.notify(partition, &[ReplicaRoleChangeAction::EndFollowing]);
+            self.notify(partition, &[RoleAction::EndFollowing]);
         }
     }
 
     /// Removes a partition from the shard, and ends all work on it. Returns its log and high watermark.
-    pub async fn close_partition(
-        self: &Rc<Self>,
-        key: &TopicIdAndPartitionIndex,
-    ) -> Option<(Log, Offset)> {
+    pub async fn close_partition(self: &Rc<Self>, key: &TopicIdPartition) -> Option<(Log, Offset)> {
         let partition = self.partitions.borrow_mut().remove(key)?;
         partition.counters.on_replica_closed();
         self.notify(
@@ -155,7 +152,7 @@ impl Shard {
     /// Closes a partition and deletes its log. KAFKA_STORAGE_ERROR if the log could not be deleted.
     pub async fn delete_partition(
         self: &Rc<Self>,
-        key: &TopicIdAndPartitionIndex,
+        key: &TopicIdPartition,
     ) -> Result<(), ErrorCode> {
         let Some((log, _)) = self.close_partition(key).await else {
             return Ok(());
@@ -200,16 +197,14 @@ impl Shard {
         }
     }
 
-    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[ReplicaRoleChangeAction]) {
+    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[RoleAction]) {
         for change in changes {
             for hook in self.hooks {
                 match change {
-                    ReplicaRoleChangeAction::BeginLeading => hook.leadership_began(self, partition),
-                    ReplicaRoleChangeAction::EndLeading => hook.leadership_ended(self, partition),
-                    ReplicaRoleChangeAction::BeginFollowing => {
-                        hook.following_began(self, partition)
-                    }
-                    ReplicaRoleChangeAction::EndFollowing => hook.following_ended(self, partition),
+                    RoleAction::BeginLeading => hook.leadership_began(self, partition),
+                    RoleAction::EndLeading => hook.leadership_ended(self, partition),
+                    RoleAction::BeginFollowing => hook.following_began(self, partition),
+                    RoleAction::EndFollowing => hook.following_ended(self, partition),
                 }
             }
         }

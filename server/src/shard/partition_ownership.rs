@@ -12,7 +12,7 @@ use super::messaging::{ShardRequest, ShardResponseSender};
 use super::{METADATA_SHARD, STEPS_MAX, Shard, ShardId};
 use crate::node::partition_owners::PartitionOwnerTable;
 use crate::node::shard_placement::{ReplicasToPlaceOnShards, ShardPlacementPlanner};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 
 impl Shard {
     /// Gives owners to the replicas that have none. When it returns, their logs may be opened.
@@ -23,24 +23,24 @@ impl Shard {
     }
 
     /// Takes the owners from replicas that are neither open nor offline.
-    pub async fn release_replicas(self: &Rc<Self>, keys: Vec<TopicIdAndPartitionIndex>) {
+    pub async fn release_replicas(self: &Rc<Self>, keys: Vec<TopicIdPartition>) {
         self.change_placement(keys.len(), move |planner| planner.release(&keys))
             .await;
     }
 
     /// The shard that serves requests for a partition. Without a replica on the node that is this shard, which
     /// rejects them at once: so a later request cannot overtake them on its way to a new owner.
-    pub fn owner(&self, key: &TopicIdAndPartitionIndex) -> ShardId {
+    pub fn owner(&self, key: &TopicIdPartition) -> ShardId {
         self.owner_if_placed(key).unwrap_or(self.id)
     }
 
     /// `None` if the node has no replica of the partition.
-    pub fn owner_if_placed(&self, key: &TopicIdAndPartitionIndex) -> Option<ShardId> {
+    pub fn owner_if_placed(&self, key: &TopicIdPartition) -> Option<ShardId> {
         self.owners.borrow().shard_of(key).map(ShardId)
     }
 
     /// Whether the node's replica of a partition belongs to this shard, whether its log is open or not.
-    pub fn owns(&self, key: &TopicIdAndPartitionIndex) -> bool {
+    pub fn owns(&self, key: &TopicIdPartition) -> bool {
         self.owner_if_placed(key) == Some(self.id)
     }
 
@@ -67,7 +67,7 @@ impl Shard {
 
     /// Places a replica on a node with one shard.
     #[cfg(test)]
-    pub fn place_on_only_shard(&self, key: TopicIdAndPartitionIndex) {
+    pub fn place_on_only_shard(&self, key: TopicIdPartition) {
         let mut replicas = ReplicasToPlaceOnShards::default();
         replicas.add(key, &[]);
         self.owners.replace(

@@ -12,7 +12,7 @@ use protocol::ids::{PartitionIndex, Uuid};
 use super::Shard;
 use crate::logging::repeated;
 use crate::node::metadata_mode::unassigned_partition;
-use crate::partition::{OpenPartitionArgs, TopicIdAndPartitionIndex};
+use crate::partition::{OpenPartitionArgs, TopicIdPartition};
 
 /// Begins and ends the refusal of this shard's replicas among `changed`, before they take the roles of `image`.
 /// Returns the newly refused ones, for [`end_roles`].
@@ -20,7 +20,7 @@ pub fn update(
     shard: &Shard,
     image: &MetadataImage,
     changed: &BTreeMap<Uuid, Vec<PartitionIndex>>,
-) -> Vec<TopicIdAndPartitionIndex> {
+) -> Vec<TopicIdPartition> {
     let (offline, mut refused) = (&shard.node.offline, Vec::new());
     for (topic_id, indexes) in changed {
         let Some(topic) = image.topic_by_id(*topic_id) else {
@@ -29,7 +29,7 @@ pub fn update(
         let is_tiered = tiered::is_tiered(image, &topic.name);
         let keys = indexes
             .iter()
-            .map(|it| TopicIdAndPartitionIndex::new(*topic_id, *it));
+            .map(|it| TopicIdPartition::new(*topic_id, *it));
         for key in keys.filter(|key| (is_tiered || offline.is_refused(key)) && shard.owns(key)) {
             let state = topic.partition(key.partition);
             if !state.is_some_and(|it| it.replicas.contains(&shard.node.broker_id)) {
@@ -46,7 +46,7 @@ pub fn update(
 }
 
 /// Takes a replica of a tiered topic offline. It must have no role, or be passed to [`end_roles`].
-pub fn refuse(shard: &Shard, topic: &str, key: TopicIdAndPartitionIndex) {
+pub fn refuse(shard: &Shard, topic: &str, key: TopicIdPartition) {
     shard.node.offline.refuse(key);
     if let Some(more) = repeated::due(format!("tiered {topic}")) {
         tracing::error!(
@@ -59,7 +59,7 @@ pub fn refuse(shard: &Shard, topic: &str, key: TopicIdAndPartitionIndex) {
 }
 
 /// Ends the offline state of a refused replica that is taken from this broker.
-pub fn forget(shard: &Shard, key: &TopicIdAndPartitionIndex) {
+pub fn forget(shard: &Shard, key: &TopicIdPartition) {
     if shard.node.offline.is_refused(key) {
         shard.node.offline.end_refusal(key);
         shard.node.offline.remove(key);
@@ -67,11 +67,7 @@ pub fn forget(shard: &Shard, key: &TopicIdAndPartitionIndex) {
 }
 
 /// Ends the leading and following of refused replicas. The caller holds [`Shard::log_creation`].
-pub async fn end_roles(
-    shard: &Rc<Shard>,
-    image: &MetadataImage,
-    refused: Vec<TopicIdAndPartitionIndex>,
-) {
+pub async fn end_roles(shard: &Rc<Shard>, image: &MetadataImage, refused: Vec<TopicIdPartition>) {
     for key in refused {
         if let Some((log, high_watermark)) = shard.close_partition(&key).await {
             let topic = log.topic_partition().topic.clone();

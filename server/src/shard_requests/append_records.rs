@@ -9,15 +9,15 @@ use protocol::error::ErrorCode;
 
 use crate::logging::repeated;
 use crate::metrics::topics::{ProducedRecordSetSize, TopicCounterKind, count_without_topic};
-use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
-use crate::partition::result_collector::PerPartitionResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdAndPartitionIndex};
+use crate::node::rejected_first_batches::ProducedBatch;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a produce request.
 pub struct PartitionToAppend {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The record set as received; formats 0 and 1 only below Produce version 3.
     pub batches: Bytes,
     /// Determines which batches are allowed.
@@ -39,19 +39,14 @@ impl ShardRequest for AppendShardRequest {
     type Response = Vec<AppendOutcome>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AppendOutcome>>) {
-        let gather =
-            PerPartitionResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
+        let gather = ResultCollector::new(self.partitions.len(), |outcomes| done.put(outcomes));
         self.append(shard, &gather);
     }
 }
 
 impl AppendShardRequest {
     /// Appends to each partition; its outcome goes into the slot of the same index.
-    pub fn append(
-        self,
-        shard: &Rc<Shard>,
-        gather: &Rc<PerPartitionResultCollector<AppendOutcome>>,
-    ) {
+    pub fn append(self, shard: &Rc<Shard>, gather: &Rc<ResultCollector<AppendOutcome>>) {
         for (slot, requested) in self.partitions.into_iter().enumerate() {
             match requested.partition(shard, self.acks, self.stall_max) {
                 Err(error) => {
@@ -119,8 +114,8 @@ impl PartitionToAppend {
         partition.counters.on_append_failed(size, error);
     }
 
-    fn of_topic<'a>(&'a self, topic: &'a str) -> ProduceRequestPartitionBatch<'a> {
-        ProduceRequestPartitionBatch {
+    fn of_topic<'a>(&'a self, topic: &'a str) -> ProducedBatch<'a> {
+        ProducedBatch {
             topic,
             partition: self.key.partition,
             bytes: &self.batches,

@@ -6,15 +6,15 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::partition::delete_records::DelayedDeleteRecords;
-use crate::partition::result_collector::PerPartitionResultCollector;
+use crate::partition::result_collector::ResultCollector;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a DeleteRecords request.
 pub struct DeleteRecordsTarget {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The new log start offset; -1 is the high watermark.
     pub before: Offset,
 }
@@ -30,8 +30,7 @@ impl ShardRequest for DeleteRecordsShardRequest {
     type Response = Vec<Result<Offset, ErrorCode>>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        let gather =
-            PerPartitionResultCollector::new(self.partitions.len(), |results| done.put(results));
+        let gather = ResultCollector::new(self.partitions.len(), |results| done.put(results));
         for (slot, requested) in self.partitions.iter().enumerate() {
             let Some(partition) = shard.partition(&requested.key) else {
                 gather.put(slot, Err(ErrorCode::NotLeaderOrFollower));

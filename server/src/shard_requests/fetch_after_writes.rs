@@ -5,14 +5,14 @@
 
 use std::rc::Rc;
 
-use super::fetch_records::{FetchShardRequest, FirstOrRepeatedFetchRead};
+use super::fetch_records::{FetchShardRequest, ReadAttempt};
 use crate::partition::Partition;
 use crate::shard::Shard;
 
 impl FetchShardRequest {
     /// A partition whose write is to end before the read. Those of a turn end together.
     pub(super) fn awaited_write(&self, shard: &Shard) -> Option<Rc<Partition>> {
-        if self.attempt == FirstOrRepeatedFetchRead::First || self.follower.is_some() {
+        if self.attempt == ReadAttempt::First || self.follower.is_some() {
             return None;
         }
         let mut partitions = self

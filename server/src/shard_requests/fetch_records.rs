@@ -15,21 +15,19 @@ use engine::LogReadRange;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
-use replication::{
-    FollowerFetchPosition, LeaderEpochAndEndOffset, ValidatedFollowerFetch, diverging_end,
-};
+use replication::{EpochEnd, FollowerFetchPosition, ValidatedFollowerFetch, diverging_end};
 
 use crate::metrics::topics::{TopicCounterKind, count_without_topic};
-use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
+use crate::partition::fetch_watcher::FetchWatcher;
 use crate::partition::follower_next_step::end_of;
-use crate::partition::{Partition, TopicIdAndPartitionIndex, kafka_error};
+use crate::partition::{Partition, TopicIdPartition, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
-use crate::shard_requests::fetch_watchers::{DelayedFetchWakeConditions, WakeAfter};
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
+use crate::shard_requests::fetch_watchers::{FetchWatchers, WakeAfter};
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::leader_throttle::is_held_back;
-use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 use read_plan::PartitionReadPlan;
 pub use read_result::LogReadResult;
 
@@ -59,7 +57,7 @@ pub struct FetchingReplica {
 
 /// A fetch may read several times until it has enough.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FirstOrRepeatedFetchRead {
+pub enum ReadAttempt {
     /// The fetch has just arrived.
     First,
     /// The fetch has waited for more bytes.
@@ -69,7 +67,7 @@ pub enum FirstOrRepeatedFetchRead {
 /// One partition of a fetch.
 #[derive(Debug, Clone)]
 pub struct PartitionToFetch {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The first offset to return.
     pub fetch_offset: Offset,
     /// The client's current leader epoch, or -1 (KIP-320).
@@ -84,7 +82,7 @@ pub struct PartitionToFetch {
 
 /// Whether the first batch is returned although it exceeds the limits (KIP-74).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OversizedFirstBatchPolicy {
+pub enum FirstBatch {
     /// It is returned whole, so that the client makes progress.
     Whole,
     /// It is truncated at the limits, as other batches are (fetch versions below 3).
@@ -93,7 +91,7 @@ pub enum OversizedFirstBatchPolicy {
 
 /// The formats and codecs that a client supports, by the version of its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ClientSupportedRecordFormats {
+pub struct ClientFormats {
     /// Record batches. Other clients need down-conversion to older formats.
     pub batches: bool,
     /// Zstandard (KIP-110).
@@ -107,14 +105,14 @@ pub struct FetchShardRequest {
     /// The follower that fetches; `None` for a consumer.
     pub follower: Option<FetchingReplica>,
     /// The replicas that may serve the fetch.
-    pub replicas: ReplicasAllowedToServeFetch,
+    pub replicas: ReadableReplicas,
     /// Whether the partitions are read again.
-    pub attempt: FirstOrRepeatedFetchRead,
-    pub supports: ClientSupportedRecordFormats,
+    pub attempt: ReadAttempt,
+    pub supports: ClientFormats,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// Whether each partition's first batch ignores the limits.
-    pub first_batch: OversizedFirstBatchPolicy,
+    pub first_batch: FirstBatch,
     /// The fetch to wake if fewer bytes are available now, after that number of new ones.
     pub watch: Option<WakeAfter>,
 }
@@ -126,7 +124,7 @@ impl ShardRequest for FetchShardRequest {
         // The watcher is registered before the read, so that bytes which arrive during a read from disk are
         // counted.
         let watch = self.watch.map(|watch| self.begin_watch(shard, watch));
-        let counts_reads = self.attempt == FirstOrRepeatedFetchRead::First;
+        let counts_reads = self.attempt == ReadAttempt::First;
         let reader = ShardFetchReader {
             counts_reads,
             ..ShardFetchReader::new(self, watch)
@@ -143,19 +141,17 @@ impl ShardRequest for FetchShardRequest {
 }
 
 /// The condition that carries out `wake`.
-pub(super) fn watch_for(shard: &Rc<Shard>, wake: WakeAfter) -> Rc<DelayedFetchWakeCondition> {
+pub(super) fn watch_for(shard: &Rc<Shard>, wake: WakeAfter) -> Rc<FetchWatcher> {
     let owner_shard = shard.clone();
-    DelayedFetchWakeCondition::new(wake.bytes, move || {
+    FetchWatcher::new(wake.bytes, move || {
         owner_shard.post_to(wake.fetch.connection_shard, move |there| {
-            there
-                .service::<DelayedFetchWakeupRegistry>()
-                .wake(wake.fetch.number)
+            there.service::<FetchWakeups>().wake(wake.fetch.number)
         });
     })
 }
 
 impl FetchShardRequest {
-    fn begin_watch(&self, shard: &Rc<Shard>, wake: WakeAfter) -> Rc<DelayedFetchWakeCondition> {
+    fn begin_watch(&self, shard: &Rc<Shard>, wake: WakeAfter) -> Rc<FetchWatcher> {
         let watch = watch_for(shard, wake);
         for requested in &self.partitions {
             match (shard.partition(&requested.key), self.isolation) {
@@ -167,7 +163,7 @@ impl FetchShardRequest {
                 (Some(partition), _) => partition.watch(watch.clone()),
             }
         }
-        let watchers = shard.service::<DelayedFetchWakeConditions>();
+        let watchers = shard.service::<FetchWatchers>();
         watchers.add(wake.fetch, watch.clone());
         watch
     }
@@ -191,7 +187,7 @@ pub fn available_bytes(reads: &[LogReadResult]) -> u64 {
 /// A fetch in progress on one shard. Its partitions are read one after another.
 pub(super) struct ShardFetchReader {
     request: FetchShardRequest,
-    watch: Option<Rc<DelayedFetchWakeCondition>>,
+    watch: Option<Rc<FetchWatcher>>,
     reads: Vec<LogReadResult>,
     /// A fetch counts once however often it reads, and a follower's session counts its own.
     counts_reads: bool,
@@ -200,10 +196,7 @@ pub(super) struct ShardFetchReader {
 
 impl ShardFetchReader {
     /// `watch` gets the number of bytes that are found.
-    pub(super) fn new(
-        request: FetchShardRequest,
-        watch: Option<Rc<DelayedFetchWakeCondition>>,
-    ) -> Self {
+    pub(super) fn new(request: FetchShardRequest, watch: Option<Rc<FetchWatcher>>) -> Self {
         ShardFetchReader {
             watch,
             reads: Vec::with_capacity(request.partitions.len()),
@@ -322,13 +315,13 @@ impl FetchShardRequest {
         drop(log);
         match (self.follower, self.attempt) {
             (None, _) => partition.on_sent(planned.result.upper_bound),
-            (Some(follower), FirstOrRepeatedFetchRead::First) => {
+            (Some(follower), ReadAttempt::First) => {
                 let log_start = planned.result.log_start_offset;
                 commit_replicated(shard, partition, follower, requested, log_start);
                 // The high watermark may have moved just now.
                 planned.result = bounds(partition, self.isolation)?;
             }
-            (Some(_), FirstOrRepeatedFetchRead::Repeated) => {}
+            (Some(_), ReadAttempt::Repeated) => {}
         }
         if is_held_back(shard, partition, self.follower) {
             return Ok(PartitionReadPlan::warm(planned.result));
@@ -354,7 +347,7 @@ impl FetchShardRequest {
             offset: requested.fetch_offset,
             upper_bound: result.upper_bound,
             bytes_max: u32::try_from(requested.max_bytes.min(self.max_bytes)).unwrap_or(u32::MAX),
-            min_one_batch: self.first_batch == OversizedFirstBatchPolicy::Whole,
+            min_one_batch: self.first_batch == FirstBatch::Whole,
         };
         let read = log.read(from);
         Ok(PartitionReadPlan {
@@ -367,10 +360,7 @@ impl FetchShardRequest {
 }
 
 /// See [`LogReadResult::diverging`].
-fn find_divergence(
-    log: &Log,
-    requested: &PartitionToFetch,
-) -> Result<Option<LeaderEpochAndEndOffset>, ErrorCode> {
+fn find_divergence(log: &Log, requested: &PartitionToFetch) -> Result<Option<EpochEnd>, ErrorCode> {
     let position = FollowerFetchPosition {
         leader_epoch: requested.current_leader_epoch,
         log_start: requested.log_start_offset,
@@ -434,7 +424,7 @@ fn commit_replicated(
 /// does not support batches.
 fn check_format(
     conversion: DownConversionSettings,
-    supports: ClientSupportedRecordFormats,
+    supports: ClientFormats,
 ) -> Result<(), ErrorCode> {
     if conversion.needs_zstd && !supports.zstd {
         return Err(ErrorCode::UnsupportedCompressionType);

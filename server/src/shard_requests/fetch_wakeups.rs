@@ -8,28 +8,28 @@ use ring::event::LocalNotify;
 
 /// Waiting fetches by number, on the shard of their connections.
 #[derive(Default)]
-pub struct DelayedFetchWakeupRegistry {
+pub struct FetchWakeups {
     waiting: RefCell<HashMap<u64, Rc<LocalNotify>>>,
     next: Cell<u64>,
     ended: Cell<bool>,
 }
 
 /// A waiting fetch; it is removed on drop.
-pub struct DelayedFetchWakeupHandle<'a> {
-    waits: &'a DelayedFetchWakeupRegistry,
+pub struct FetchWakeup<'a> {
+    waits: &'a FetchWakeups,
     /// The number of the fetch, for a [`shard_requests::fetch_watchers::DelayedFetchId`].
     pub number: u64,
     /// Notified when bytes have arrived.
     pub woken: Rc<LocalNotify>,
 }
 
-impl DelayedFetchWakeupRegistry {
-    pub fn register(&self) -> DelayedFetchWakeupHandle<'_> {
+impl FetchWakeups {
+    pub fn register(&self) -> FetchWakeup<'_> {
         let number = self.next.get();
         self.next.set(number + 1);
         let woken = Rc::new(LocalNotify::new());
         self.waiting.borrow_mut().insert(number, woken.clone());
-        DelayedFetchWakeupHandle {
+        FetchWakeup {
             waits: self,
             number,
             woken,
@@ -64,7 +64,7 @@ impl DelayedFetchWakeupRegistry {
     }
 }
 
-impl Drop for DelayedFetchWakeupHandle<'_> {
+impl Drop for FetchWakeup<'_> {
     fn drop(&mut self) {
         self.waits.waiting.borrow_mut().remove(&self.number);
     }

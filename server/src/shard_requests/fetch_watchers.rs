@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use crate::partition::fetch_watcher::DelayedFetchWakeCondition;
+use crate::partition::fetch_watcher::FetchWatcher;
 use crate::shard::ShardId;
 
 /// Identifies a waiting fetch on all shards.
@@ -26,13 +26,13 @@ pub struct WakeAfter {
 
 /// The watchers of delayed fetches, on the shard that owns the partitions.
 #[derive(Default)]
-pub struct DelayedFetchWakeConditions {
-    by_fetch_id: RefCell<HashMap<DelayedFetchId, Rc<DelayedFetchWakeCondition>>>,
+pub struct FetchWatchers {
+    by_fetch_id: RefCell<HashMap<DelayedFetchId, Rc<FetchWatcher>>>,
 }
 
-impl DelayedFetchWakeConditions {
+impl FetchWatchers {
     /// Adds a watcher and cancels an earlier one of the same fetch.
-    pub fn add(&self, fetch_id: DelayedFetchId, watch: Rc<DelayedFetchWakeCondition>) {
+    pub fn add(&self, fetch_id: DelayedFetchId, watch: Rc<FetchWatcher>) {
         if let Some(earlier) = self.by_fetch_id.borrow_mut().insert(fetch_id, watch) {
             earlier.cancel();
         }

@@ -12,23 +12,20 @@ use protocol::ids::Offset;
 
 use crate::metrics::topics::{FollowerPartitionFetchCountGuard, FollowerSessionFetchCounter};
 use crate::node::integer_hash_map::TrustedKeyMap;
-use crate::partition::TopicIdAndPartitionIndex;
-use crate::partition::fetch_session_changes::{
-    FetchSessionChangedPartitions, FetchSessionPartitionDirtyFlag,
-};
+use crate::partition::TopicIdPartition;
+use crate::partition::fetch_session_changes::{DirtyFlag, DirtyPartitions};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
-    ClientSupportedRecordFormats, FetchIsolation, FetchShardRequest, FetchingReplica,
-    FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
-    ShardFetchReader, available_bytes, watch_for,
+    ClientFormats, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatch, LogReadResult,
+    PartitionToFetch, ReadAttempt, ShardFetchReader, available_bytes, watch_for,
 };
 use crate::shard_requests::fetch_watchers::WakeAfter;
-use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 
 /// Identifies a follower's session on all shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct FollowerFetchSessionKey {
+pub struct SessionKey {
     /// The shard of the follower's connection.
     pub connection_shard: ShardId,
     /// The number of the session on that shard.
@@ -37,14 +34,14 @@ pub struct FollowerFetchSessionKey {
 
 /// A follower's fetch, for one shard of its session.
 pub struct FollowerFetchShardRequest {
-    pub session: FollowerFetchSessionKey,
+    pub session: SessionKey,
     pub follower: FetchingReplica,
     /// Whether the fetch has waited.
-    pub attempt: FirstOrRepeatedFetchRead,
+    pub attempt: ReadAttempt,
     /// The partitions that the request names. They must exist.
     pub named: Vec<PartitionToFetch>,
     /// The partitions that are removed from the session.
-    pub forgotten: Vec<TopicIdAndPartitionIndex>,
+    pub forgotten: Vec<TopicIdPartition>,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// With this number of available bytes the fetch does not wait.
@@ -56,8 +53,8 @@ pub struct FollowerFetchShardRequest {
 }
 
 /// The result of a partition that has changed or has records for the follower.
-pub struct FetchSessionPartitionReadResult {
-    pub key: TopicIdAndPartitionIndex,
+pub struct SessionRead {
+    pub key: TopicIdPartition,
     /// Its byte limit.
     pub max_bytes: usize,
     /// It is in the response even without records.
@@ -69,7 +66,7 @@ pub struct FetchSessionPartitionReadResult {
 #[derive(Default)]
 pub struct FollowerFetchShardResponse {
     /// The partitions to return, in the order in which they get room in the response.
-    pub reads: Vec<FetchSessionPartitionReadResult>,
+    pub reads: Vec<SessionRead>,
     /// The number of partitions in the shard session.
     pub partitions: usize,
     /// The number of appends since the last response, see [`replication::fetch_linger`].
@@ -78,21 +75,21 @@ pub struct FollowerFetchShardResponse {
 
 /// The followers' sessions on one shard.
 #[derive(Default)]
-pub struct ShardFollowerFetchSessions {
-    by_session: RefCell<HashMap<FollowerFetchSessionKey, ShardFollowerFetchSession>>,
+pub struct ShardSessions {
+    by_session: RefCell<HashMap<SessionKey, ShardSession>>,
 }
 
-struct ShardFollowerFetchSession {
+struct ShardSession {
     follower: FetchingReplica,
-    marks: Rc<FetchSessionChangedPartitions>,
-    partitions: TrustedKeyMap<TopicIdAndPartitionIndex, FollowerFetchSessionPartition>,
+    marks: Rc<DirtyPartitions>,
+    partitions: TrustedKeyMap<TopicIdPartition, SessionPartition>,
     next_place: u64,
     fetches: FollowerSessionFetchCounter,
 }
 
-struct FollowerFetchSessionPartition {
+struct SessionPartition {
     requested: PartitionToFetch,
-    mark: Rc<FetchSessionPartitionDirtyFlag>,
+    mark: Rc<DirtyFlag>,
     /// The high watermark and the log start offset in the last response; `None` if the partition must be in
     /// the next one.
     sent: Option<(Offset, Offset)>,
@@ -105,12 +102,12 @@ impl ShardRequest for FollowerFetchShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<FollowerFetchShardResponse>) {
         let now = ring::timer::now();
-        let sessions = shard.service::<ShardFollowerFetchSessions>();
+        let sessions = shard.service::<ShardSessions>();
         let mut by_session = sessions.by_session.borrow_mut();
-        if self.attempt == FirstOrRepeatedFetchRead::First {
+        if self.attempt == ReadAttempt::First {
             let shard_session = by_session
                 .entry(self.session)
-                .or_insert_with(|| ShardFollowerFetchSession::new(self.follower));
+                .or_insert_with(|| ShardSession::new(self.follower));
             shard_session.update(shard, &self, now);
         }
         let Some(shard_session) = by_session.get_mut(&self.session) else {
@@ -125,25 +122,25 @@ impl ShardRequest for FollowerFetchShardRequest {
             partitions: shard_session.take_marked(shard),
             isolation: FetchIsolation::LogEnd,
             follower: Some(self.follower),
-            replicas: ReplicasAllowedToServeFetch::Leader,
+            replicas: ReadableReplicas::Leader,
             attempt: self.attempt,
-            supports: ClientSupportedRecordFormats {
+            supports: ClientFormats {
                 batches: true,
                 zstd: true,
             },
             max_bytes: self.max_bytes,
-            first_batch: OversizedFirstBatchPolicy::Whole,
+            first_batch: FirstBatch::Whole,
             watch: None,
         };
         drop(by_session);
         let owner_shard = shard.clone();
         ShardFetchReader::new(request, watch).run(shard, move |partitions, reads| {
-            let sessions = owner_shard.service::<ShardFollowerFetchSessions>();
+            let sessions = owner_shard.service::<ShardSessions>();
             let mut by_session = sessions.by_session.borrow_mut();
             let response = match by_session.get_mut(&self.session) {
                 None => FollowerFetchShardResponse::default(),
                 Some(shard_session) => {
-                    if self.attempt == FirstOrRepeatedFetchRead::First {
+                    if self.attempt == ReadAttempt::First {
                         shard_session.marks.on_fetch(now);
                     }
                     if available_bytes(&reads) >= self.min_bytes && needed == 0 {
@@ -161,8 +158,8 @@ impl ShardRequest for FollowerFetchShardRequest {
     }
 }
 
-impl ShardFollowerFetchSessions {
-    pub fn end(&self, shard: &Shard, session: FollowerFetchSessionKey) {
+impl ShardSessions {
+    pub fn end(&self, shard: &Shard, session: SessionKey) {
         let Some(shard_session) = self.by_session.borrow_mut().remove(&session) else {
             return;
         };
@@ -174,11 +171,11 @@ impl ShardFollowerFetchSessions {
     }
 }
 
-impl ShardFollowerFetchSession {
-    fn new(follower: FetchingReplica) -> ShardFollowerFetchSession {
-        ShardFollowerFetchSession {
+impl ShardSession {
+    fn new(follower: FetchingReplica) -> ShardSession {
+        ShardSession {
             follower,
-            marks: FetchSessionChangedPartitions::new(follower.broker),
+            marks: DirtyPartitions::new(follower.broker),
             partitions: TrustedKeyMap::default(),
             next_place: 0,
             fetches: FollowerSessionFetchCounter::default(),
@@ -209,14 +206,9 @@ impl ShardFollowerFetchSession {
                     known.counted = known.counted.take().or_else(count);
                 }
                 None => {
-                    let new = FollowerFetchSessionPartition {
+                    let new = SessionPartition {
                         requested: requested.clone(),
-                        mark: FetchSessionPartitionDirtyFlag::new(
-                            &self.marks,
-                            requested.key,
-                            place,
-                            now,
-                        ),
+                        mark: DirtyFlag::new(&self.marks, requested.key, place, now),
                         sent: None,
                         counted: count(),
                     };
@@ -270,7 +262,7 @@ impl ShardFollowerFetchSession {
         shard: &Shard,
         requested: &PartitionToFetch,
         read: LogReadResult,
-    ) -> Option<FetchSessionPartitionReadResult> {
+    ) -> Option<SessionRead> {
         let known = self.partitions.get_mut(&requested.key)?;
         let bounds = (read.high_watermark, read.log_start_offset);
         let has_changed = read.is_urgent() || known.sent != Some(bounds);
@@ -286,7 +278,7 @@ impl ShardFollowerFetchSession {
         } else if let Some(partition) = shard.partition(&requested.key) {
             partition.mark_for_joining();
         }
-        (has_changed || read.bytes() > 0).then(|| FetchSessionPartitionReadResult {
+        (has_changed || read.bytes() > 0).then(|| SessionRead {
             key: requested.key,
             max_bytes: requested.max_bytes,
             has_changed,

@@ -7,14 +7,14 @@ use std::collections::hash_map::Entry;
 use replication::IsrProposal;
 use ring::event::LocalNotify;
 
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 
 /// The proposals without a response. Owned by the shard of the partitions.
 #[derive(Default)]
 pub struct ProposedIsrChanges {
     /// The latest change of each partition.
-    in_flight: RefCell<HashMap<TopicIdAndPartitionIndex, IsrProposal>>,
-    unsent: RefCell<Vec<(TopicIdAndPartitionIndex, IsrProposal)>>,
+    in_flight: RefCell<HashMap<TopicIdPartition, IsrProposal>>,
+    unsent: RefCell<Vec<(TopicIdPartition, IsrProposal)>>,
     /// Notified when there is something to send.
     pub added: LocalNotify,
 }
@@ -39,12 +39,12 @@ impl ProposedIsrChanges {
     }
 
     /// The changes to send.
-    pub fn take_unsent(&self) -> Vec<(TopicIdAndPartitionIndex, IsrProposal)> {
+    pub fn take_unsent(&self) -> Vec<(TopicIdPartition, IsrProposal)> {
         std::mem::take(&mut *self.unsent.borrow_mut())
     }
 
     /// The controller responded to `change`. If nothing was decided, [`ProposedIsrChanges::collect`] takes it again.
-    pub fn on_response(&self, key: &TopicIdAndPartitionIndex, change: &IsrProposal) {
+    pub fn on_response(&self, key: &TopicIdPartition, change: &IsrProposal) {
         let mut in_flight = self.in_flight.borrow_mut();
         if in_flight.get(key) == Some(change) {
             in_flight.remove(key);

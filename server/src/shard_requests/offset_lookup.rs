@@ -8,14 +8,14 @@ use engine::{LeaderEpochEnd, ListOffsetsQuery, TimestampAndOffset};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 
-use crate::partition::{TopicIdAndPartitionIndex, kafka_error};
+use crate::partition::{TopicIdPartition, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard_requests::fetch_records::FetchIsolation;
 
 /// One partition of a ListOffsets request.
 pub struct ListOffsetsPartitionQuery {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
     pub query: ListOffsetsQuery,
@@ -109,7 +109,7 @@ pub fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
 
 /// One partition of an OffsetForLeaderEpoch request.
 pub struct EpochEndOffsetPartitionQuery {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
     /// The epoch whose end is requested.

@@ -11,7 +11,7 @@ use crate::shard_requests::fetch_records::{FetchShardRequest, PartitionToFetch};
 
 /// The replicas that may serve a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplicasAllowedToServeFetch {
+pub enum ReadableReplicas {
     /// The leader: for followers, and for consumers of old versions.
     Leader,
     /// Any replica.
@@ -28,7 +28,7 @@ impl FetchShardRequest {
         partition: &Partition,
         requested: &PartitionToFetch,
     ) -> Result<(), ErrorCode> {
-        if self.replicas != ReplicasAllowedToServeFetch::Leader {
+        if self.replicas != ReadableReplicas::Leader {
             return partition.check_epoch(requested.current_leader_epoch);
         }
         let leader = partition.leader_in(requested.current_leader_epoch)?;
@@ -46,7 +46,7 @@ impl FetchShardRequest {
         partition: &Partition,
         requested: &PartitionToFetch,
     ) -> Option<BrokerId> {
-        let ReplicasAllowedToServeFetch::Near(near) = &self.replicas else {
+        let ReadableReplicas::Near(near) = &self.replicas else {
             return None;
         };
         let leader = partition.leader().ok()?;

@@ -8,13 +8,13 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::clock;
-use crate::partition::{TopicIdAndPartitionIndex, kafka_error};
+use crate::partition::{TopicIdPartition, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a ListOffsets request of version 0.
 pub struct ListOffsetsV0PartitionQuery {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     /// The requested segments.
     pub query: ListOffsetsQuery,
     /// The maximum number of offsets.

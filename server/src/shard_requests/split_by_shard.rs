@@ -10,11 +10,11 @@ use crate::shard::{Shard, ShardId};
 pub struct PartitionsByShard<P, A> {
     /// Sorted by shard. Only those with partitions.
     by_shard: Vec<(ShardId, Vec<P>)>,
-    sources: Vec<KnownOrPendingPartitionResult<A>>,
+    sources: Vec<Source<A>>,
 }
 
 /// Where the result of a partition comes from.
-enum KnownOrPendingPartitionResult<A> {
+enum Source<A> {
     Known(A),
     /// The next result in this shard's response.
     Shard(ShardId),
@@ -32,8 +32,7 @@ impl<P, A> Default for PartitionsByShard<P, A> {
 impl<P, A> PartitionsByShard<P, A> {
     /// Adds a partition whose result is already known.
     pub fn add_result(&mut self, result: A) {
-        self.sources
-            .push(KnownOrPendingPartitionResult::Known(result));
+        self.sources.push(Source::Known(result));
     }
 
     /// Adds a partition for the shard `owner`. Nothing is sent yet.
@@ -43,19 +42,14 @@ impl<P, A> PartitionsByShard<P, A> {
             place
         });
         self.by_shard[place].1.push(requested);
-        self.sources
-            .push(KnownOrPendingPartitionResult::Shard(owner));
+        self.sources.push(Source::Shard(owner));
     }
 
     /// Converts the results that are already known.
     pub fn map_results<B>(self, map: impl Fn(A) -> B) -> PartitionsByShard<P, B> {
         let sources = self.sources.into_iter().map(|source| match source {
-            KnownOrPendingPartitionResult::Known(result) => {
-                KnownOrPendingPartitionResult::Known(map(result))
-            }
-            KnownOrPendingPartitionResult::Shard(shard) => {
-                KnownOrPendingPartitionResult::Shard(shard)
-            }
+            Source::Known(result) => Source::Known(map(result)),
+            Source::Shard(shard) => Source::Shard(shard),
         });
         PartitionsByShard {
             by_shard: self.by_shard,
@@ -104,7 +98,7 @@ impl<P, A> PartitionsByShard<P, A> {
 pub struct PendingShardResponses<A> {
     /// Sorted by shard.
     pending: Vec<(ShardId, PendingShardResponse<Vec<A>>)>,
-    sources: Vec<KnownOrPendingPartitionResult<A>>,
+    sources: Vec<Source<A>>,
 }
 
 impl<A> PendingShardResponses<A> {
@@ -118,8 +112,8 @@ impl<A> PendingShardResponses<A> {
             results.push((shard, pending.await.into_iter()));
         }
         let in_order = self.sources.into_iter().map(|source| match source {
-            KnownOrPendingPartitionResult::Known(result) => result,
-            KnownOrPendingPartitionResult::Shard(shard) => {
+            Source::Known(result) => result,
+            Source::Shard(shard) => {
                 let place = place_of(&results, shard).expect("the shard has responded");
                 results[place]
                     .1
@@ -132,9 +126,7 @@ impl<A> PendingShardResponses<A> {
 
     /// The response of the shard that owns all partitions, if there is one. Its results are in order already.
     fn take_only_response(&mut self) -> Option<PendingShardResponse<Vec<A>>> {
-        let is_pending = |source: &KnownOrPendingPartitionResult<A>| {
-            matches!(source, KnownOrPendingPartitionResult::Shard(_))
-        };
+        let is_pending = |source: &Source<A>| matches!(source, Source::Shard(_));
         let is_only = self.pending.len() == 1 && self.sources.iter().all(is_pending);
         self.pending.pop_if(|_| is_only).map(|(_, only)| only)
     }

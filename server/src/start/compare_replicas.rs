@@ -17,7 +17,7 @@ use controller::image::{LeaderRecoveryState, MetadataImage};
 use controller::replica_directories::{are_recorded, directory_of};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
-use replication::LeaderEpochAndEndOffset;
+use replication::EpochEnd;
 use replication::missing_committed::missing_up_to;
 use ring::event::oneshot;
 
@@ -67,7 +67,7 @@ pub(super) fn note_log_ends(
         let epoch = epoch_of_last_record(log).or_else(emptied);
         let comparison = PendingReplicaComparison {
             key: *key,
-            at_start: LeaderEpochAndEndOffset {
+            at_start: EpochEnd {
                 epoch: epoch.unwrap_or(LeaderEpoch::NONE),
                 end: log.log_end_offset(),
             },

@@ -19,14 +19,14 @@ use crate::directories::{LogDirectories, LogDirectoriesError};
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 use crate::node::SharedNodeState;
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 
 /// The number of topics that a line of the log names.
 const NAMED_MAX: usize = 10;
 
 /// A log with its partition, for the shard that owns it.
 pub struct ShardAssignedLog {
-    pub key: TopicIdAndPartitionIndex,
+    pub key: TopicIdPartition,
     pub log: Log,
     /// The copy in another directory, if the log is being moved, and the id of that directory.
     pub copy: Option<(Log, Uuid)>,
@@ -35,7 +35,7 @@ pub struct ShardAssignedLog {
 }
 
 impl ShardAssignedLog {
-    pub fn new(key: TopicIdAndPartitionIndex, log: Log, copy: Option<(Log, Uuid)>) -> Self {
+    pub fn new(key: TopicIdPartition, log: Log, copy: Option<(Log, Uuid)>) -> Self {
         Self {
             key,
             log,
@@ -103,7 +103,7 @@ impl LoadedLogs {
                 if !state.replicas.contains(&node.broker_id) {
                     continue;
                 }
-                let key = TopicIdAndPartitionIndex::new(topic.id, *index);
+                let key = TopicIdPartition::new(topic.id, *index);
                 replicas.add(key, node.replicas_for_placement(state));
                 let partition = TopicPartition::new(&topic.name, *index);
                 let create = || {
@@ -175,7 +175,7 @@ impl LoadedLogs {
             let known = image.topic(&partition.topic).map(|topic| topic.id);
             let own =
                 || unknown[&partition.topic].unwrap_or_else(|| substitute_id(&partition.topic));
-            let key = TopicIdAndPartitionIndex::new(known.unwrap_or_else(own), partition.partition);
+            let key = TopicIdPartition::new(known.unwrap_or_else(own), partition.partition);
             let id = wire_topic_id(key.topic_id);
             let (log, settled) = match log.topic_id() {
                 None if !id.is_zero() => {

@@ -56,16 +56,16 @@ use crate::metadata::store;
 use crate::node::SharedNodeState;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::result_collector::PerPartitionResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdAndPartitionIndex};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, TopicIdPartition};
 use crate::request::frame::FrameReader;
 use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::shard_requests::fetch_records::{FirstOrRepeatedFetchRead, PartitionToFetch};
+use crate::shard_requests::fetch_records::{PartitionToFetch, ReadAttempt};
 use crate::shard_requests::follower_fetch_sessions::FollowerFetchShardRequest;
 
 const TOPIC: Uuid = Uuid([3; 16]);
-const KEY: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
+const KEY: TopicIdPartition = TopicIdPartition {
     topic_id: TOPIC,
     partition: PartitionIndex(0),
 };
@@ -190,7 +190,7 @@ async fn append(partition: &Rc<Partition>, acks: Acks, value: &[u8]) -> ErrorCod
     let wait = DelayedProduce {
         acks,
         deadline: ring::timer::now() + Duration::from_secs(60),
-        gather: PerPartitionResultCollector::new(1, |outcomes: Vec<AppendOutcome>| {
+        gather: ResultCollector::new(1, |outcomes: Vec<AppendOutcome>| {
             outcome.send(outcomes[0].error)
         }),
         slot: 0,

@@ -16,7 +16,7 @@ use super::{BrokerStartOrRunError, BrokerStateBeforeShardsStart, run_node, shard
 use crate::connection::registry;
 use crate::coordination::CoordinatorLeadershipListener;
 use crate::inter_broker;
-use crate::inter_broker::replica_fetcher::ReplicaFetcherLeadershipListener;
+use crate::inter_broker::replica_fetcher::FetcherHook;
 use crate::listeners::accept::BoundListener;
 use crate::log_dir_moves::{self, LogDirMoveCanceller};
 use crate::maintenance::{
@@ -37,7 +37,7 @@ use crate::zk::reregister_and_reload;
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn ReplicaRoleChangeListener] = &[
     &CoordinatorLeadershipListener,
-    &ReplicaFetcherLeadershipListener,
+    &FetcherHook,
     &LogDirMoveCanceller,
 ];
 

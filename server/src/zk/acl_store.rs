@@ -33,8 +33,8 @@ use super::live_image::LiveMetadataImage;
 use super::metadata_store::with_retries;
 use super::migration::write_fence::write_metadata;
 use crate::entropy::random_u64;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::metadata::publish::publish;
 use crate::metadata::store::DECISIONS_MAX;
 use crate::shard::Shard;
@@ -268,14 +268,14 @@ impl ZkAclStore {
 
 impl VersionedResourceAcls {
     fn new(pattern: ResourcePattern, found: Option<VersionedZnode>) -> VersionedResourceAcls {
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 1);
+        static LINES: LineLimit = LineLimit::new(100, 1);
         let parsed = ResourceAcls::parse(found.as_ref().map_or(&[], |found| &found.data));
         if let Err(problem) = &parsed
             && let Some(more) = LINES.due(&pattern)
         {
             tracing::error!(
-                znode = %QuotedTextForLogging(&ZnodePath::Acls(pattern.clone()).to_string()),
-                problem = %QuotedTextForLogging(&problem.0),
+                znode = %Quoted(&ZnodePath::Acls(pattern.clone()).to_string()),
+                problem = %Quoted(&problem.0),
                 "ACLs in ZooKeeper cannot be read, so only super users may use their resources: remove all ACLs of \
                  this pattern, and add them again{more}"
             );

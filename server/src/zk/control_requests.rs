@@ -33,7 +33,7 @@ use ring::event::LocalNotify;
 use zookeeper::ZooKeeperClient;
 
 use crate::metadata::publish::publish;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_queue::SerialTaskQueue;
@@ -227,7 +227,7 @@ impl ControlRequestQueue {
 }
 
 /// What a shard has of a partition that it owns.
-fn replica(shard: &Shard, key: &TopicIdAndPartitionIndex) -> ReplicaTopicIdAndLogStatus {
+fn replica(shard: &Shard, key: &TopicIdPartition) -> ReplicaTopicIdAndLogStatus {
     let id = wire_topic_id(key.topic_id);
     let log = match shard.partition(key) {
         _ if shard.node.offline.contains(key) => ReplicaLogOnlineStatus::Offline,

@@ -61,14 +61,14 @@ mod tests {
     use zookeeper::in_memory::InMemoryZooKeeper;
 
     use super::*;
-    use crate::partition::TopicIdAndPartitionIndex;
+    use crate::partition::TopicIdPartition;
 
     #[test]
     fn a_replica_that_was_offline_briefly_is_reported_once() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
             let (offline, zookeeper) = (OfflinePartitions::default(), InMemoryZooKeeper::new());
-            let key = TopicIdAndPartitionIndex {
+            let key = TopicIdPartition {
                 topic_id: Uuid([7; 16]),
                 partition: PartitionIndex(0),
             };

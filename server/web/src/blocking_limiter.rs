@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::rate_limit::LineLimit;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// How long a request waits for its turn. Few clients wait longer for a response.
@@ -94,7 +94,7 @@ impl HttpBlockingWorkLimiter {
     }
 
     fn reject(&self) -> HttpWorkQueueFullError {
-        static REJECTED: LoggingRateLimiter = LoggingRateLimiter::few();
+        static REJECTED: LineLimit = LineLimit::few();
         let kind = self.kind;
         if let Some(more) = REJECTED.due(kind) {
             tracing::warn!(

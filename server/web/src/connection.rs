@@ -10,7 +10,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use security::tls::{TlsPeerRole, explain_io};
-use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::rate_limit::LineLimit;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -37,7 +37,7 @@ pub struct HttpRouterAndTlsStores {
 impl HttpRouterAndTlsStores {
     /// Serves a connection until one side closes it.
     pub async fn serve(self: Arc<Self>, socket: TcpStream, entry: HttpConnectionHandle) {
-        static CLOSED: LoggingRateLimiter = LoggingRateLimiter::few();
+        static CLOSED: LineLimit = LineLimit::few();
         let peer = entry.peer();
         let reason = match first_of(self.serve_socket(socket, &entry), entry.closed()).await {
             FirstFinishedFutureOutput::A(Ok(())) => return,

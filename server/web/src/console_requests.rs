@@ -9,7 +9,7 @@ use http::header::{CONTENT_TYPE, VARY};
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
-use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::rate_limit::LineLimit;
 use server::monitor::NodeHealthAndMetricsSource;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::MissedTickBehavior;
@@ -86,7 +86,7 @@ impl WebConsoleRequestDispatcher {
         connection: &HttpConnectionHandle,
         peer: &WebConsoleConnectionAddresses,
     ) -> Response<Bytes> {
-        static REJECTED: LoggingRateLimiter = LoggingRateLimiter::few();
+        static REJECTED: LineLimit = LineLimit::few();
         let (head, body) = request.into_parts();
         connection.begin_receiving();
         let (body, _memory) = match self.receive(body).await {

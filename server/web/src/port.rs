@@ -9,7 +9,7 @@ use std::{io, thread};
 use config::ServerConfig;
 use config::http::{HTTP_LISTENER_KEY, HttpListenerSettings};
 use security::tls::TlsConfigError;
-use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::rate_limit::LineLimit;
 use server::monitor::NodeHealthAndMetricsSource;
 use tokio::net::{TcpListener, TcpSocket};
 
@@ -172,7 +172,7 @@ async fn accept_forever(
     table: Arc<HttpConnectionTable>,
     server: Arc<HttpRouterAndTlsStores>,
 ) {
-    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static FAILURES: LineLimit = LineLimit::few();
     loop {
         match listener.accept().await {
             Ok((socket, peer)) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Response, StatusCode};
-use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::rate_limit::LineLimit;
 use server::monitor::NodeHealthAndMetricsSource;
 
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
@@ -89,7 +89,7 @@ impl PartitionWalkingHealthProbe {
 
 /// Whether every shard has completed a turn within `timeout`. systemd's watchdog has the same test.
 pub fn liveness(monitor: &NodeHealthAndMetricsSource, timeout: Duration) -> HealthProbeResult {
-    static STALLS: LoggingRateLimiter = LoggingRateLimiter::few();
+    static STALLS: LineLimit = LineLimit::few();
     let Some(stalled) = monitor.stalled_shard(timeout) else {
         return Ok("live".to_owned());
     };

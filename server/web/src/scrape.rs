@@ -9,7 +9,7 @@ use http::{HeaderValue, Response, StatusCode};
 use metrics::{
     PROMETHEUS_TEXT_CONTENT_TYPE, PrometheusExporterNamingScheme, write_prometheus_text,
 };
-use server::logging::text::QuotedTextForLogging;
+use server::logging::text::Quoted;
 use server::monitor::{NodeHealthAndMetricsSource, ShardUnresponsiveError};
 
 use crate::blocking_limiter::{HttpBlockingWorkLimiter, HttpRequestsSharingResult};
@@ -91,7 +91,7 @@ fn requested_names(query: &str) -> Result<Option<PrometheusExporterNamingScheme>
             ("name[]", _) => {}
             _ => {
                 let given = format!("{key}={value}");
-                let given = QuotedTextForLogging(&given);
+                let given = Quoted(&given);
                 return Err(format!("/metrics takes {EXPECTED}, not {given}."));
             }
         }

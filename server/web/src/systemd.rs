@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
-use server::logging::rate_limit::LoggingRateLimiter;
+use server::logging::rate_limit::LineLimit;
 use server::logging::text::one_line;
 use server::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
 
@@ -141,7 +141,7 @@ impl SystemdNotifier {
     }
 
     fn send(&self, message: &str) -> bool {
-        static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+        static FAILURES: LineLimit = LineLimit::few();
         let sent = self.socket.send_to_addr(message.as_bytes(), &self.address);
         if let Err(error) = &sent
             && let Some(more) = FAILURES.due(error.kind())

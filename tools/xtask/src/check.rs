@@ -7,13 +7,13 @@ mod plan;
 use std::thread;
 use std::time::Instant;
 
-use crate::console::{self, WebConsoleAssetLintMode};
+use crate::console::{self, LintMode};
 use crate::step::{XtaskError, cargo, timed};
 use crate::{clients, data, peers, system_packages};
 
 /// Which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StandardOrFullTestSuite {
+pub enum Suite {
     /// One test of every behaviour.
     Standard,
     /// Also repetitions, long runs and the clients of other languages.
@@ -58,7 +58,7 @@ const QUICK_TESTS: &[&str] = &[
 
 /// Builds and lints everything once, and runs the test programs. Neither a warning nor a failing program
 /// stops the others.
-pub fn run(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
+pub fn run(coverage: Suite) -> Result<(), XtaskError> {
     let begin = Instant::now();
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
@@ -104,14 +104,14 @@ fn format() -> Result<(), XtaskError> {
     cargo_step("format", &["fmt", "--all", "--check"])
 }
 
-fn download(coverage: StandardOrFullTestSuite) -> Result<(), XtaskError> {
+fn download(coverage: Suite) -> Result<(), XtaskError> {
     system_packages::install_missing(system_packages::FOR_CHECK)?;
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     timed("real data", "cargo xtask data", data::run)?;
-    console::run(WebConsoleAssetLintMode::Check)?;
+    console::run(LintMode::Check)?;
     match coverage {
-        StandardOrFullTestSuite::Standard => Ok(()),
-        StandardOrFullTestSuite::Full => {
+        Suite::Standard => Ok(()),
+        Suite::Full => {
             system_packages::install_missing(system_packages::FOR_FULL_CHECK)?;
             let repeat_with = "cargo xtask peers kafka-4";
             timed("Kafka 4's jars", repeat_with, peers::run_with_kafka_4)?;

@@ -29,7 +29,7 @@ const VENDORED_FILES: [(&str, &str); 5] = [
 
 /// What happens to files that are not formatted, or differ from their package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WebConsoleAssetLintMode {
+pub enum LintMode {
     /// They fail the task.
     Check,
     /// They are rewritten.
@@ -37,7 +37,7 @@ pub enum WebConsoleAssetLintMode {
 }
 
 /// Fetches the tools, which the browser tests need too, and runs them.
-pub fn run(mode: WebConsoleAssetLintMode) -> Result<(), XtaskError> {
+pub fn run(mode: LintMode) -> Result<(), XtaskError> {
     timed("the console's tools", REPEAT_WITH, fetch_tools)?;
     timed("the console's scripts", REPEAT_WITH, || {
         compare_vendored_files(mode)?;
@@ -68,7 +68,7 @@ fn fetch_tools() -> Result<(), XtaskError> {
     fs::write(&stamp, wanted).map_err(XtaskError::at(&stamp))
 }
 
-fn compare_vendored_files(mode: WebConsoleAssetLintMode) -> Result<(), XtaskError> {
+fn compare_vendored_files(mode: LintMode) -> Result<(), XtaskError> {
     for (vendored, original) in VENDORED_FILES {
         let path = workspace_root()
             .join("server/console/assets/vendor")
@@ -77,7 +77,7 @@ fn compare_vendored_files(mode: WebConsoleAssetLintMode) -> Result<(), XtaskErro
         if fs::read(&path).is_ok_and(|found| found == wanted) {
             continue;
         }
-        if mode == WebConsoleAssetLintMode::Check {
+        if mode == LintMode::Check {
             let path = path.display();
             let why = format!("{path} is not {original} of npm: {REPEAT_WITH} --write");
             return Err(XtaskError::new(why));
@@ -87,10 +87,10 @@ fn compare_vendored_files(mode: WebConsoleAssetLintMode) -> Result<(), XtaskErro
     Ok(())
 }
 
-fn format(mode: WebConsoleAssetLintMode) -> Result<(), XtaskError> {
+fn format(mode: LintMode) -> Result<(), XtaskError> {
     let action = match mode {
-        WebConsoleAssetLintMode::Check => "--check",
-        WebConsoleAssetLintMode::Write => "--write",
+        LintMode::Check => "--check",
+        LintMode::Write => "--write",
     };
     let mut prettier = tool("prettier");
     prettier

@@ -19,8 +19,8 @@ mod system_packages;
 
 use std::process::ExitCode;
 
-use check::StandardOrFullTestSuite;
-use console::WebConsoleAssetLintMode;
+use check::Suite;
+use console::LintMode;
 use gen_messages::CodegenMode;
 use step::XtaskError;
 
@@ -69,15 +69,15 @@ fn main() -> ExitCode {
 fn run(arguments: &[String]) -> Result<(), XtaskError> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["check"] => check::run(StandardOrFullTestSuite::Standard),
-        ["check", "--full"] => check::run(StandardOrFullTestSuite::Full),
+        ["check"] => check::run(Suite::Standard),
+        ["check", "--full"] => check::run(Suite::Full),
         ["check", "--quick"] => check::run_quick(),
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),
         ["chaos", arguments @ ..] => chaos::run(arguments),
         ["package", arguments @ ..] => package::run(arguments),
-        ["console"] => console::run(WebConsoleAssetLintMode::Check),
-        ["console", "--write"] => console::run(WebConsoleAssetLintMode::Write),
+        ["console"] => console::run(LintMode::Check),
+        ["console", "--write"] => console::run(LintMode::Write),
         ["peers"] => peers::run(),
         ["peers", "kafka-4"] => peers::run_with_kafka_4(),
         ["data"] => data::run(),

@@ -9,7 +9,7 @@ use controller::image::PartitionImage;
 use controller::partition_change::TopicIdPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, Offset, PartitionEpoch};
-use replication::{AssignedReplicasAndIsr, FollowerActionAfterFetch};
+use replication::{AfterFetch, AssignedReplicasAndIsr};
 
 use super::active_controller::{KraftRequest, KraftResponse};
 use super::cluster::{KraftCluster, KraftCoverage, TOPIC, id_of};
@@ -313,12 +313,10 @@ impl KraftCluster {
                 step = replica.on_fetched(&fetched);
                 let has_records = !fetched.records.is_empty();
                 match step {
-                    Some(FollowerActionAfterFetch::RequestRange) => {
+                    Some(AfterFetch::RequestRange) => {
                         next = Some(Message::ListOffsets(leader, fetched.fetch))
                     }
-                    Some(FollowerActionAfterFetch::Append { .. }) if has_records => {
-                        self.fetch(at, to)
-                    }
+                    Some(AfterFetch::Append { .. }) if has_records => self.fetch(at, to),
                     _ => {}
                 }
             }
@@ -335,7 +333,7 @@ impl KraftCluster {
             }
             _ => {}
         }
-        if matches!(step, Some(FollowerActionAfterFetch::Truncate(_))) {
+        if matches!(step, Some(AfterFetch::Truncate(_))) {
             self.note(KraftCoverage::Truncated);
         }
         if let Some(next) = next {

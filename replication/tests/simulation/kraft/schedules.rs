@@ -2,7 +2,7 @@
 //! 4, 5 and 6; the first of them leads.
 
 use protocol::ids::{BrokerId, Offset};
-use replication::LocalLeaderReplicaState;
+use replication::Leader;
 
 use super::active_controller::{KraftRequest, SESSION_MS};
 use super::cluster::{KraftCluster, KraftClusterOptions, KraftCoverage, TOPIC, id_of};
@@ -64,7 +64,7 @@ impl KraftCluster {
             .committed
     }
 
-    fn leader_state(&self) -> &LocalLeaderReplicaState {
+    fn leader_state(&self) -> &Leader {
         self.partitions[0].replicas[LEADER]
             .leader()
             .expect("it leads")

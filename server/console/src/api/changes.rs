@@ -22,8 +22,8 @@ use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicPro
 use protocol::wire::Records;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use server::logging::rate_limit::LoggingRateLimiter;
-use server::logging::text::QuotedTextForLogging;
+use server::logging::rate_limit::LineLimit;
+use server::logging::text::Quoted;
 
 use super::{WebConsoleApiCall, done, needing};
 use crate::cluster::configs::TOPIC_RESOURCE;
@@ -357,12 +357,12 @@ fn decode(
 }
 
 fn log_change(call: &WebConsoleApiCall<'_>, change: &str, name: &str) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 200);
+    static LINES: LineLimit = LineLimit::new(1000, 200);
     if let Some(more) = LINES.due((call.caller.user(), change)) {
         tracing::info!(
-            user = %QuotedTextForLogging(call.caller.user()),
+            user = %Quoted(call.caller.user()),
             client = %call.caller.origin.address,
-            name = %QuotedTextForLogging(name),
+            name = %Quoted(name),
             "a user of the console has {change}{more}"
         );
     }

@@ -11,8 +11,8 @@ use security::sasl::{SaslMechanism, SaslMechanismAndCredentials};
 use security::secret::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use server::logging::rate_limit::LoggingRateLimiter;
-use server::logging::text::QuotedTextForLogging;
+use server::logging::rate_limit::LineLimit;
+use server::logging::text::Quoted;
 use server::monitor::WebConsoleKafkaListener;
 
 use super::WebConsoleRouteAccessLevel::{Metadata, Write};
@@ -90,7 +90,7 @@ fn log_in(
     request: &WebConsoleHttpRequest,
     caller: &WebConsoleCaller<'_>,
 ) -> WebConsoleApiResult<WebConsoleLoginSession> {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(100, 10);
+    static LINES: LineLimit = LineLimit::new(100, 10);
     // The parser's message could quote a password.
     let form: WebConsoleLoginForm = parse_body(request.body()).map_err(|_| {
         bad_request("A login is a JSON object with the texts username and password, or token.")
@@ -104,7 +104,7 @@ fn log_in(
         .sessions
         .begin(&user, &listener.name, Arc::new(client), now)?;
     if let Some(more) = LINES.due(&user) {
-        let user = QuotedTextForLogging(&user);
+        let user = Quoted(&user);
         tracing::info!(%user, client = %address, "a user has logged in to the console{more}");
     }
     Ok(session)
@@ -130,7 +130,7 @@ fn first_accepted(
             Err(error) => return Err(error.into()),
         }
     }
-    let user = QuotedTextForLogging(user);
+    let user = Quoted(user);
     let text = format!("The broker has not accepted the credentials of {user}.");
     Err(WebConsoleApiErrorKind::LoginFailed.because(text))
 }

@@ -18,7 +18,7 @@ use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup,
 };
-use server::logging::text::QuotedTextForLogging;
+use server::logging::text::Quoted;
 
 use super::metadata::WebConsoleClusterMetadata;
 use super::offsets::LATEST;
@@ -79,7 +79,7 @@ impl WebConsoleClusterAccessContext<'_> {
         let mut found = self.load_groups(&metadata, Some(name));
         let ends = self.end_offsets_for(&metadata, &found);
         let group = found.pop().ok_or_else(|| {
-            let name = QuotedTextForLogging(name);
+            let name = Quoted(name);
             match self.take_warnings().first() {
                 Some(cause) => WebConsoleApiErrorKind::Unavailable
                     .because(format!("The group {name} was not found. {cause}")),
@@ -218,7 +218,7 @@ impl WebConsoleClusterAccessContext<'_> {
             self.warn(format!(
                 "The group {} has more than {ASSIGNED_OF_GROUP_MAX} assigned partitions. The others \
                  are left out.",
-                QuotedTextForLogging(&group.group_id)
+                Quoted(&group.group_id)
             ));
         }
         WebConsoleGroupDetails {

@@ -11,7 +11,7 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use server::logging::text::QuotedTextForLogging;
+use server::logging::text::Quoted;
 use server::monitor::WebConsoleClusterMode;
 
 use super::{WebConsoleClusterAccessContext, only};
@@ -68,7 +68,7 @@ impl WebConsoleClusterAccessContext<'_> {
             ..request(Some(vec![topic]))
         };
         let topic = only(self.send_here(&request)?.topics)?;
-        let name = QuotedTextForLogging(name);
+        let name = Quoted(name);
         match ErrorCode::from_code(topic.error_code) {
             Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => {
                 Err(WebConsoleApiErrorKind::NotFound.because(format!("There is no topic {name}.")))

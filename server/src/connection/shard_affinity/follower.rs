@@ -14,7 +14,7 @@ use protocol::messages::fetch::in_frame::FetchRequest;
 use protocol::messages::header::RequestHeader;
 use protocol::wire::WireDecoder;
 
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::ShardId;
 
 /// The first version that identifies topics by id and has the follower in `replica_state`.
@@ -24,7 +24,7 @@ const FULL: i32 = 0;
 
 /// The shard that should serve a connection, as far as one of its requests shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConnectionShardPreference {
+pub enum ShardPreference {
     /// The request does not show it.
     Unknown,
     /// Any shard may serve the connection.
@@ -37,21 +37,21 @@ pub enum ConnectionShardPreference {
 /// has no replica.
 pub fn shard_affinity_of(
     frame: &Bytes,
-    owner_of: impl Fn(&TopicIdAndPartitionIndex) -> Option<ShardId>,
-) -> ConnectionShardPreference {
+    owner_of: impl Fn(&TopicIdPartition) -> Option<ShardId>,
+) -> ShardPreference {
     let Some(request) = fetch_in(frame) else {
-        return ConnectionShardPreference::Unknown;
+        return ShardPreference::Unknown;
     };
     if request.replica_state.replica_id < 0 {
-        return ConnectionShardPreference::Any;
+        return ShardPreference::Any;
     }
     if request.session_epoch != FULL {
-        return ConnectionShardPreference::Unknown;
+        return ShardPreference::Unknown;
     }
     let mut counts: BTreeMap<ShardId, usize> = BTreeMap::new();
     for topic in request.topics.iter() {
         for part in topic.partitions.iter() {
-            let key = TopicIdAndPartitionIndex::new(topic.topic_id, PartitionIndex(part.partition));
+            let key = TopicIdPartition::new(topic.topic_id, PartitionIndex(part.partition));
             if let Some(owner) = owner_of(&key) {
                 *counts.entry(owner).or_default() += 1;
             }
@@ -59,10 +59,10 @@ pub fn shard_affinity_of(
     }
     let total: usize = counts.values().sum();
     match counts.into_iter().find(|(_, count)| *count > total / 2) {
-        Some((owner, _)) => ConnectionShardPreference::Owner(owner),
+        Some((owner, _)) => ShardPreference::Owner(owner),
         // A follower may learn of a new topic before its leader. It gets no session, and sends a full fetch again.
-        None if total == 0 => ConnectionShardPreference::Unknown,
-        None => ConnectionShardPreference::Any,
+        None if total == 0 => ShardPreference::Unknown,
+        None => ShardPreference::Any,
     }
 }
 
@@ -88,11 +88,11 @@ mod tests {
     use super::*;
 
     /// The node has the partitions below 10, on three shards.
-    fn owner_of(key: &TopicIdAndPartitionIndex) -> Option<ShardId> {
+    fn owner_of(key: &TopicIdPartition) -> Option<ShardId> {
         (key.partition.0 < 10).then_some(ShardId(key.partition.0 as usize % 3))
     }
 
-    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ConnectionShardPreference {
+    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ShardPreference {
         let part = |partition: &i32| FetchPartition {
             partition: *partition,
             ..Default::default()
@@ -123,17 +123,17 @@ mod tests {
 
     #[test]
     fn a_followers_connection_belongs_to_the_owner_of_most_of_its_partitions() {
-        let second = ConnectionShardPreference::Owner(ShardId(1));
+        let second = ShardPreference::Owner(ShardId(1));
         for partitions in [&[1][..], &[1, 7, 4], &[0, 1, 4], &[10, 11, 1]] {
             assert_eq!(fetch(2, FULL, partitions), second, "{partitions:?}");
         }
         for partitions in [&[0, 1][..], &[0, 1, 2, 4]] {
-            assert_eq!(fetch(2, FULL, partitions), ConnectionShardPreference::Any);
+            assert_eq!(fetch(2, FULL, partitions), ShardPreference::Any);
         }
         for session_epoch in [FULL, -1, 5] {
             assert_eq!(
                 fetch(-1, session_epoch, &[0]),
-                ConnectionShardPreference::Any,
+                ShardPreference::Any,
                 "a consumer"
             );
         }
@@ -143,27 +143,24 @@ mod tests {
     fn other_requests_do_not_show_where_a_connection_belongs() {
         assert_eq!(
             fetch(2, 5, &[0]),
-            ConnectionShardPreference::Unknown,
+            ShardPreference::Unknown,
             "part of a session"
         );
         for partitions in [&[][..], &[10, 11]] {
-            assert_eq!(
-                fetch(2, FULL, partitions),
-                ConnectionShardPreference::Unknown
-            );
+            assert_eq!(fetch(2, FULL, partitions), ShardPreference::Unknown);
         }
         let api_versions = Bytes::from_static(&[0, 18, 0, 3, 0, 0, 0, 1]);
         assert_eq!(
             shard_affinity_of(&api_versions, owner_of),
-            ConnectionShardPreference::Unknown
+            ShardPreference::Unknown
         );
         assert_eq!(
             shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), owner_of),
-            ConnectionShardPreference::Unknown
+            ShardPreference::Unknown
         );
         assert_eq!(
             shard_affinity_of(&Bytes::new(), owner_of),
-            ConnectionShardPreference::Unknown
+            ShardPreference::Unknown
         );
     }
 }

@@ -8,7 +8,7 @@ use protocol::messages::header::RequestHeader;
 use protocol::messages::produce::in_frame::ProduceRequest;
 use protocol::wire::WireDecoder;
 
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::{Shard, ShardId};
 
 /// Larger requests cost more to receive than to pass on, so they stay spread over the shards.
@@ -20,12 +20,12 @@ const REQUESTS_SKIPPED: u8 = 8;
 
 /// The latest produce requests in a row that all belong to one other shard.
 #[derive(Default)]
-pub struct ProduceRequestOwnerStreak {
+pub struct OwnerStreak {
     owner_and_requests: Option<(ShardId, u8)>,
     requests_to_skip: u8,
 }
 
-impl ProduceRequestOwnerStreak {
+impl OwnerStreak {
     /// Counts a request on the shard `here`. Returns its owner if the connection should move there.
     pub fn add(
         &mut self,
@@ -66,7 +66,7 @@ pub fn only_owner(frame: &Bytes, shard: &Shard) -> Option<ShardId> {
     for topic in request.topic_data.iter() {
         let topic_id = image.topic(&topic.name)?.id;
         for part in topic.partition_data.iter() {
-            let key = TopicIdAndPartitionIndex::new(topic_id, PartitionIndex(part.index));
+            let key = TopicIdPartition::new(topic_id, PartitionIndex(part.index));
             let owner = shard.owner_if_placed(&key)?;
             if *only.get_or_insert(owner) != owner {
                 return None;
@@ -82,7 +82,7 @@ mod tests {
 
     /// The numbers of the requests that move a connection of shard 0, and how many requests were decoded.
     fn moves(owners: impl Iterator<Item = Option<usize>>) -> (Vec<usize>, usize) {
-        let (mut streak, mut here) = (ProduceRequestOwnerStreak::default(), ShardId(0));
+        let (mut streak, mut here) = (OwnerStreak::default(), ShardId(0));
         let (mut moves, mut decoded) = (Vec::new(), 0);
         for (number, owner) in owners.enumerate() {
             let only_owner = || {

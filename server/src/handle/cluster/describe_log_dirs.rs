@@ -16,13 +16,13 @@ use protocol::messages::describe_log_dirs::{
 use crate::directories::LogDirDescription;
 use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::LogDirMoves;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
 /// The requested replicas; `None` is all.
-type LogDirPartitionFilter = Option<Arc<HashSet<TopicIdAndPartitionIndex>>>;
+type LogDirPartitionFilter = Option<Arc<HashSet<TopicIdPartition>>>;
 
 /// Requests from a shard the sizes of its replicas.
 struct ReplicaSizesShardRequest {
@@ -45,8 +45,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<DescribeLogDirsReplicaEntry>>) {
         let requested = self.requested.as_ref();
-        let is_requested =
-            |key: &TopicIdAndPartitionIndex| requested.is_none_or(|keys| keys.contains(key));
+        let is_requested = |key: &TopicIdPartition| requested.is_none_or(|keys| keys.contains(key));
         let mut sizes = Vec::new();
         for partition in shard.partitions() {
             let Ok(log) = partition.log() else {

@@ -18,7 +18,7 @@ use ring::net::BytesOrFileSliceToSend;
 use crate::handle::{apis, enabled_apis, error_responses, forward};
 use crate::inter_broker::forwarding::envelope::deserialize_principal;
 use crate::kraft::voter::KraftVoterHandle;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::metrics::requests::HandlerMetricLabelAndRemoteTime;
 use crate::quota::connection_throttle::{ConnectionThrottle, RequestAttributesForQuotas};
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome, SIZE_PREFIX_BYTES};
@@ -49,7 +49,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             request.respond(&response, EnvelopeResponse::encode)
         }
         Err(error) => {
-            static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+            static LINES: LineLimit = LineLimit::few();
             if let Some(more) = LINES.due(error.code()) {
                 let (peer, error) = (request.peer, error.name());
                 tracing::info!(%peer, error, "refused a request that a broker has forwarded{more}");

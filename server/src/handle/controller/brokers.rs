@@ -32,8 +32,8 @@ use crate::handle::error_responses;
 use crate::kraft::controller_timers::decide;
 use crate::kraft::voter::KraftVoterHandle;
 use crate::kraft::watch_log_comparisons::{elected_by, report_elected};
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -41,7 +41,7 @@ use crate::shard::Shard;
 const SESSION_RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn register(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    static REFUSALS: LoggingRateLimiter = LoggingRateLimiter::few();
+    static REFUSALS: LineLimit = LineLimit::few();
     let body = request
         .body(BrokerRegistrationRequest::decode)?
         .into_owned();
@@ -56,7 +56,7 @@ pub async fn register(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         // The response has no message.
         Err(refusal) => {
             if let Some(more) = REFUSALS.due(broker) {
-                let cause = QuotedTextForLogging(refusal.message.as_deref().unwrap_or_default());
+                let cause = Quoted(refusal.message.as_deref().unwrap_or_default());
                 tracing::warn!(%broker, error = refusal.code.name(), %cause, "refused the registration of a broker{more}");
             }
         }

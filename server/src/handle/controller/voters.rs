@@ -13,7 +13,7 @@ use raft::{RaftListener, RaftReplicaKey, RaftVoterChange, RaftVoterChangeError, 
 
 use crate::inter_broker::broker_connection::{BrokerConnectionWithApiVersions, CONNECT_TIMEOUT};
 use crate::kraft::voter::KraftVoterHandle;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -88,7 +88,7 @@ async fn wait_until_possible(
     change: &RaftVoterChange,
     wait_max: Duration,
 ) -> Result<(), RaftVoterChangeError> {
-    static WAITS: LoggingRateLimiter = LoggingRateLimiter::few();
+    static WAITS: LineLimit = LineLimit::few();
     let voter = KraftVoterHandle::of(shard);
     let ours = &voter.status.node.cluster_id;
     if let Some(given) = cluster_id.filter(|given| given != ours) {

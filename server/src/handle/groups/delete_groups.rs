@@ -12,8 +12,8 @@ use protocol::messages::delete_groups::{
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
@@ -42,11 +42,11 @@ pub async fn handle(
                 Ok(GroupCoordinatorResponse::Delete(error)) | Err(error) => error,
                 Ok(_) => unreachable!("unexpected response to a deletion"),
             };
-            static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 5);
+            static LINES: LineLimit = LineLimit::new(1000, 5);
             if error == ErrorCode::None
                 && let Some(more) = LINES.due(id)
             {
-                let (group, peer) = (QuotedTextForLogging(id), request.peer);
+                let (group, peer) = (Quoted(id), request.peer);
                 tracing::info!(%group, %peer, "deleted a group with its offsets at a client's request{more}");
             }
             DeletableGroupResult {

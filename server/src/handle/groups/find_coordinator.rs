@@ -13,8 +13,8 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::internal_topic;
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::node::AdvertisedBrokerAddress;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
@@ -160,10 +160,10 @@ async fn find(
         }
         None => "its partition has no leader",
     };
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     let is_new = state.is_none_or(|state| state.leader_epoch.0 < 0);
     if let Some(more) = LINES.due((topic, reason, is_new)) {
-        let key = QuotedTextForLogging(key);
+        let key = Quoted(key);
         let partition = TopicPartition::new(topic, partition.partition);
         match is_new {
             true => {

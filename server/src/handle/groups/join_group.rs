@@ -16,8 +16,8 @@ use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::entropy::random_uuid;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -77,15 +77,11 @@ pub async fn handle(
             ..Default::default()
         },
     };
-    static REJECTIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+    static REJECTIONS: LineLimit = LineLimit::few();
     if let Some(reason) = lasting_rejection(response.error_code)
         && let Some(more) = REJECTIONS.due((&group_id, reason))
     {
-        let (group, client_id, peer) = (
-            QuotedTextForLogging(&group_id),
-            QuotedTextForLogging(&client_id),
-            request.peer,
-        );
+        let (group, client_id, peer) = (Quoted(&group_id), Quoted(&client_id), request.peer);
         tracing::warn!(%group, %client_id, %peer, "a client cannot join a group: {reason}{more}");
     }
     if version < NULL_PROTOCOL_SINCE {

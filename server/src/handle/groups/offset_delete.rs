@@ -13,8 +13,8 @@ use protocol::messages::offset_delete::{
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -69,7 +69,7 @@ pub async fn handle(
             ..Default::default()
         },
     };
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 5);
+    static LINES: LineLimit = LineLimit::new(1000, 5);
     let results = response.topics.iter().flat_map(|topic| &topic.partitions);
     let partitions = results
         .filter(|it| it.error_code == ErrorCode::None.code())
@@ -77,7 +77,7 @@ pub async fn handle(
     if partitions > 0
         && let Some(more) = LINES.due(&group_id)
     {
-        let (group, peer) = (QuotedTextForLogging(&group_id), request.peer);
+        let (group, peer) = (Quoted(&group_id), request.peer);
         tracing::info!(%group, partitions, %peer, "deleted offsets of a group at a client's request{more}");
     }
     if response.error_code == ErrorCode::None.code() {

@@ -15,10 +15,10 @@ use protocol::topic_name;
 use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step};
+use crate::handle::partition_walker::{PartitionWalker, Step};
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::maintenance::checkpoints::WriteCheckpointsShardRequest;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -42,7 +42,7 @@ pub async fn handle(
     response.begin(&mut encoder, version, body.topics.len());
     let timeout = Duration::from_millis(body.timeout_ms.max(0) as u64);
     let deadline = ring::timer::now() + timeout;
-    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
+    let walk = PartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
         |topic| authorized_topic(&authorizer, AclOperation::Delete, &image, &topic.name),
@@ -89,7 +89,7 @@ impl ShardRequest for DurableDeleteRecordsShardRequest {
 /// is not written gets an error.
 async fn wait_for_checkpoints(
     shard: &Rc<Shard>,
-    keys: &[TopicIdAndPartitionIndex],
+    keys: &[TopicIdPartition],
     results: &mut [Result<Offset, ErrorCode>],
 ) {
     let directories = &shard.node.directories;

@@ -18,7 +18,7 @@ use protocol::topic_name;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -27,7 +27,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 
 /// Requests from a shard the producers of its partitions.
-struct DescribeProducersShardRequest(Vec<TopicIdAndPartitionIndex>);
+struct DescribeProducersShardRequest(Vec<TopicIdPartition>);
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -92,7 +92,7 @@ fn plan(
     image: &MetadataImage,
     body: &DescribeProducersRequest<'_>,
 ) -> (
-    PartitionsByShard<TopicIdAndPartitionIndex, ActiveProducersResult>,
+    PartitionsByShard<TopicIdPartition, ActiveProducersResult>,
     HashSet<(Uuid, i32)>,
 ) {
     let mut scatter = PartitionsByShard::default();

@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use byte_budget::{FetchByteBudget, PartitionFetchableByteCounts};
+use byte_budget::{FetchByteBudget, FetchableBytes};
 use controller::image::TopicImage;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
@@ -28,25 +28,21 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
 use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
-    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, FetchTopicIdentifierKind,
-    RequestedFetchPartition,
+    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, RequestedPartition, TopicNaming,
 };
 use crate::metrics::requests::RequestTypeMetricLabel;
 use crate::metrics::topics::{TopicCounterKind, TopicCounters};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{Shard, ShardId};
 use crate::shard_requests::fetch_records::{
-    ClientSupportedRecordFormats, FetchIsolation, FetchShardRequest, FetchingReplica,
-    FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
-    available_bytes,
+    ClientFormats, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatch, LogReadResult,
+    PartitionToFetch, ReadAttempt, available_bytes,
 };
-use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
-use crate::shard_requests::fetch_watchers::{
-    DelayedFetchId, DelayedFetchWakeConditions, WakeAfter,
-};
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
+use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers, WakeAfter};
 use crate::shard_requests::leader_throttle::count_sent;
-use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The first version with fetch sessions.
@@ -69,15 +65,15 @@ const STORAGE_ERROR_SINCE: i16 = 6;
 /// The parameters of a fetch that apply to all its partitions.
 struct FetchParams {
     isolation: FetchIsolation,
-    supports: ClientSupportedRecordFormats,
+    supports: ClientFormats,
     max_bytes: usize,
     min_bytes: usize,
-    first_batch: OversizedFirstBatchPolicy,
+    first_batch: FirstBatch,
     wait: Duration,
     deadline: Instant,
     /// The broker that fetches; `None` for a consumer.
     follower: Option<FetchingReplica>,
-    replicas: ReplicasAllowedToServeFetch,
+    replicas: ReadableReplicas,
 }
 
 pub async fn handle(
@@ -88,8 +84,8 @@ pub async fn handle(
     let body = request.body(FetchRequest::decode)?;
     let version = request.version();
     let naming = match version {
-        ..BY_ID_SINCE => FetchTopicIdentifierKind::ByName,
-        _ => FetchTopicIdentifierKind::ById,
+        ..BY_ID_SINCE => TopicNaming::ByName,
+        _ => TopicNaming::ById,
     };
     let has_sessions = version >= SESSIONS_SINCE;
     let claim = FetchSessionMetadata {
@@ -121,8 +117,7 @@ pub async fn handle(
     match follower_session::begin(&shard, claim, now) {
         Some(Ok(session)) => {
             let limits = limits_of(&shard, &request, &body);
-            let changes =
-                follower_session::FollowerFetchSessionChanges::new(&shard, named, forgotten);
+            let changes = follower_session::SessionChanges::new(&shard, named, forgotten);
             return follower_session::fetch(&shard, &request, session, limits, changes).await;
         }
         Some(Err(error)) => return session_error(&request, error),
@@ -164,7 +159,7 @@ pub async fn handle(
 fn forgotten_targets(
     shard: &Shard,
     body: &FetchRequest<'_>,
-    naming: FetchTopicIdentifierKind,
+    naming: TopicNaming,
 ) -> Vec<FetchPartitionKey> {
     let mut targets = Vec::new();
     for topic in &body.forgotten_topics_data {
@@ -212,22 +207,22 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
     };
     FetchParams {
         isolation,
-        supports: ClientSupportedRecordFormats {
+        supports: ClientFormats {
             batches: request.version() >= FORMAT_2_SINCE,
             zstd: request.version() >= ZSTD_SINCE,
         },
         max_bytes,
         min_bytes: (body.min_bytes.max(0) as usize).min(max_bytes),
         first_batch: match request.version() {
-            ..3 => OversizedFirstBatchPolicy::Limited,
-            _ => OversizedFirstBatchPolicy::Whole,
+            ..3 => FirstBatch::Limited,
+            _ => FirstBatch::Whole,
         },
         wait,
         deadline: ring::timer::now() + wait,
         follower,
         replicas: match isolation {
-            FetchIsolation::LogEnd => ReplicasAllowedToServeFetch::Leader,
-            FetchIsolation::OwnLogEnd => ReplicasAllowedToServeFetch::Any,
+            FetchIsolation::LogEnd => ReadableReplicas::Leader,
+            FetchIsolation::OwnLogEnd => ReadableReplicas::Any,
             FetchIsolation::ReadUncommitted | FetchIsolation::ReadCommitted => {
                 preferred_read_replica::replicas_for(shard, request, &body.rack_id)
             }
@@ -242,10 +237,10 @@ async fn read_until_enough(
     request: &ApiRequest,
     authorizer: &RequestAuthorizer,
     limits: &FetchParams,
-    partitions: &[RequestedFetchPartition],
+    partitions: &[RequestedPartition],
 ) -> Vec<LogReadResult> {
     let fixed = authorization::rejections(shard, authorizer, partitions);
-    let waits = shard.service::<DelayedFetchWakeupRegistry>();
+    let waits = shard.service::<FetchWakeups>();
     let may_wait = !limits.wait.is_zero()
         && waits.may_wait()
         && limits.min_bytes > 0
@@ -255,16 +250,16 @@ async fn read_until_enough(
         connection_shard: shard.id,
         number: waiting.number,
     };
-    let mut watching = DelayedFetchWatchGuard::new(shard, ticket);
+    let mut watching = WatchGuard::new(shard, ticket);
     let mut missing = may_wait.then_some(limits.min_bytes as u64);
-    let mut attempt = FirstOrRepeatedFetchRead::First;
+    let mut attempt = ReadAttempt::First;
     let mut expects_enough = false;
     loop {
         let watch = missing
             .filter(|_| !expects_enough)
             .map(|bytes| (&mut watching, bytes));
         let reads = read_once(shard, partitions, &fixed, limits, attempt, watch).await;
-        attempt = FirstOrRepeatedFetchRead::Repeated;
+        attempt = ReadAttempt::Repeated;
         let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
             Some(error) => !is_unavailable(*error),
             None => read.is_urgent(),
@@ -312,15 +307,15 @@ fn is_unavailable(error: ErrorCode) -> bool {
 }
 
 /// The watches of a waiting fetch on all shards. They are cancelled on drop.
-struct DelayedFetchWatchGuard {
+struct WatchGuard {
     shard: Rc<Shard>,
     owners: Vec<ShardId>,
     ticket: DelayedFetchId,
 }
 
-impl DelayedFetchWatchGuard {
+impl WatchGuard {
     fn new(shard: &Rc<Shard>, ticket: DelayedFetchId) -> Self {
-        DelayedFetchWatchGuard {
+        WatchGuard {
             shard: shard.clone(),
             owners: Vec::new(),
             ticket,
@@ -339,25 +334,25 @@ impl DelayedFetchWatchGuard {
         let ticket = self.ticket;
         for owner in self.owners.drain(..) {
             self.shard.post_to(owner, move |there| {
-                there.service::<DelayedFetchWakeConditions>().cancel(ticket)
+                there.service::<FetchWatchers>().cancel(ticket)
             });
         }
     }
 }
 
-impl Drop for DelayedFetchWatchGuard {
+impl Drop for WatchGuard {
     fn drop(&mut self) {
         self.cancel();
     }
 }
 
 /// Returns an error if the partition cannot be read.
-fn reject(shard: &Shard, part: &RequestedFetchPartition) -> Option<ErrorCode> {
+fn reject(shard: &Shard, part: &RequestedPartition) -> Option<ErrorCode> {
     reject_in(shard.image().topic(&part.target.topic), part)
 }
 
 /// The same with the topic of its name.
-fn reject_in(topic: Option<&Arc<TopicImage>>, part: &RequestedFetchPartition) -> Option<ErrorCode> {
+fn reject_in(topic: Option<&Arc<TopicImage>>, part: &RequestedPartition) -> Option<ErrorCode> {
     if part.target.topic.is_empty() {
         return Some(ErrorCode::UnknownTopicId);
     }
@@ -375,11 +370,11 @@ fn reject_in(topic: Option<&Arc<TopicImage>>, part: &RequestedFetchPartition) ->
 
 async fn read_once(
     shard: &Rc<Shard>,
-    partitions: &[RequestedFetchPartition],
+    partitions: &[RequestedPartition],
     fixed: &[Option<ErrorCode>],
     limits: &FetchParams,
-    attempt: FirstOrRepeatedFetchRead,
-    watch: Option<(&mut DelayedFetchWatchGuard, u64)>,
+    attempt: ReadAttempt,
+    watch: Option<(&mut WatchGuard, u64)>,
 ) -> Vec<LogReadResult> {
     let mut scatter = PartitionsByShard::default();
     let (mut topic, mut key) = ("", None);
@@ -390,7 +385,7 @@ async fn read_once(
         let partition = part.target.partition;
         match (
             rejected,
-            key.map(|key| TopicIdAndPartitionIndex { partition, ..key }),
+            key.map(|key| TopicIdPartition { partition, ..key }),
         ) {
             (Some(error), _) => scatter.add_result(LogReadResult::failed(*error)),
             (None, None) => {
@@ -424,7 +419,7 @@ async fn read_once(
     reads
 }
 
-fn read_part(key: TopicIdAndPartitionIndex, part: &RequestedFetchPartition) -> PartitionToFetch {
+fn read_part(key: TopicIdPartition, part: &RequestedPartition) -> PartitionToFetch {
     PartitionToFetch {
         key,
         fetch_offset: part.fetch_offset,
@@ -440,7 +435,7 @@ fn limit(allowance: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResu
     let Some(slice) = &mut read.slice else {
         return;
     };
-    slice.len = allowance.take(PartitionFetchableByteCounts {
+    slice.len = allowance.take(FetchableBytes {
         bytes: slice.len,
         first_batch_bytes: slice.first_batch_bytes,
         max_bytes,
@@ -454,7 +449,7 @@ fn limit(allowance: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResu
 /// Converts records and error codes for clients of old versions.
 async fn convert_for_old_client(
     version: i16,
-    partitions: &[RequestedFetchPartition],
+    partitions: &[RequestedPartition],
     reads: &mut [LogReadResult],
 ) {
     let magic = match version {

@@ -18,9 +18,9 @@ use protocol::wire::WireEncoder;
 use super::list_offsets_v0::list_segment_offsets;
 use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::duplicates::{DuplicateElementLookupResult, DuplicateRequestElementFinder};
-use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step, yield_between_steps};
+use crate::handle::partition_walker::{PartitionWalker, Step, yield_between_steps};
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::FetchIsolation;
@@ -58,7 +58,7 @@ pub async fn handle(
     let mut encoder = request.begin_response();
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
+    let walk = PartitionWalker::new(&body.topics, |topic| topic.partitions);
     let mut place = 0;
     walk.send_request(
         &shard,
@@ -91,7 +91,7 @@ pub(super) fn target(
     part: &ListOffsetsPartition,
     version: i16,
     is_duplicate: bool,
-) -> Result<(TopicIdAndPartitionIndex, ListOffsetsQuery), ErrorCode> {
+) -> Result<(TopicIdPartition, ListOffsetsQuery), ErrorCode> {
     if is_duplicate {
         return Err(ErrorCode::InvalidRequest);
     }

@@ -14,7 +14,7 @@ use protocol::wire::WireEncoder;
 
 use super::list_offsets::{ListOffsetsDuplicateBitmap, target};
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step};
+use crate::handle::partition_walker::{PartitionWalker, Step};
 use crate::handle::request_fields::authorized_topic;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -37,7 +37,7 @@ pub async fn list_segment_offsets(
     let mut encoder = request.begin_response();
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, 0, body.topics.len());
-    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
+    let walk = PartitionWalker::new(&body.topics, |topic| topic.partitions);
     let mut place = 0;
     walk.send_request(
         &shard,

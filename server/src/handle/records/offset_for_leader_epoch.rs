@@ -15,7 +15,7 @@ use protocol::messages::offset_for_leader_epoch::{
 use protocol::wire::WireEncoder;
 
 use crate::authorizer::{AclOperation, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step};
+use crate::handle::partition_walker::{PartitionWalker, Step};
 use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -37,7 +37,7 @@ pub async fn handle(
     let mut encoder = request.begin_response();
     let response = OffsetForLeaderEpochResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let walk = RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions);
+    let walk = PartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
         |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.topic),

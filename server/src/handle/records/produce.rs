@@ -8,7 +8,7 @@
 //! 4. `partition/write_appends` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
 //! 5. The followers append the records and fetch again (`inter_broker/replica_fetcher` lists those steps).
 //! 6. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
-//! 7. `partition/pending_appends` gets the result from `LocalLeaderReplicaState::outcome`. The response follows the last partition's.
+//! 7. `partition/pending_appends` gets the result from `Leader::outcome`. The response follows the last partition's.
 
 mod check_records;
 mod respond;
@@ -29,13 +29,11 @@ use protocol::topic_name;
 use self::check_records::usable_records;
 use self::respond::Response;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::coordination::transactional_append::{self, ProduceRequestTxnIdentity};
-use crate::handle::partition_walker::{
-    RequestTopicPartitionIterator, Step, TopicLookup, yield_between_steps,
-};
+use crate::coordination::transactional_append::{self, ProduceTransaction};
+use crate::handle::partition_walker::{PartitionWalker, Step, TopicLookup, yield_between_steps};
 use crate::handle::request_fields::{authorized_topic, partition_key};
-use crate::node::rejected_first_batches::ProduceRequestPartitionBatch;
-use crate::partition::{Acks, AppendOutcome, TopicIdAndPartitionIndex};
+use crate::node::rejected_first_batches::ProducedBatch;
+use crate::partition::{Acks, AppendOutcome, TopicIdPartition};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
@@ -57,8 +55,7 @@ pub async fn handle(
     let mut response = Response::begin(&request, &body);
     let image = shard.image();
     let (mut name, mut topic) = (Cow::Borrowed(""), Ok(None));
-    let mut walker =
-        RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
+    let mut walker = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
     loop {
         let chunk = walker.clone();
         let mut partitions = PartitionsByShard::default();
@@ -95,7 +92,7 @@ struct Produce<'a> {
     request: &'a ApiRequest,
     /// An error rejects all partitions.
     acks: Result<Acks, ErrorCode>,
-    transaction: Option<ProduceRequestTxnIdentity>,
+    transaction: Option<ProduceTransaction>,
     origin: AppendOrigin,
     deadline: Instant,
 }
@@ -186,9 +183,9 @@ async fn transaction_of(
     authorizer: &RequestAuthorizer,
     body: &ProduceRequest<'_>,
     version: i16,
-) -> Result<Option<ProduceRequestTxnIdentity>, ErrorCode> {
+) -> Result<Option<ProduceTransaction>, ErrorCode> {
     let mut writer = None;
-    let walk = RequestTopicPartitionIterator::new(&body.topic_data, |topic| topic.partition_data);
+    let walk = PartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
     for (n, step) in walk.enumerate() {
         if let Step::Partition(part) = step
             && let Some(producer) = transactional_producer(&part)
@@ -208,7 +205,7 @@ async fn transaction_of(
         return Ok(None);
     };
     let id = body.transactional_id.as_deref();
-    Ok(Some(ProduceRequestTxnIdentity {
+    Ok(Some(ProduceTransaction {
         transactional_id: id.unwrap_or_default().into(),
         producer,
         supports_abortable: version >= ABORTABLE_SINCE,
@@ -229,7 +226,7 @@ fn key_of(
     request: &ApiRequest,
     topic: TopicLookup<'_>,
     part: &PartitionProduceData<'_>,
-) -> Result<TopicIdAndPartitionIndex, ErrorCode> {
+) -> Result<TopicIdPartition, ErrorCode> {
     let known = topic?;
     let key = partition_key(known, part.index)?;
     // Only coordinators write to internal topics, whose content they keep in memory.
@@ -249,7 +246,7 @@ fn reject_partition(
     if error == ErrorCode::UnknownTopicOrPartition
         && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
     {
-        let batch = ProduceRequestPartitionBatch {
+        let batch = ProducedBatch {
             topic,
             partition: PartitionIndex(part.index),
             bytes,

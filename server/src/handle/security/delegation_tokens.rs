@@ -33,8 +33,8 @@ use crate::clock;
 use crate::delegation_tokens;
 use crate::entropy;
 use crate::handle::{error_responses, forward};
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -48,8 +48,8 @@ const TOKENS_IN_A_STEP: usize = 256;
 /// About the memory of a described token for each of its principals, besides the name.
 const PRINCIPAL_BYTES: usize = 192;
 
-static CHANGES: LoggingRateLimiter = LoggingRateLimiter::new(1000, 100);
-static REJECTIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+static CHANGES: LineLimit = LineLimit::new(1000, 100);
+static REJECTIONS: LineLimit = LineLimit::few();
 
 pub async fn create(
     shard: Rc<Shard>,
@@ -173,16 +173,13 @@ async fn create_token(
         if let Some(reason) = &error.message
             && let Some(more) = REJECTIONS.due((requester, reason))
         {
-            let requester = QuotedTextForLogging(requester);
+            let requester = Quoted(requester);
             tracing::warn!(%requester, "could not create a delegation token: {reason}{more}");
         }
         error.code
     })?;
     if let Some(more) = CHANGES.due(requester) {
-        let (owner, requester) = (
-            QuotedTextForLogging(&token.owner),
-            QuotedTextForLogging(requester),
-        );
+        let (owner, requester) = (Quoted(&token.owner), Quoted(requester));
         tracing::info!(token = %token.token_id, %owner, %requester, "created a delegation token{more}");
     }
     let hmac = settings.signer.hmac(&token.token_id);
@@ -260,7 +257,7 @@ async fn change_expiry(
     let changed = shard.send_request(METADATA_SHARD, decision).await;
     let expires_at_ms = changed.map_err(|error| error.code)?.0;
     if let Some(more) = CHANGES.due(request.principal.as_str()) {
-        let principal = QuotedTextForLogging(request.principal.as_str());
+        let principal = Quoted(request.principal.as_str());
         tracing::info!(%token, %principal, expires_at_ms, "changed when a delegation token expires{more}");
     }
     Ok(expires_at_ms)
@@ -397,10 +394,7 @@ fn enabled(shard: &Shard) -> Result<&DelegationTokenSettings, ErrorCode> {
 /// Logs an error, and returns its code.
 fn rejected(request: &ApiRequest, error: ErrorCode) -> i16 {
     if let Some(more) = REJECTIONS.due((request.principal.as_str(), error.code())) {
-        let (api, principal) = (
-            request.api,
-            QuotedTextForLogging(request.principal.as_str()),
-        );
+        let (api, principal) = (request.api, Quoted(request.principal.as_str()));
         tracing::info!(?api, %principal, "refused a request: {}{more}", error.message());
     }
     error.code()

@@ -8,7 +8,7 @@ use controller::{ApiError, MetadataImage};
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 /// Less than the 30 s after which clients close the connection, and would not learn the reason.
@@ -60,7 +60,7 @@ impl TopicAdminRequestDeadline {
         // A standalone node has carried the change out when it is stored.
         while shard.node.zk_broker().is_some() && !is_done(&shard.image()) {
             if ring::timer::now() >= self.0 || shard.is_stopping() {
-                static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+                static LINES: LineLimit = LineLimit::few();
                 if let Some(more) = LINES.due(topic) {
                     tracing::warn!(
                         topic,

@@ -19,7 +19,7 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::authorized_operations;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::BrokersReachableByClients;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -110,7 +110,7 @@ fn described<'a>(
 ) -> DescribeTopicPartitionsResponseTopic<'a> {
     let partitions = topic.partitions.iter_from(&PartitionIndex(first));
     let partitions = partitions.take(count_max).map(|(index, partition)| {
-        let key = TopicIdAndPartitionIndex {
+        let key = TopicIdPartition {
             topic_id: topic.id,
             partition: *index,
         };
@@ -128,7 +128,7 @@ fn described<'a>(
 
 fn described_partition(
     reachable: &BrokersReachableByClients<'_>,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();

@@ -29,10 +29,10 @@ use crate::handle::topics::reachable_brokers::{
     BrokersReachableByClients, await_first_controller, controller_for_clients,
 };
 use crate::inter_broker::forwarding::auto_topic_creation;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::metadata::change::MetadataChangeShardRequest;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -219,14 +219,14 @@ async fn create(
             .filter(|(_, rejection)| rejection.code != ErrorCode::TopicAlreadyExists)
             .collect(),
     };
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     if let Some((name, rejection)) = rejected.first()
         && let Some(more) = LINES.due(name)
     {
         tracing::warn!(
-            topic = %QuotedTextForLogging(name),
+            topic = %Quoted(name),
             error = rejection.code.name(),
-            reason = %QuotedTextForLogging(rejection.message.as_deref().unwrap_or_default()),
+            reason = %Quoted(rejection.message.as_deref().unwrap_or_default()),
             "could not create a topic that a client asks for{more}"
         );
     }
@@ -370,7 +370,7 @@ fn known<'a>(
 ) -> MetadataResponseTopic<'a> {
     let mut is_logged = false;
     let partitions = topic.partitions.iter().map(|(index, partition)| {
-        let key = TopicIdAndPartitionIndex {
+        let key = TopicIdPartition {
             topic_id: topic.id,
             partition: *index,
         };
@@ -419,7 +419,7 @@ fn known<'a>(
 }
 
 fn log_no_leader(topic: &str, index: PartitionIndex, state: &PartitionImage, error: ErrorCode) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     let is_new = state.leader_epoch.0 < 0;
     let Some(more) = LINES.due((topic, is_new, state.leader)) else {
         return;

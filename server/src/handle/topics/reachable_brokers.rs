@@ -9,7 +9,7 @@ use protocol::ids::{BrokerId, Uuid};
 
 use crate::entropy::random_u64;
 use crate::node::AdvertisedBrokerAddress;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 
 /// For this long after its registration in ZooKeeper, a broker expects to learn of a controller.
@@ -76,7 +76,7 @@ impl<'a> BrokersReachableByClients<'a> {
     /// has no such listener.
     pub fn leader(
         &self,
-        key: &TopicIdAndPartitionIndex,
+        key: &TopicIdPartition,
         partition: &PartitionImage,
     ) -> Result<BrokerId, ErrorCode> {
         let leader = partition.leader.ok_or(ErrorCode::LeaderNotAvailable)?;
@@ -103,11 +103,7 @@ impl<'a> BrokersReachableByClients<'a> {
     }
 
     /// The replicas of a partition that are offline.
-    pub fn offline_replicas(
-        &self,
-        key: &TopicIdAndPartitionIndex,
-        partition: &PartitionImage,
-    ) -> Vec<i32> {
+    pub fn offline_replicas(&self, key: &TopicIdPartition, partition: &PartitionImage) -> Vec<i32> {
         let me = self.shard.node.broker_id;
         let is_broken = self.shard.node.offline.contains(key);
         if self.is_kraft_cluster() {

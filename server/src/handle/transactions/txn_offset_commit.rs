@@ -16,7 +16,7 @@ use protocol::messages::txn_offset_commit::{
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
-use crate::coordination::transactional_append::ProduceRequestTxnIdentity;
+use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{authorized_topic, partition_key, txn_producer};
@@ -73,7 +73,7 @@ pub async fn handle(
     }
     if !requested.topics.is_empty() {
         let group_id = requested.group_id.to_string();
-        let transaction = ProduceRequestTxnIdentity {
+        let transaction = ProduceTransaction {
             transactional_id: requested.transactional_id.as_ref().into(),
             producer: txn_producer(requested.producer_id, requested.producer_epoch),
             supports_abortable: request.version() >= ABORTABLE_SINCE,

@@ -16,8 +16,8 @@ use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
 use crate::handle::request_fields::txn_producer;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
@@ -93,14 +93,14 @@ fn results_by_producer<'a>(
 
 /// Logs the first marker that has failed. Its coordinator may repeat it without a pause.
 fn log_failure(markers: &[(TxnMarker, &str, PartitionIndex)], errors: &[ErrorCode]) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     let mut results = markers.iter().zip(errors);
     if let Some(((marker, topic, partition), error)) =
         results.find(|(_, error)| **error != ErrorCode::None)
         && let Some(more) = LINES.due((topic, error))
     {
         tracing::info!(
-            topic = %QuotedTextForLogging(topic),
+            topic = %Quoted(topic),
             partition = partition.0,
             producer = marker.producer.id.0,
             error = error.name(),

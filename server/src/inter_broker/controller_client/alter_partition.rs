@@ -28,7 +28,7 @@ use super::{ControllerClient, ControllerRequestError, PAUSE_MAX, isr_updates};
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
 use crate::node::integer_hash_map::TrustedKeyMap;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::{Shard, ShardId};
 
 /// The first version that identifies topics by id.
@@ -40,7 +40,7 @@ const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The changes that the controller has not decided on.
 pub struct AlterPartitionManager {
-    pending: RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, PendingIsrChange>>,
+    pending: RefCell<TrustedKeyMap<TopicIdPartition, PendingIsrChange>>,
     /// Notified when there is a new change.
     added: LocalNotify,
     notifier: Option<ControllerIsrChangeNotifier>,
@@ -70,7 +70,7 @@ impl AlterPartitionManager {
     }
 
     /// Takes the changes of a shard's partitions. They replace earlier ones of the same partitions.
-    pub fn add(&self, owner: ShardId, changes: Vec<(TopicIdAndPartitionIndex, IsrProposal)>) {
+    pub fn add(&self, owner: ShardId, changes: Vec<(TopicIdPartition, IsrProposal)>) {
         let changes = changes.into_iter().map(|(key, change)| {
             let pending = PendingIsrChange {
                 is_unnotified: change.needs_notification,
@@ -144,7 +144,7 @@ async fn send(
             false => Some(topic.topic_id),
         };
         for partition in &topic.partitions {
-            let key = topic_id.map(|topic_id| TopicIdAndPartitionIndex {
+            let key = topic_id.map(|topic_id| TopicIdPartition {
                 topic_id,
                 partition: PartitionIndex(partition.partition_index),
             });
@@ -168,7 +168,7 @@ async fn notify(shard: &Shard, changes: &AlterPartitionManager) {
     let Some(ControllerIsrChangeNotifier(notify)) = &changes.notifier else {
         return;
     };
-    let unnotified: Vec<TopicIdAndPartitionIndex> = {
+    let unnotified: Vec<TopicIdPartition> = {
         let pending = changes.pending.borrow();
         let unnotified = pending.iter().filter(|(_, pending)| pending.is_unnotified);
         unnotified.map(|(key, _)| *key).collect()
@@ -196,7 +196,7 @@ async fn notify(shard: &Shard, changes: &AlterPartitionManager) {
 fn pass_on(
     shard: &Rc<Shard>,
     changes: &AlterPartitionManager,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     sent: &PendingIsrChange,
     result: Result<CommittedIsr, ErrorCode>,
 ) {
@@ -213,7 +213,7 @@ fn pass_on(
 
 fn request(
     shard: &Shard,
-    changes: &TrustedKeyMap<TopicIdAndPartitionIndex, PendingIsrChange>,
+    changes: &TrustedKeyMap<TopicIdPartition, PendingIsrChange>,
     version: i16,
 ) -> AlterPartitionRequest<'static> {
     let image = shard.image();

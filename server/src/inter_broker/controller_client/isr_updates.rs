@@ -8,7 +8,7 @@ use protocol::error::ErrorCode;
 use replication::{CommittedIsr, IsrProposal};
 
 use super::alter_partition::AlterPartitionManager;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 
@@ -51,7 +51,7 @@ pub async fn check_lag_forever(shard: Rc<Shard>) {
 /// Applies the controller's response to a change of one of this shard's partitions.
 pub fn on_response(
     shard: &Rc<Shard>,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     change: IsrProposal,
     result: Result<CommittedIsr, ErrorCode>,
 ) {

@@ -11,7 +11,7 @@ use controller::image::{DIRECTORY_LOST, PartitionImage};
 use controller::replica_directories::directory_of;
 
 use crate::metadata::assign_directories::{directory_due_for_controller, report_directories};
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 
 /// How often the offline replicas are checked.
@@ -82,7 +82,7 @@ fn can_take_role(shard: &Shard, partition: &Partition, state: &PartitionImage) -
         && !partition.waits_for_disk()
 }
 
-async fn bring_online(shard: &Rc<Shard>, key: TopicIdAndPartitionIndex) {
+async fn bring_online(shard: &Rc<Shard>, key: TopicIdPartition) {
     let _lock = shard.log_creation.lock().await;
     let image = shard.image();
     let Some((partition, state)) = shard.partition(&key).zip(key.state_in(&image)) else {

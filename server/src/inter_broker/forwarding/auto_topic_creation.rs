@@ -29,8 +29,8 @@ use crate::inter_broker::broker_connection::{
     BrokerConnectionError, UndecodedInterBrokerResponse, error_of,
 };
 use crate::inter_broker::controller_client::ControllerRequestError;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::request::ApiRequest;
 use crate::shard::Shard;
@@ -224,8 +224,8 @@ fn log_failure(names: &[String], response: Result<CreateTopicsResponse<'_>, Forw
 }
 
 fn log_not_created(name: &str, reason: &str) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
-    let (topic, reason) = (QuotedTextForLogging(name), QuotedTextForLogging(reason));
+    static LINES: LineLimit = LineLimit::few();
+    let (topic, reason) = (Quoted(name), Quoted(reason));
     // Equal lines are collapsed, and these two must not be suppressed by those of other topics.
     if [CONSUMER_OFFSETS, TRANSACTION_STATE].contains(&name) {
         let affected = without_internal_topic(name);

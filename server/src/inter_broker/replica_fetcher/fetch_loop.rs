@@ -14,15 +14,15 @@ use replication::fetch_session::FetchSessionHandler;
 use ring::event::{FirstFinishedFutureOutput, LocalNotify, first_of};
 
 use super::fetch_rate::ReplicaFetchRateMeter;
-use super::fetch_state::{PartitionFetchState, ReplicaFetcherPartition};
-use super::topic_id_mapping::ReplicaFetcherTopicNameMap;
+use super::fetch_state::{FollowedPartition, PartitionFetchState};
+use super::topic_id_mapping::TopicNames;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,
 };
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::node::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::Shard;
 
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
@@ -36,17 +36,15 @@ const WAIT_DURING_WRITES_MAX: Duration = Duration::from_millis(10);
 /// Replicates partitions from one leader, like Kafka's `ReplicaFetcherThread`.
 pub(super) struct ReplicaFetcher {
     pub(super) leader: BrokerId,
-    pub(super) replicas:
-        RefCell<TrustedKeyMap<TopicIdAndPartitionIndex, Rc<ReplicaFetcherPartition>>>,
-    pub(super) session:
-        RefCell<FetchSessionHandler<TopicIdAndPartitionIndex, TrustedKeyHashBuilder>>,
-    pub(super) topics: RefCell<ReplicaFetcherTopicNameMap>,
+    pub(super) replicas: RefCell<TrustedKeyMap<TopicIdPartition, Rc<FollowedPartition>>>,
+    pub(super) session: RefCell<FetchSessionHandler<TopicIdPartition, TrustedKeyHashBuilder>>,
+    pub(super) topics: RefCell<TopicNames>,
     /// Whether the session has the names of topics, not their ids.
     pub(super) is_session_by_name: Cell<bool>,
     /// The session has a topic that is no longer replicated, and whose name is forgotten.
     pub(super) has_unnamed_topic: Cell<bool>,
-    paused: RefCell<Vec<Rc<ReplicaFetcherPartition>>>,
-    pub(super) out_of_range: RefCell<Vec<Rc<ReplicaFetcherPartition>>>,
+    paused: RefCell<Vec<Rc<FollowedPartition>>>,
+    pub(super) out_of_range: RefCell<Vec<Rc<FollowedPartition>>>,
     /// The number of logs that are written or truncated.
     busy: Cell<usize>,
     /// Notified when a partition can be fetched.
@@ -105,7 +103,7 @@ impl ReplicaFetcher {
             self.has_topics_without_id.set(true);
         }
         let topic = partition.topic.clone();
-        let replica = ReplicaFetcherPartition::new(partition);
+        let replica = FollowedPartition::new(partition);
         let known = self.replicas.borrow_mut().insert(key, replica.clone());
         if known.is_none() {
             self.topics.borrow_mut().add(&topic, key.topic_id);
@@ -118,7 +116,7 @@ impl ReplicaFetcher {
         self.ready.notify();
     }
 
-    pub(super) fn remove(&self, key: &TopicIdAndPartitionIndex) {
+    pub(super) fn remove(&self, key: &TopicIdPartition) {
         if self.replicas.borrow_mut().remove(key).is_some()
             && self.topics.borrow_mut().remove(key.topic_id)
         {
@@ -237,8 +235,7 @@ impl ReplicaFetcher {
 
     fn end_pauses(&self) {
         let now = ring::timer::now();
-        let is_over =
-            |it: &mut Rc<ReplicaFetcherPartition>| it.pause_end().is_none_or(|end| end <= now);
+        let is_over = |it: &mut Rc<FollowedPartition>| it.pause_end().is_none_or(|end| end <= now);
         let over: Vec<_> = self.paused.borrow_mut().extract_if(.., is_over).collect();
         for replica in over {
             self.begin(&replica, PartitionFetchState::Fetching);
@@ -254,7 +251,7 @@ impl ReplicaFetcher {
     }
 
     /// The log of a replica is written or truncated until [`ReplicaFetcher::end_work`].
-    pub(super) fn begin_work(&self, replica: &Rc<ReplicaFetcherPartition>) {
+    pub(super) fn begin_work(&self, replica: &Rc<FollowedPartition>) {
         self.busy.set(self.busy.get() + 1);
         self.begin(replica, PartitionFetchState::Busy);
     }
@@ -262,7 +259,7 @@ impl ReplicaFetcher {
     /// The log of a replica was written or truncated.
     pub(super) fn end_work(
         &self,
-        replica: &Rc<ReplicaFetcherPartition>,
+        replica: &Rc<FollowedPartition>,
         result: Result<(), ErrorCode>,
         pause: Duration,
     ) {
@@ -294,11 +291,7 @@ impl ReplicaFetcher {
     }
 
     /// Begins an activity, unless the partition was removed or follows the leader of another epoch.
-    pub(super) fn begin(
-        &self,
-        replica: &Rc<ReplicaFetcherPartition>,
-        activity: PartitionFetchState,
-    ) {
+    pub(super) fn begin(&self, replica: &Rc<FollowedPartition>, activity: PartitionFetchState) {
         let key = replica.partition.key;
         let replicas = self.replicas.borrow();
         let known = replicas.get(&key);

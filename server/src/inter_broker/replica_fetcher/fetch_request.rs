@@ -11,12 +11,12 @@ use protocol::ids::Uuid;
 use protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, ReplicaState,
 };
-use replication::fetch_session::FetchRequestSessionFields;
+use replication::fetch_session::SessionFields;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
 use super::fetch_state::PartitionFetchState;
 use crate::inter_broker::broker_connection::{BrokerConnection, error_of};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 
 /// The first version with the ids of topics in place of their names.
@@ -64,7 +64,7 @@ impl ReplicaFetcher {
 
     /// The next request of the session. One with names cannot continue one with ids, and cannot remove a topic
     /// whose name is forgotten: then a new session begins.
-    fn next_in_session(&self, version: i16) -> FetchRequestSessionFields<TopicIdAndPartitionIndex> {
+    fn next_in_session(&self, version: i16) -> SessionFields<TopicIdPartition> {
         let is_by_name = version < BY_ID_SINCE;
         let has_unnamed_topic = self.has_unnamed_topic.take();
         let mut session = self.session.borrow_mut();
@@ -138,11 +138,7 @@ impl ReplicaFetcher {
     }
 
     /// Where the next fetch of a partition begins. `None` if its log cannot be used.
-    fn position_of(
-        &self,
-        key: &TopicIdAndPartitionIndex,
-        bytes_max: i32,
-    ) -> Option<FetchPartition> {
+    fn position_of(&self, key: &TopicIdPartition, bytes_max: i32) -> Option<FetchPartition> {
         let replica = self.replicas.borrow().get(key).cloned()?;
         let Ok(position) = replica.partition.fetch_position() else {
             self.begin(&replica, PartitionFetchState::Stopped);

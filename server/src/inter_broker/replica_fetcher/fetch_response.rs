@@ -9,13 +9,13 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 use protocol::messages::fetch::{FetchResponse, PartitionData};
 use protocol::wire::Records;
-use replication::{FollowerActionAfterFetch, LeaderEpochAndEndOffset, LeaderFetchResult};
+use replication::{AfterFetch, EpochEnd, LeaderFetchResult};
 
 use super::fetch_loop::ReplicaFetcher;
-use super::fetch_state::{PartitionFetchState, ReplicaFetcherPartition};
+use super::fetch_state::{FollowedPartition, PartitionFetchState};
 use crate::inter_broker::broker_connection::{UndecodedInterBrokerResponse, error_of};
-use crate::partition::TopicIdAndPartitionIndex;
-use crate::partition::append_as_follower::PartitionRecordsFromLeader;
+use crate::partition::TopicIdPartition;
+use crate::partition::append_as_follower::FetchedRecords;
 use crate::partition::truncate_log::TruncationTarget;
 use crate::shard::Shard;
 
@@ -34,7 +34,7 @@ impl ReplicaFetcher {
             };
             let topic_id = named.unwrap_or(topic.topic_id);
             for data in topic.partitions {
-                let key = TopicIdAndPartitionIndex {
+                let key = TopicIdPartition {
                     topic_id,
                     partition: PartitionIndex(data.partition_index),
                 };
@@ -49,7 +49,7 @@ impl ReplicaFetcher {
     fn take_partition(
         self: &Rc<Self>,
         shard: &Shard,
-        replica: &Rc<ReplicaFetcherPartition>,
+        replica: &Rc<FollowedPartition>,
         frame: &Bytes,
         data: PartitionData<'_>,
     ) {
@@ -60,7 +60,7 @@ impl ReplicaFetcher {
         };
         let received = match error_of(data.error_code) {
             ErrorCode::None if data.diverging_epoch.end_offset >= 0 => {
-                LeaderFetchResult::Diverging(LeaderEpochAndEndOffset {
+                LeaderFetchResult::Diverging(EpochEnd {
                     epoch: LeaderEpoch(data.diverging_epoch.epoch),
                     end: Offset(data.diverging_epoch.end_offset),
                 })
@@ -76,7 +76,7 @@ impl ReplicaFetcher {
                 "the leader refused a fetch"
             );
         }
-        let fetched = PartitionRecordsFromLeader {
+        let fetched = FetchedRecords {
             records: match data.records {
                 Some(Records::Bytes(Cow::Borrowed(records))) => frame.slice_ref(records),
                 _ => Bytes::new(),
@@ -101,13 +101,13 @@ impl ReplicaFetcher {
     pub(super) fn take_step(
         self: &Rc<Self>,
         shard: &Shard,
-        replica: &Rc<ReplicaFetcherPartition>,
-        step: FollowerActionAfterFetch,
-        fetched: Option<PartitionRecordsFromLeader>,
+        replica: &Rc<FollowedPartition>,
+        step: AfterFetch,
+        fetched: Option<FetchedRecords>,
     ) {
         let pause = shard.config.replication.fetch_backoff;
         match step {
-            FollowerActionAfterFetch::Append { epoch_max } => {
+            AfterFetch::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch is followed by an append");
                 replica.leader_high_watermark.set(fetched.high_watermark);
                 if fetched.records.is_empty() {
@@ -130,29 +130,23 @@ impl ReplicaFetcher {
                 let done = move |result| this.end_work(&written, result, pause);
                 replica.partition.append_fetched(fetched, epoch_max, done);
             }
-            FollowerActionAfterFetch::Truncate(end) => {
-                self.truncate(replica, TruncationTarget::To(end), pause)
-            }
-            FollowerActionAfterFetch::BeginAt(start) => {
+            AfterFetch::Truncate(end) => self.truncate(replica, TruncationTarget::To(end), pause),
+            AfterFetch::BeginAt(start) => {
                 self.truncate(replica, TruncationTarget::BeginAt(start), pause)
             }
-            FollowerActionAfterFetch::RequestRange => {
-                self.begin(replica, PartitionFetchState::OutOfRange)
-            }
-            FollowerActionAfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
-            FollowerActionAfterFetch::Pause => {
+            AfterFetch::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
+            AfterFetch::Fetch => self.begin(replica, PartitionFetchState::Fetching),
+            AfterFetch::Pause => {
                 let pause = replica.retry.borrow_mut().on_failure(pause);
                 self.begin(replica, PartitionFetchState::paused_for(pause));
             }
-            FollowerActionAfterFetch::AwaitEpoch => {
-                self.begin(replica, PartitionFetchState::Stopped)
-            }
+            AfterFetch::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
         }
     }
 
     fn truncate(
         self: &Rc<Self>,
-        replica: &Rc<ReplicaFetcherPartition>,
+        replica: &Rc<FollowedPartition>,
         truncation: TruncationTarget,
         pause: Duration,
     ) {

@@ -11,7 +11,7 @@ use crate::inter_broker::backoff::RetryBackoff;
 use crate::partition::Partition;
 
 /// A partition that this node follows, with its state in the fetcher.
-pub struct ReplicaFetcherPartition {
+pub struct FollowedPartition {
     pub partition: Rc<Partition>,
     /// The position in the last request that named it.
     pub requested: Cell<Option<FollowerFetchPosition>>,
@@ -46,9 +46,9 @@ impl PartitionFetchState {
     }
 }
 
-impl ReplicaFetcherPartition {
-    pub fn new(partition: Rc<Partition>) -> Rc<ReplicaFetcherPartition> {
-        Rc::new(ReplicaFetcherPartition {
+impl FollowedPartition {
+    pub fn new(partition: Rc<Partition>) -> Rc<FollowedPartition> {
+        Rc::new(FollowedPartition {
             partition,
             requested: Cell::new(None),
             activity: Cell::new(PartitionFetchState::Fetching),

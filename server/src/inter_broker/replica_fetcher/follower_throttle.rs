@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::fetch_loop::ReplicaFetcher;
-use super::fetch_state::{PartitionFetchState, ReplicaFetcherPartition};
+use super::fetch_state::{FollowedPartition, PartitionFetchState};
 use crate::shard::Shard;
 
 impl ReplicaFetcher {
@@ -19,7 +19,7 @@ impl ReplicaFetcher {
         if pause.is_zero() {
             return;
         }
-        let is_held_back = |replica: &&Rc<ReplicaFetcherPartition>| {
+        let is_held_back = |replica: &&Rc<FollowedPartition>| {
             replica.activity.get() == PartitionFetchState::Fetching
                 && replica.partition.may_pause_fetching()
         };

@@ -14,7 +14,7 @@ use protocol::messages::list_offsets::{
 use replication::LeaderFetchResult;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
-use super::fetch_state::ReplicaFetcherPartition;
+use super::fetch_state::FollowedPartition;
 use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, PendingInterBrokerResponse,
     UndecodedInterBrokerResponse, error_of,
@@ -23,7 +23,7 @@ use crate::shard::Shard;
 
 /// The requested offset, as its timestamp in ListOffsets.
 #[derive(Clone, Copy)]
-enum LeaderLogOffsetQueryKind {
+enum OffsetQuery {
     /// The end of the log, for followers.
     End = -1,
     Start = -2,
@@ -55,11 +55,11 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Shard,
         connection: &BrokerConnection,
-        replicas: &[Rc<ReplicaFetcherPartition>],
+        replicas: &[Rc<FollowedPartition>],
     ) -> Result<(), ReplicaFetchError> {
         let timeout = shard.config.replication.socket_timeout;
-        let ends = send_request(shard, connection, replicas, LeaderLogOffsetQueryKind::End)?;
-        let starts = send_request(shard, connection, replicas, LeaderLogOffsetQueryKind::Start)?;
+        let ends = send_request(shard, connection, replicas, OffsetQuery::End)?;
+        let starts = send_request(shard, connection, replicas, OffsetQuery::Start)?;
         let ends = offsets(&ends.response(timeout).await?)?;
         let starts = offsets(&starts.response(timeout).await?)?;
         let missing = Err(ErrorCode::UnknownServerError);
@@ -85,11 +85,11 @@ impl ReplicaFetcher {
 fn send_request(
     shard: &Shard,
     connection: &BrokerConnection,
-    replicas: &[Rc<ReplicaFetcherPartition>],
-    bound: LeaderLogOffsetQueryKind,
+    replicas: &[Rc<FollowedPartition>],
+    bound: OffsetQuery,
 ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for ReplicaFetcherPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
+    for FollowedPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
         let partitions = topics.entry(&partition.topic).or_default();
         partitions.push(ListOffsetsPartition {
             partition_index: partition.key.partition.0,

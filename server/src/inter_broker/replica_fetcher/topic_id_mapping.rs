@@ -10,26 +10,23 @@ use protocol::ids::Uuid;
 
 /// The topics of one fetcher, by id and by name.
 #[derive(Default)]
-pub struct ReplicaFetcherTopicNameMap {
-    topics: HashMap<Uuid, ReplicaFetcherTopicEntry>,
+pub struct TopicNames {
+    topics: HashMap<Uuid, TopicEntry>,
     ids: HashMap<Arc<str>, Uuid>,
 }
 
-struct ReplicaFetcherTopicEntry {
+struct TopicEntry {
     name: Arc<str>,
     partitions: usize,
 }
 
-impl ReplicaFetcherTopicNameMap {
+impl TopicNames {
     /// Counts one more partition of this topic.
     pub fn add(&mut self, name: &Arc<str>, id: Uuid) {
-        let topic = self
-            .topics
-            .entry(id)
-            .or_insert_with(|| ReplicaFetcherTopicEntry {
-                name: name.clone(),
-                partitions: 0,
-            });
+        let topic = self.topics.entry(id).or_insert_with(|| TopicEntry {
+            name: name.clone(),
+            partitions: 0,
+        });
         topic.partitions += 1;
         self.ids.insert(name.clone(), id);
     }
@@ -66,7 +63,7 @@ mod tests {
     fn a_name_belongs_to_the_newest_topic() {
         let [name, other] = ["t", "u"].map(Arc::from);
         let [former, newer] = [1, 2].map(|byte| Uuid([byte; 16]));
-        let mut names = ReplicaFetcherTopicNameMap::default();
+        let mut names = TopicNames::default();
         names.add(&name, former);
         names.add(&name, former);
         names.add(&other, Uuid([3; 16]));

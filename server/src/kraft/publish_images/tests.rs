@@ -23,7 +23,7 @@ use crate::node::SharedNodeState;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_security::ListenerSecurity;
 use crate::node::metadata_mode::MetadataMode;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::messaging::ShardOutbox;
 use crate::shard::services::PerShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, unwritable_partitions};
@@ -31,7 +31,7 @@ use crate::shard::{METADATA_SHARD, unwritable_partitions};
 const ME: i32 = 1;
 const OTHER: i32 = 2;
 const TOPIC: Uuid = Uuid([1; 16]);
-const KEY: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
+const KEY: TopicIdPartition = TopicIdPartition {
     topic_id: TOPIC,
     partition: PartitionIndex(0),
 };
@@ -193,7 +193,7 @@ fn a_topic_that_is_created_again_within_one_image_gets_a_new_log() {
         });
         broker.commit(&[removed, topic(topic_id), partition]).await;
         assert!(broker.shard.partition(&KEY).is_none());
-        let key = TopicIdAndPartitionIndex::new(topic_id, KEY.partition);
+        let key = TopicIdPartition::new(topic_id, KEY.partition);
         let new = broker.shard.partition(&key).unwrap();
         assert_eq!(new.log().unwrap().topic_id(), Some(topic_id));
         assert!(path.join("t-0").exists());

@@ -12,7 +12,7 @@ use raft::{RaftEndpoint, RaftRequest, RaftRequestFailure};
 
 use super::handle::{KraftVoterEvent, KraftVoterHandle};
 use crate::kraft::observer::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 
 /// The unused connections that are kept. Addresses come and go with the voters.
 const IDLE_CONNECTIONS_MAX: usize = 64;
@@ -79,7 +79,7 @@ impl KraftVoterConnections {
         endpoint: &RaftEndpoint,
         error: &KraftQuorumRequestError,
     ) -> RaftRequestFailure {
-        static LINES: LoggingRateLimiter = LoggingRateLimiter::new(10, 1);
+        static LINES: LineLimit = LineLimit::new(10, 1);
         let node = &self.handle.status.node;
         if node.quorum_problem().is_none() {
             node.set_quorum_problem(Some(format!("{endpoint}: {error}")));

@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use raft::{RaftReplica, RaftReplicaReport};
 
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::node::kraft_statistics::KraftVoterFigures;
 use crate::node::kraft_status::{KraftActiveController, KraftBrokerStatus};
 
 pub(super) fn log(node: &KraftBrokerStatus, report: &RaftReplicaReport) {
-    static PROBLEMS: LoggingRateLimiter = LoggingRateLimiter::new(10, 1);
-    static EVENTS: LoggingRateLimiter = LoggingRateLimiter::new(50, 1);
+    static PROBLEMS: LineLimit = LineLimit::new(10, 1);
+    static EVENTS: LineLimit = LineLimit::new(50, 1);
     let line = report.to_string();
     if !report.is_warning() {
         if let Some(more) = EVENTS.due(&line) {

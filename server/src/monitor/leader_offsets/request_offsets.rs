@@ -25,7 +25,7 @@ use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT, error_of,
 };
 use crate::inter_broker::endpoint::endpoint_of;
-use crate::logging::rate_limit::LoggingRateLimiter;
+use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
 /// Requests are sent one after the other, and each is little work for both brokers.
@@ -42,7 +42,7 @@ pub async fn refresh(
     connection: Option<BrokerConnection>,
     queries: &[PartitionHighWatermarkQuery],
 ) -> Option<BrokerConnection> {
-    static FAILURES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static FAILURES: LineLimit = LineLimit::few();
     // A leader that has just left the cluster has no address, and is about to be replaced.
     let endpoint = endpoint_of(shard, leader)?;
     let refreshed = async {
@@ -179,7 +179,7 @@ impl PeerBrokerTopicHighWatermarks {
     }
 
     fn on_denied(&self) {
-        static DENIALS: LoggingRateLimiter = LoggingRateLimiter::few();
+        static DENIALS: LineLimit = LineLimit::few();
         if !self.is_describe_denied.swap(true, Ordering::Relaxed)
             && let Some(more) = DENIALS.due(&self.name)
         {
@@ -192,7 +192,7 @@ impl PeerBrokerTopicHighWatermarks {
     }
 
     fn on_response(&self, partition: i32, error: ErrorCode, offset: i64) {
-        static REJECTIONS: LoggingRateLimiter = LoggingRateLimiter::few();
+        static REJECTIONS: LineLimit = LineLimit::few();
         match error {
             ErrorCode::None if offset >= 0 => {
                 self.set(

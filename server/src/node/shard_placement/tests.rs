@@ -7,7 +7,7 @@ use test_rng::Rng;
 use super::*;
 
 /// The partitions of a topic, each with its replicas.
-type TopicAssignmentForPlacement = Vec<(TopicIdAndPartitionIndex, Vec<BrokerId>)>;
+type TopicAssignmentForPlacement = Vec<(TopicIdPartition, Vec<BrokerId>)>;
 
 /// Who assigns replicas to brokers.
 #[derive(Clone, Copy, Debug)]
@@ -91,7 +91,7 @@ impl PlacementTestCluster {
             let followers = (1..self.replication_factor)
                 .map(|nth| (leader + 1 + (shift + nth - 1) % (count - 1)) % count);
             let replicas = std::iter::once(leader).chain(followers);
-            let key = TopicIdAndPartitionIndex::new(id, PartitionIndex(index as i32));
+            let key = TopicIdPartition::new(id, PartitionIndex(index as i32));
             (key, replicas.map(|at| order[at]).collect())
         };
         partitions.map(assign).collect()
@@ -105,7 +105,7 @@ impl PlacementTestCluster {
     fn place(
         &self,
         broker: &mut ShardPlacementPlanner,
-        partitions: &[(TopicIdAndPartitionIndex, Vec<BrokerId>)],
+        partitions: &[(TopicIdPartition, Vec<BrokerId>)],
     ) {
         let mut requested = ReplicasToPlaceOnShards::default();
         requested.add_brokers(&(0..self.brokers as i32).map(BrokerId).collect::<Vec<_>>());
@@ -121,7 +121,7 @@ impl PlacementTestCluster {
 /// The number of preferred leaders and of replicas that each shard has of these partitions.
 fn counts(
     broker: &ShardPlacementPlanner,
-    partitions: &[(TopicIdAndPartitionIndex, Vec<BrokerId>)],
+    partitions: &[(TopicIdPartition, Vec<BrokerId>)],
 ) -> [Vec<usize>; 2] {
     let mut leaders = vec![0; broker.counts.shards()];
     let mut all = leaders.clone();
@@ -139,7 +139,7 @@ fn counts(
 /// By how many leaders, and by how many replicas, the fullest shard exceeds the emptiest.
 fn spreads(
     broker: &ShardPlacementPlanner,
-    partitions: &[(TopicIdAndPartitionIndex, Vec<BrokerId>)],
+    partitions: &[(TopicIdPartition, Vec<BrokerId>)],
 ) -> (usize, usize) {
     let spread = |counts: Vec<usize>| counts.iter().max().unwrap() - counts.iter().min().unwrap();
     counts(broker, partitions).map(spread).into()
@@ -149,7 +149,7 @@ fn spreads(
 fn fetches_need_one_core(
     follower: &ShardPlacementPlanner,
     leader: &ShardPlacementPlanner,
-    partitions: &[(TopicIdAndPartitionIndex, Vec<BrokerId>)],
+    partitions: &[(TopicIdPartition, Vec<BrokerId>)],
 ) -> bool {
     let mut serving = BTreeMap::new();
     let mut led = partitions.iter().filter(|it| it.1[0] == leader.me);

@@ -1,9 +1,7 @@
 //! Tests the marks by which a follower's fetch session skips unchanged partitions.
 
 use super::*;
-use crate::partition::fetch_session_changes::{
-    FetchSessionChangedPartitions, FetchSessionPartitionDirtyFlag,
-};
+use crate::partition::fetch_session_changes::{DirtyFlag, DirtyPartitions};
 
 #[test]
 fn a_partition_is_marked_when_its_follower_has_to_know_something() {
@@ -13,9 +11,8 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = FetchSessionChangedPartitions::new(OTHER);
-        let mark =
-            FetchSessionPartitionDirtyFlag::new(&marks, partition.key, 0, ring::timer::now());
+        let marks = DirtyPartitions::new(OTHER);
+        let mark = DirtyFlag::new(&marks, partition.key, 0, ring::timer::now());
         partition.add_mark(&mark);
         let take = || {
             mark.on_read();
@@ -32,7 +29,7 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
         assert!(!take());
         let wait = DelayedDeleteRecords {
             deadline: ring::timer::now() + Duration::from_secs(60),
-            gather: PerPartitionResultCollector::new(1, |_| ()),
+            gather: ResultCollector::new(1, |_| ()),
             slot: 0,
         };
         partition.delete_records(Offset(1), wait);
@@ -60,14 +57,9 @@ fn a_follower_is_caught_up_until_its_last_fetch_although_that_did_not_read_the_p
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = FetchSessionChangedPartitions::new(OTHER);
+        let marks = DirtyPartitions::new(OTHER);
         let begin = ring::timer::now();
-        partition.add_mark(&FetchSessionPartitionDirtyFlag::new(
-            &marks,
-            partition.key,
-            0,
-            begin,
-        ));
+        partition.add_mark(&DirtyFlag::new(&marks, partition.key, 0, begin));
         fetched_by_other(&partition, 0, 0);
         let after = |seconds| begin + Duration::from_secs(seconds);
         marks.on_fetch(after(100));

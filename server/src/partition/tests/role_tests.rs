@@ -44,9 +44,7 @@ fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
         let accepted = [Acks::All, Acks::Leader].map(|acks| append(&partition, acks));
         let woken = Rc::new(LocalNotify::new());
         let wake = woken.clone();
-        partition.watch(DelayedFetchWakeCondition::new(1 << 20, move || {
-            wake.notify()
-        }));
+        partition.watch(FetchWatcher::new(1 << 20, move || wake.notify()));
 
         let other_leads = metadata(4, OTHER, &[ME, OTHER]);
         partition.follow_metadata(ME, &other_leads).await;

@@ -3,7 +3,7 @@
 use engine::{AbortedTransaction, LogSlice};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset, Uuid};
-use replication::LeaderEpochAndEndOffset;
+use replication::EpochEnd;
 
 /// The result of reading a partition.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct LogReadResult {
     pub upper_bound: Offset,
     /// The largest epoch that the client's log shares with the leader's, and its end offset, if the
     /// logs diverge.
-    pub diverging: Option<LeaderEpochAndEndOffset>,
+    pub diverging: Option<EpochEnd>,
     /// The follower to read from instead.
     pub nearer_replica: Option<BrokerId>,
     /// With read_committed, the aborted transactions whose records the client has to skip.

@@ -9,7 +9,7 @@ use crate::inter_broker::broker_connection::{
     BrokerConnection as Link, PendingInterBrokerResponse,
 };
 use crate::inter_broker::endpoint::endpoint_of;
-use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 
 const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",
@@ -245,7 +245,7 @@ fn a_consumer_that_waits_at_a_follower_gets_records_and_hears_of_elections() {
             ..CONSUMER
         };
         let begin_wait = async |offset| {
-            let waits = pair.two.shard.service::<DelayedFetchWakeupRegistry>();
+            let waits = pair.two.shard.service::<FetchWakeups>();
             let fetch = pair.two.send_request(waiting, offset).await;
             until(|| waits.count() == 1).await;
             fetch

@@ -8,7 +8,7 @@ use super::*;
 use crate::log_dir_moves::{LogDirMoves, LogDirMovesShardRequest, RequestedLogDirMove};
 use crate::partition::OpenPartitionArgs;
 
-const SECOND: TopicIdAndPartitionIndex = TopicIdAndPartitionIndex {
+const SECOND: TopicIdPartition = TopicIdPartition {
     topic_id: TOPIC,
     partition: PartitionIndex(1),
 };

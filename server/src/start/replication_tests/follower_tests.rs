@@ -132,19 +132,19 @@ fn a_followers_session_reads_what_has_changed() {
             received.reads.first().map(|it| it.read.bytes())
         };
         assert_eq!(
-            fetch(FirstOrRepeatedFetchRead::First, Some(0)).await,
+            fetch(ReadAttempt::First, Some(0)).await,
             Some(0),
             "it is new"
         );
-        assert_eq!(fetch(FirstOrRepeatedFetchRead::First, None).await, None);
+        assert_eq!(fetch(ReadAttempt::First, None).await, None);
         assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
-        let size = fetch(FirstOrRepeatedFetchRead::Repeated, None).await;
+        let size = fetch(ReadAttempt::Repeated, None).await;
         assert!(size > Some(0));
         assert_eq!(
-            fetch(FirstOrRepeatedFetchRead::First, None).await,
+            fetch(ReadAttempt::First, None).await,
             size,
             "it was not stored"
         );
-        assert_eq!(fetch(FirstOrRepeatedFetchRead::First, Some(1)).await, None);
+        assert_eq!(fetch(ReadAttempt::First, Some(1)).await, None);
     });
 }

@@ -8,14 +8,12 @@ use protocol::ids::TimestampMs;
 
 use super::*;
 use crate::shard_requests::fetch_records::{
-    ClientSupportedRecordFormats, FetchIsolation, FetchShardRequest, FetchingReplica,
-    FirstOrRepeatedFetchRead, LogReadResult, OversizedFirstBatchPolicy, PartitionToFetch,
+    ClientFormats, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatch, LogReadResult,
+    PartitionToFetch, ReadAttempt,
 };
-use crate::shard_requests::follower_fetch_sessions::{
-    FollowerFetchSessionKey, FollowerFetchShardRequest,
-};
+use crate::shard_requests::follower_fetch_sessions::{FollowerFetchShardRequest, SessionKey};
 use crate::shard_requests::offset_lookup::{ListOffsetsPartitionQuery, ListOffsetsShardRequest};
-use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 
 impl TestNode {
     async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {
@@ -51,14 +49,14 @@ impl TestNode {
                 None => FetchIsolation::ReadUncommitted,
             },
             follower,
-            replicas: ReplicasAllowedToServeFetch::Leader,
-            attempt: FirstOrRepeatedFetchRead::First,
-            supports: ClientSupportedRecordFormats {
+            replicas: ReadableReplicas::Leader,
+            attempt: ReadAttempt::First,
+            supports: ClientFormats {
                 batches: true,
                 zstd: true,
             },
             max_bytes: 1 << 20,
-            first_batch: OversizedFirstBatchPolicy::Whole,
+            first_batch: FirstBatch::Whole,
             watch: None,
         };
         let responses = self.shard.send_request(METADATA_SHARD, shard_request);
@@ -69,7 +67,7 @@ impl TestNode {
 /// A fetch without partitions, in a session of broker 2 beside that of its fetcher.
 pub(super) fn fetch_in_second_session() -> FollowerFetchShardRequest {
     FollowerFetchShardRequest {
-        session: FollowerFetchSessionKey {
+        session: SessionKey {
             connection_shard: METADATA_SHARD,
             number: u64::MAX,
         },
@@ -77,7 +75,7 @@ pub(super) fn fetch_in_second_session() -> FollowerFetchShardRequest {
             broker: TWO,
             broker_epoch: BrokerEpoch(TWO.0.into()),
         },
-        attempt: FirstOrRepeatedFetchRead::First,
+        attempt: ReadAttempt::First,
         named: Vec::new(),
         forgotten: Vec::new(),
         max_bytes: 1 << 20,
@@ -90,10 +88,10 @@ pub(super) fn fetch_in_second_session() -> FollowerFetchShardRequest {
 /// Fetches in a follower's session. Returns the partitions with errors, and the size of the session.
 async fn fetch_in_session(
     shard: &Rc<Shard>,
-    named: &[TopicIdAndPartitionIndex],
-    forgotten: &[TopicIdAndPartitionIndex],
-) -> (Vec<TopicIdAndPartitionIndex>, usize) {
-    let from_start = |key: &TopicIdAndPartitionIndex| PartitionToFetch {
+    named: &[TopicIdPartition],
+    forgotten: &[TopicIdPartition],
+) -> (Vec<TopicIdPartition>, usize) {
+    let from_start = |key: &TopicIdPartition| PartitionToFetch {
         key: *key,
         fetch_offset: Offset(0),
         current_leader_epoch: LeaderEpoch::NONE,
@@ -119,7 +117,7 @@ fn a_partition_without_an_owner_leaves_the_session_with_its_error() {
         let pair = Pair::start(&[]).await;
         pair.until_in_sync().await;
         let shard = &pair.one.shard;
-        let absent = TopicIdAndPartitionIndex::new(TOPIC, PartitionIndex(1));
+        let absent = TopicIdPartition::new(TOPIC, PartitionIndex(1));
         assert_eq!(
             fetch_in_session(shard, &[KEY, absent], &[]).await,
             (vec![absent], 1)

@@ -5,7 +5,7 @@ use protocol::ids::TimestampMs;
 use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 
 use super::*;
-use crate::partition::append_as_follower::PartitionRecordsFromLeader;
+use crate::partition::append_as_follower::FetchedRecords;
 
 fn wrapper(offsets: std::ops::Range<i64>, value: &[u8]) -> Vec<u8> {
     let mut builder = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
@@ -22,7 +22,7 @@ async fn pair_with(entries: [&[Vec<u8>]; 2], committed: i64) -> Pair {
     assignment.leader = None;
     for (node, entries) in [&pair.one, &pair.two].into_iter().zip(entries) {
         node.assign(&assignment).await;
-        let fetched = PartitionRecordsFromLeader {
+        let fetched = FetchedRecords {
             records: entries.concat().into(),
             high_watermark: Offset(committed),
             log_start: Offset::ZERO,

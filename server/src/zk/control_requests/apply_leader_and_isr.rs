@@ -13,12 +13,12 @@ use controller::zk_broker::{
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
-use replication::control_request::{LeaderAndIsrRoleAssignment, LeaderAndIsrRoleDecision};
+use replication::control_request::{RoleAssignment, RoleDecision};
 
 use super::{ControlRequestQueue, replica};
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::result_collector::PerPartitionResultCollector;
-use crate::partition::{Partition, TopicIdAndPartitionIndex};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
 use crate::shard::{Shard, tiered_replicas};
@@ -42,7 +42,7 @@ impl ControlRequestQueue {
         for (at_topic, topic) in topics.iter().enumerate() {
             let topic_id = self.id_for(shard, &image, topic).await;
             for (at, assigned) in topic.partitions.iter().enumerate() {
-                let key = TopicIdAndPartitionIndex {
+                let key = TopicIdPartition {
                     topic_id,
                     partition: assigned.index,
                 };
@@ -139,21 +139,20 @@ struct ApplyLeaderAndIsrShardRequest {
 struct PartitionIndexInLeaderAndIsr {
     at_topic: usize,
     at: usize,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
 }
 
 impl ShardRequest for ApplyLeaderAndIsrShardRequest {
     type Response = Vec<ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
-        let gather =
-            PerPartitionResultCollector::new(self.roles.len(), |results| done.put(results));
+        let gather = ResultCollector::new(self.roles.len(), |results| done.put(results));
         let shard = shard.clone();
         ring::spawn(async move {
             for (slot, role) in self.roles.iter().enumerate() {
                 let topic = &self.topics[role.at_topic];
                 let assigned = &topic.partitions[role.at];
-                let assignment = LeaderAndIsrRoleAssignment {
+                let assignment = RoleAssignment {
                     topic_id: topic.id,
                     epoch: assigned.state.leader_epoch,
                     is_replica: assigned.state.replicas.contains(&shard.node.broker_id),
@@ -180,8 +179,8 @@ impl ShardRequest for ApplyLeaderAndIsrShardRequest {
                         }
                         Err(error)
                     }
-                    Ok(LeaderAndIsrRoleDecision::None) => Ok(()),
-                    Ok(LeaderAndIsrRoleDecision::Role) => match shard.partition(&role.key) {
+                    Ok(RoleDecision::None) => Ok(()),
+                    Ok(RoleDecision::Role) => match shard.partition(&role.key) {
                         Some(partition) if is_stale(&shard, &partition, &assigned.state) => {
                             delete_stale(&shard, &partition).await;
                             self.create(&shard, role, NewReplica).await
@@ -269,7 +268,7 @@ async fn delete_stale(shard: &Rc<Shard>, partition: &Partition) {
 fn report_other_id(
     topic: &ReceivedLeaderAndIsrTopic,
     assigned: &ReceivedLeaderAndIsrPartition,
-    key: &TopicIdAndPartitionIndex,
+    key: &TopicIdPartition,
 ) {
     tracing::error!(
         partition = %TopicPartition::new(&topic.name, assigned.index),

@@ -8,7 +8,7 @@ use controller::zk_broker::PartitionToStop;
 use protocol::error::ErrorCode;
 
 use super::{ControlRequestQueue, replica};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, tiered_replicas};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
@@ -56,7 +56,7 @@ impl ControlRequestQueue {
 struct StopPartitionsShardRequest {
     partitions: Arc<[PartitionToStop]>,
     /// The places in the request, with the partitions there.
-    stopped: Vec<(usize, TopicIdAndPartitionIndex)>,
+    stopped: Vec<(usize, TopicIdPartition)>,
 }
 
 impl ShardRequest for StopPartitionsShardRequest {
@@ -79,7 +79,7 @@ impl ShardRequest for StopPartitionsShardRequest {
 async fn stop(
     shard: &Rc<Shard>,
     stopped: &PartitionToStop,
-    key: &TopicIdAndPartitionIndex,
+    key: &TopicIdPartition,
 ) -> Result<(), ErrorCode> {
     if stopped.is_deleted {
         tiered_replicas::forget(shard, key);

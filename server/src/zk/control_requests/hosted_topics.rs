@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use protocol::ids::{PartitionIndex, Uuid};
 
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
@@ -22,8 +22,8 @@ struct HostedTopic {
 }
 
 impl HostedTopic {
-    fn key(&self, partition: PartitionIndex) -> TopicIdAndPartitionIndex {
-        TopicIdAndPartitionIndex {
+    fn key(&self, partition: PartitionIndex) -> TopicIdPartition {
+        TopicIdPartition {
             topic_id: self.id,
             partition,
         }
@@ -34,7 +34,7 @@ impl HostedTopic {
 struct ListPartitionsShardRequest;
 
 impl ShardRequest for ListPartitionsShardRequest {
-    type Response = Vec<(Arc<str>, TopicIdAndPartitionIndex)>;
+    type Response = Vec<(Arc<str>, TopicIdPartition)>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partitions = shard.partitions().into_iter();
@@ -73,7 +73,7 @@ impl HostedTopics {
     }
 
     /// A partition by name, if the node has it.
-    pub fn find(&self, topic: &str, partition: PartitionIndex) -> Option<TopicIdAndPartitionIndex> {
+    pub fn find(&self, topic: &str, partition: PartitionIndex) -> Option<TopicIdPartition> {
         self.with(|topics| {
             let topic = topics.get(topic)?;
             let key = topic.key(partition);
@@ -82,7 +82,7 @@ impl HostedTopics {
     }
 
     /// The partitions of a topic that the node has.
-    pub fn partitions(&self, topic: &str) -> Vec<TopicIdAndPartitionIndex> {
+    pub fn partitions(&self, topic: &str) -> Vec<TopicIdPartition> {
         self.with(|topics| match topics.get(topic) {
             Some(topic) => topic.partitions.iter().map(|it| topic.key(*it)).collect(),
             None => Vec::new(),
@@ -90,7 +90,7 @@ impl HostedTopics {
     }
 
     /// All partitions that the node has, with the names of their topics.
-    pub fn all(&self) -> Vec<(Arc<str>, TopicIdAndPartitionIndex)> {
+    pub fn all(&self) -> Vec<(Arc<str>, TopicIdPartition)> {
         let mut all = Vec::new();
         self.with(|topics| {
             for (name, topic) in topics.iter() {
@@ -102,7 +102,7 @@ impl HostedTopics {
     }
 
     /// The node has this partition.
-    pub fn add(&self, topic: &Arc<str>, key: TopicIdAndPartitionIndex) {
+    pub fn add(&self, topic: &Arc<str>, key: TopicIdPartition) {
         self.with(|topics| {
             let local = topics.entry(topic.clone()).or_insert_with(|| HostedTopic {
                 id: key.topic_id,

@@ -11,7 +11,7 @@ use protocol::ids::{Offset, Uuid};
 use super::ControlRequestQueue;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::node::shard_placement::ReplicasToPlaceOnShards;
-use crate::partition::{OpenPartitionArgs, TopicIdAndPartitionIndex};
+use crate::partition::{OpenPartitionArgs, TopicIdPartition};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -26,7 +26,7 @@ impl ControlRequestQueue {
         let (image, former_keys) = (self.image.newest(), self.topics.partitions(topic));
         let mut replicas = ReplicasToPlaceOnShards::in_cluster_of(&image);
         for before in &former_keys {
-            let key = TopicIdAndPartitionIndex::new(topic_id, before.partition);
+            let key = TopicIdPartition::new(topic_id, before.partition);
             let state = image
                 .topic(topic)
                 .and_then(|it| it.partition(key.partition));
@@ -38,7 +38,7 @@ impl ControlRequestQueue {
         for before in &former_keys {
             let take = TakeLogShardRequest(*before);
             let taken = shard.send_request(shard.owner(before), take).await;
-            let key = TopicIdAndPartitionIndex::new(topic_id, before.partition);
+            let key = TopicIdPartition::new(topic_id, before.partition);
             if let Some((log, high_watermark)) = taken {
                 let opened = ReopenWithTopicIdShardRequest {
                     topic: topic.clone(),
@@ -57,7 +57,7 @@ impl ControlRequestQueue {
 }
 
 /// Requests from a shard the log of a partition, and its high watermark.
-struct TakeLogShardRequest(TopicIdAndPartitionIndex);
+struct TakeLogShardRequest(TopicIdPartition);
 
 impl ShardRequest for TakeLogShardRequest {
     type Response = Option<(Log, Offset)>;
@@ -75,7 +75,7 @@ impl ShardRequest for TakeLogShardRequest {
 /// Opens a log under its new id.
 struct ReopenWithTopicIdShardRequest {
     topic: Arc<str>,
-    key: TopicIdAndPartitionIndex,
+    key: TopicIdPartition,
     log: Log,
     high_watermark: Offset,
 }

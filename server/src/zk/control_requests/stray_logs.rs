@@ -14,7 +14,7 @@ use protocol::ids::LeaderEpoch;
 use replication::control_request::ReplicaLogOnlineStatus;
 
 use super::{ControlRequestQueue, replica};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
@@ -69,7 +69,7 @@ impl ControlRequestQueue {
 }
 
 /// Checks on a shard whether a partition can be used and has had no role since the node started.
-struct IsPartitionUnassignedShardRequest(TopicIdAndPartitionIndex);
+struct IsPartitionUnassignedShardRequest(TopicIdPartition);
 
 impl ShardRequest for IsPartitionUnassignedShardRequest {
     type Response = bool;
@@ -81,7 +81,7 @@ impl ShardRequest for IsPartitionUnassignedShardRequest {
 }
 
 /// Requests a shard to close the log of a partition and to rename it.
-struct MarkLogStrayShardRequest(TopicIdAndPartitionIndex);
+struct MarkLogStrayShardRequest(TopicIdPartition);
 
 impl ShardRequest for MarkLogStrayShardRequest {
     type Response = ();
@@ -96,7 +96,7 @@ impl ShardRequest for MarkLogStrayShardRequest {
     }
 }
 
-async fn set_aside(shard: &Rc<Shard>, key: &TopicIdAndPartitionIndex) {
+async fn set_aside(shard: &Rc<Shard>, key: &TopicIdPartition) {
     let Some((log, _)) = shard.close_partition(key).await else {
         return;
     };

@@ -184,7 +184,7 @@ impl Broker {
     fn open_unassigned(&self, partition: i32) {
         let node = &self.shard.node;
         let settings = node.topic_settings(&self.shard.image(), "t");
-        let key = TopicIdAndPartitionIndex {
+        let key = TopicIdPartition {
             topic_id: TOPIC,
             partition: PartitionIndex(partition),
         };
@@ -264,7 +264,7 @@ impl Broker {
     }
 
     fn partition(&self, partition: i32) -> Option<Rc<Partition>> {
-        self.shard.partition(&TopicIdAndPartitionIndex {
+        self.shard.partition(&TopicIdPartition {
             topic_id: TOPIC,
             partition: PartitionIndex(partition),
         })

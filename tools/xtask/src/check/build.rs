@@ -13,18 +13,17 @@ const BUILD: &[&str] = &["build", "--workspace", "--all-targets", "--locked"];
 
 /// What the build has produced.
 #[derive(Debug, Default)]
-pub struct LintedWorkspaceBuild {
+pub struct Build {
     /// The test programs.
-    pub programs: Vec<CargoTestExecutable>,
+    pub programs: Vec<TestProgram>,
     /// The compiler's and clippy's messages, each once, although a library is compiled twice.
     pub diagnostics: Vec<String>,
 }
 
-impl LintedWorkspaceBuild {
+impl Build {
     /// Takes one of Cargo's messages, and prints it if it is a new diagnostic.
     fn add(&mut self, message: &Value) {
-        self.programs
-            .extend(CargoTestExecutable::from_message(message));
+        self.programs.extend(TestProgram::from_message(message));
         if let Some(text) = message["message"]["rendered"].as_str()
             && !self.diagnostics.iter().any(|known| known == text)
         {
@@ -36,7 +35,7 @@ impl LintedWorkspaceBuild {
 
 /// A test program that Cargo has built.
 #[derive(Debug)]
-pub struct CargoTestExecutable {
+pub struct TestProgram {
     /// The directory of its package, relative to the workspace.
     pub directory: String,
     /// The option of `cargo test` that selects it in its package: `--lib`, `--test=mixed`.
@@ -47,7 +46,7 @@ pub struct CargoTestExecutable {
     pub has_doc_tests: bool,
 }
 
-impl CargoTestExecutable {
+impl TestProgram {
     /// The directory and the target: `engine`, `tests:end_to_end`.
     pub fn name(&self) -> String {
         match self.selection.split_once('=') {
@@ -56,14 +55,14 @@ impl CargoTestExecutable {
         }
     }
 
-    fn from_message(message: &Value) -> Option<CargoTestExecutable> {
+    fn from_message(message: &Value) -> Option<TestProgram> {
         if message["profile"]["test"] != true {
             return None;
         }
         let package = Path::new(message["manifest_path"].as_str()?).parent()?;
         let directory = package.strip_prefix(workspace_root()).ok()?;
         let target = &message["target"];
-        Some(CargoTestExecutable {
+        Some(TestProgram {
             directory: directory.display().to_string(),
             selection: match target["kind"][0].as_str()? {
                 "bench" => return None,
@@ -93,7 +92,7 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
 }
 
 /// Builds all targets. Warnings are part of the result, so that the tests can run despite them.
-pub fn build_and_lint() -> Result<LintedWorkspaceBuild, XtaskError> {
+pub fn build_and_lint() -> Result<Build, XtaskError> {
     let repeat_with = format!("cargo {}", super::LINTS.join(" "));
     timed("build and lints", &repeat_with, || match run_cargo() {
         Ok((status, built)) if status.success() => Ok(built),
@@ -102,12 +101,12 @@ pub fn build_and_lint() -> Result<LintedWorkspaceBuild, XtaskError> {
     })
 }
 
-fn run_cargo() -> io::Result<(ExitStatus, LintedWorkspaceBuild)> {
+fn run_cargo() -> io::Result<(ExitStatus, Build)> {
     let mut cargo = cargo_for_check(BUILD)
         .arg("--message-format=json")
         .stdout(Stdio::piped())
         .spawn()?;
-    let mut built = LintedWorkspaceBuild::default();
+    let mut built = Build::default();
     for line in BufReader::new(cargo.stdout.take().expect("it is piped")).split(b'\n') {
         if let Ok(message) = serde_json::from_slice(&line?) {
             built.add(&message);
@@ -133,7 +132,7 @@ mod tests {
             })
         };
         let warning = json!({ "message": { "rendered": "warning: unused\n" } });
-        let mut built = LintedWorkspaceBuild::default();
+        let mut built = Build::default();
         for message in [&warning, &program("bench"), &program("test"), &warning] {
             built.add(message);
         }

@@ -26,7 +26,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// One run of a program.
 #[derive(Debug)]
-pub struct XtaskCheckJob {
+pub struct Job {
     /// The name in the report and of the file with the output.
     pub name: String,
     /// The program with its arguments and variables.
@@ -37,21 +37,21 @@ pub struct XtaskCheckJob {
 
 /// The jobs of a check.
 #[derive(Debug)]
-pub struct XtaskCheckJobSchedule {
+pub struct Schedule {
     /// These run one by one, before all others.
-    pub exclusive: Vec<XtaskCheckJob>,
+    pub exclusive: Vec<Job>,
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
-    pub queued: Vec<XtaskCheckJob>,
+    pub queued: Vec<Job>,
     /// These run one by one beside the queued jobs with a low priority, mostly while those wait for servers.
-    pub background: Vec<XtaskCheckJob>,
+    pub background: Vec<Job>,
 }
 
 /// Runs all jobs. The failure lists those that failed.
-pub fn run(schedule: XtaskCheckJobSchedule) -> Result<(), XtaskError> {
+pub fn run(schedule: Schedule) -> Result<(), XtaskError> {
     run_in(&target_directory().join("check"), schedule)
 }
 
-fn run_in(outputs: &Path, schedule: XtaskCheckJobSchedule) -> Result<(), XtaskError> {
+fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
     fs::create_dir_all(outputs).map_err(XtaskError::at(outputs))?;
     println!("==> tests, with output in {}", outputs.display());
     let failures = Mutex::new(Vec::new());
@@ -82,7 +82,7 @@ fn run_in(outputs: &Path, schedule: XtaskCheckJobSchedule) -> Result<(), XtaskEr
     Err(XtaskError::new(format!("failed:\n{}", failures.join("\n"))))
 }
 
-fn run_and_report(mut job: XtaskCheckJob, outputs: &Path) -> Result<(), XtaskError> {
+fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), XtaskError> {
     let name = &job.name;
     let path = outputs.join(name.replace(['/', ':', ' '], "-") + ".log");
     let begin = Instant::now();
@@ -135,10 +135,10 @@ fn cpu_seconds_at_exit(child: &Child) -> io::Result<f64> {
 mod tests {
     use super::*;
 
-    fn job(name: &str, script: &str) -> XtaskCheckJob {
+    fn job(name: &str, script: &str) -> Job {
         let mut command = Command::new("sh");
         command.args(["-c", script]);
-        XtaskCheckJob {
+        Job {
             name: name.to_owned(),
             command,
             repeat_with: format!("repeat {name}"),
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn all_jobs_run_and_all_failures_are_listed() {
         let outputs = tempfile::tempdir().expect("a temporary directory can be created");
-        let schedule = XtaskCheckJobSchedule {
+        let schedule = Schedule {
             exclusive: vec![job("a", "exit 1")],
             queued: vec![
                 job("b", "exit 2"),

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use super::StandardOrFullTestSuite;
-use super::build::{CargoTestExecutable, cargo_for_check};
-use super::jobs::{XtaskCheckJob, XtaskCheckJobSchedule};
+use super::Suite;
+use super::build::{TestProgram, cargo_for_check};
+use super::jobs::{Job, Schedule};
 use crate::step::{XtaskError, workspace_root};
 
 /// It reads the source tree, in which tests of `ring` create and delete files.
@@ -128,10 +128,7 @@ type EnvVariable = (&'static str, &'static str);
 
 /// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
 /// additional runs would be lost.
-pub fn schedule(
-    programs: &[CargoTestExecutable],
-    coverage: StandardOrFullTestSuite,
-) -> Result<XtaskCheckJobSchedule, XtaskError> {
+pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
     for name in named.chain([TIDY, END_TO_END, CLUSTER, MIXED, "engine/ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
@@ -139,7 +136,7 @@ pub fn schedule(
         }
     }
     let mut programs: Vec<_> = programs.iter().collect();
-    if coverage == StandardOrFullTestSuite::Standard {
+    if coverage == Suite::Standard {
         programs.retain(|program| program.name() != CLIENTS);
     }
     programs.sort_by_cached_key(|program| {
@@ -160,7 +157,7 @@ pub fn schedule(
         };
         jobs.push(run);
         jobs.extend(epoll_run(program, coverage));
-        if coverage == StandardOrFullTestSuite::Full {
+        if coverage == Suite::Full {
             jobs.extend(kraft_runs(program));
         }
     }
@@ -171,7 +168,7 @@ pub fn schedule(
         let arguments = ["test", "--workspace", "--doc", "--locked"];
         queued.push(cargo_job("doc tests", &arguments, &[]));
     }
-    if coverage == StandardOrFullTestSuite::Full {
+    if coverage == Suite::Full {
         let name = "long simulation of replication";
         background.push(cargo_job(
             name,
@@ -179,16 +176,16 @@ pub fn schedule(
             &[REPLICATION_SEEDS],
         ));
     }
-    Ok(XtaskCheckJobSchedule {
+    Ok(Schedule {
         exclusive,
         queued,
         background,
     })
 }
 
-fn first_run(program: &CargoTestExecutable, coverage: StandardOrFullTestSuite) -> XtaskCheckJob {
+fn first_run(program: &TestProgram, coverage: Suite) -> Job {
     let name = program.name();
-    if coverage == StandardOrFullTestSuite::Standard {
+    if coverage == Suite::Standard {
         return test_job(name, program, &["--skip=long::"], &[]);
     }
     let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
@@ -200,34 +197,31 @@ fn first_run(program: &CargoTestExecutable, coverage: StandardOrFullTestSuite) -
 }
 
 /// The second run of a program that uses the ring, with epoll instead of io_uring.
-fn epoll_run(
-    program: &CargoTestExecutable,
-    coverage: StandardOrFullTestSuite,
-) -> Option<XtaskCheckJob> {
+fn epoll_run(program: &TestProgram, coverage: Suite) -> Option<Job> {
     let name = program.name();
     let (mut arguments, mut variables) = (Vec::new(), vec![("CHIPLOG_IO", "epoll")]);
     match (name.as_str(), coverage) {
-        (END_TO_END, StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_END_TO_END),
-        (END_TO_END, StandardOrFullTestSuite::Full) => {
+        (END_TO_END, Suite::Standard) => arguments.extend(EPOLL_END_TO_END),
+        (END_TO_END, Suite::Full) => {
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
-        ("engine", StandardOrFullTestSuite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        ("engine", Suite::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         // Compaction makes blocking calls.
-        ("engine:compaction_memory", StandardOrFullTestSuite::Standard) => return None,
+        ("engine:compaction_memory", Suite::Standard) => return None,
         // With this variable every call of the disk fails once.
-        ("engine", StandardOrFullTestSuite::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
+        ("engine", Suite::Full) => variables.push(("CHIPLOG_CRASH_RUNS", "24")),
         _ if ["engine/ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }
     match coverage {
-        StandardOrFullTestSuite::Standard => arguments.push("--skip=long::"),
-        StandardOrFullTestSuite::Full => variables.push(("CHIPLOG_FULL", "1")),
+        Suite::Standard => arguments.push("--skip=long::"),
+        Suite::Full => variables.push(("CHIPLOG_FULL", "1")),
     }
     let name = format!("{name} with epoll");
     Some(test_job(name, program, &arguments, &variables))
 }
 
-fn kraft_runs(program: &CargoTestExecutable) -> impl Iterator<Item = XtaskCheckJob> {
+fn kraft_runs(program: &TestProgram) -> impl Iterator<Item = Job> {
     let runs = KRAFT_RUNS.iter().filter(|(of, ..)| *of == program.name());
     runs.map(|(name, quorum, arguments, more)| {
         let variables = [&[("CHIPLOG_TEST_KRAFT", *quorum)], *more].concat();
@@ -243,10 +237,10 @@ fn kraft_runs(program: &CargoTestExecutable) -> impl Iterator<Item = XtaskCheckJ
 /// Runs `program` in the directory of its package, as `cargo test` does.
 fn test_job(
     name: String,
-    program: &CargoTestExecutable,
+    program: &TestProgram,
     arguments: &[&str],
     variables: &[EnvVariable],
-) -> XtaskCheckJob {
+) -> Job {
     let package = workspace_root().join(&program.directory);
     let mut command = Command::new(&program.path);
     command
@@ -256,17 +250,17 @@ fn test_job(
         .current_dir(package);
     let manifest = format!("--manifest-path={}/Cargo.toml", program.directory);
     let selection = ["test", &manifest, &program.selection, "--"];
-    XtaskCheckJob {
+    Job {
         name,
         command,
         repeat_with: cargo_line(&[&selection, arguments].concat(), variables),
     }
 }
 
-fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> XtaskCheckJob {
+fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> Job {
     let mut command = cargo_for_check(arguments);
     command.envs(variables.iter().copied());
-    XtaskCheckJob {
+    Job {
         name: name.to_owned(),
         command,
         repeat_with: cargo_line(arguments, variables),

@@ -15,7 +15,7 @@ use super::large_request::{begin_topic, walk};
 use super::reject_in;
 use super::response::{partition_data, session_error};
 use super::session::{
-    FetchSessionCache, FetchSessionContext, FetchSessionMetadata, RequestedFetchPartition,
+    FetchSessionCache, FetchSessionContext, FetchSessionMetadata, RequestedPartition,
 };
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::partition_walker::{Step, yield_between_steps};
@@ -27,7 +27,7 @@ use crate::shard_requests::fetch_records::LogReadResult;
 pub(super) fn rejections(
     shard: &Shard,
     authorizer: &RequestAuthorizer,
-    partitions: &[RequestedFetchPartition],
+    partitions: &[RequestedPartition],
 ) -> Vec<Option<ErrorCode>> {
     let image = shard.image();
     let mut errors = Vec::with_capacity(partitions.len());

@@ -5,18 +5,18 @@
 //!
 //! Invariant: since version 3 no partition's records begin with an incomplete batch.
 
-use crate::shard_requests::fetch_records::OversizedFirstBatchPolicy;
+use crate::shard_requests::fetch_records::FirstBatch;
 
 /// The remaining part of a fetch's `max.bytes`.
 pub(super) struct FetchByteBudget {
     left_bytes: u32,
-    first_batch: OversizedFirstBatchPolicy,
+    first_batch: FirstBatch,
     has_records: bool,
 }
 
 /// The records that one partition could send.
 #[derive(Clone, Copy)]
-pub(super) struct PartitionFetchableByteCounts {
+pub(super) struct FetchableBytes {
     pub(super) bytes: u32,
     pub(super) first_batch_bytes: u32,
     /// The partition's own limit.
@@ -24,7 +24,7 @@ pub(super) struct PartitionFetchableByteCounts {
 }
 
 impl FetchByteBudget {
-    pub(super) fn new(max_bytes: u32, first_batch: OversizedFirstBatchPolicy) -> FetchByteBudget {
+    pub(super) fn new(max_bytes: u32, first_batch: FirstBatch) -> FetchByteBudget {
         FetchByteBudget {
             left_bytes: max_bytes,
             first_batch,
@@ -36,15 +36,13 @@ impl FetchByteBudget {
     ///
     /// Example: of 100 bytes, three partitions with batches of 60 bytes take 60, 0 and 0, and a
     /// fourth with batches of 30 bytes 40: a whole batch, and the beginning of the next.
-    pub(super) fn take(&mut self, offer: PartitionFetchableByteCounts) -> u32 {
+    pub(super) fn take(&mut self, offer: FetchableBytes) -> u32 {
         let limit = self.left_bytes.min(offer.max_bytes);
         let allowed = match self.first_batch {
-            OversizedFirstBatchPolicy::Limited => limit,
-            OversizedFirstBatchPolicy::Whole if !self.has_records => {
-                limit.max(offer.first_batch_bytes)
-            }
-            OversizedFirstBatchPolicy::Whole if limit < offer.first_batch_bytes => 0,
-            OversizedFirstBatchPolicy::Whole => limit,
+            FirstBatch::Limited => limit,
+            FirstBatch::Whole if !self.has_records => limit.max(offer.first_batch_bytes),
+            FirstBatch::Whole if limit < offer.first_batch_bytes => 0,
+            FirstBatch::Whole => limit,
         };
         let taken = offer.bytes.min(allowed);
         self.has_records |= taken > 0;
@@ -61,11 +59,11 @@ mod tests {
     fn taken(
         max_bytes: u32,
         partition_max_bytes: u32,
-        first_batch: OversizedFirstBatchPolicy,
+        first_batch: FirstBatch,
         batches: &[u32],
     ) -> Vec<u32> {
         let mut allowance = FetchByteBudget::new(max_bytes, first_batch);
-        let offers = batches.iter().map(|batch| PartitionFetchableByteCounts {
+        let offers = batches.iter().map(|batch| FetchableBytes {
             bytes: 1000,
             first_batch_bytes: *batch,
             max_bytes: partition_max_bytes,
@@ -75,7 +73,7 @@ mod tests {
 
     #[test]
     fn only_the_first_partition_with_records_exceeds_the_limits() {
-        let whole = OversizedFirstBatchPolicy::Whole;
+        let whole = FirstBatch::Whole;
         assert_eq!(taken(100, 500, whole, &[60, 60, 30]), [100, 0, 0]);
         assert_eq!(taken(100, 60, whole, &[60, 60, 30]), [60, 0, 40]);
         assert_eq!(taken(100, 500, whole, &[200, 60, 30]), [200, 0, 0]);
@@ -86,15 +84,15 @@ mod tests {
 
     #[test]
     fn the_first_versions_have_hard_limits() {
-        let limited = OversizedFirstBatchPolicy::Limited;
+        let limited = FirstBatch::Limited;
         assert_eq!(taken(500, 100, limited, &[200, 60, 100]), [100, 100, 100]);
         assert_eq!(taken(150, 100, limited, &[200, 60, 100]), [100, 50, 0]);
     }
 
     #[test]
     fn partitions_without_records_do_not_count_as_first() {
-        let mut allowance = FetchByteBudget::new(10, OversizedFirstBatchPolicy::Whole);
-        let offer = |bytes| PartitionFetchableByteCounts {
+        let mut allowance = FetchByteBudget::new(10, FirstBatch::Whole);
+        let offer = |bytes| FetchableBytes {
             bytes,
             first_batch_bytes: bytes,
             max_bytes: 10,

@@ -11,37 +11,33 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
-use replication::fetch_linger::AdaptiveFollowerFetchLinger;
+use replication::fetch_linger::FetchLinger;
 
 use super::byte_budget::FetchByteBudget;
 use super::response::{respond, session_error};
 use super::session::{
-    CACHED_PARTITIONS_MAX, EVICTION_AFTER, FetchPartitionKey, FetchSessionIdAllocator,
-    FetchSessionMetadata, FetchTopicIdentifierKind, INITIAL_EPOCH, RequestedFetchPartition,
-    next_epoch,
+    CACHED_PARTITIONS_MAX, EVICTION_AFTER, FetchPartitionKey, FetchSessionMetadata, INITIAL_EPOCH,
+    RequestedPartition, SessionIds, TopicNaming, next_epoch,
 };
 use super::{FetchParams, limit, read_part, reject};
 use crate::metrics::scalars::{ShardGaugeGuard, ShardGaugeKind};
 use crate::node::integer_hash_map::TrustedKeyMap;
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{Shard, ShardId};
-use crate::shard_requests::fetch_records::{
-    FirstOrRepeatedFetchRead, LogReadResult, PartitionToFetch,
-};
-use crate::shard_requests::fetch_wakeups::DelayedFetchWakeupRegistry;
+use crate::shard_requests::fetch_records::{LogReadResult, PartitionToFetch, ReadAttempt};
+use crate::shard_requests::fetch_wakeups::FetchWakeups;
 use crate::shard_requests::fetch_watchers::{DelayedFetchId, WakeAfter};
 use crate::shard_requests::follower_fetch_sessions::{
-    FetchSessionPartitionReadResult, FollowerFetchSessionKey, FollowerFetchShardRequest,
-    FollowerFetchShardResponse, ShardFollowerFetchSessions,
+    FollowerFetchShardRequest, FollowerFetchShardResponse, SessionKey, SessionRead, ShardSessions,
 };
 use crate::shard_requests::leader_throttle::count_sent;
 
 /// The sessions of followers whose connections are on one shard.
-pub struct FollowerFetchSessionCache {
+pub struct FollowerSessions {
     by_id: HashMap<i32, FollowerFetchSession>,
     slots_max: usize,
-    ids: FetchSessionIdAllocator,
+    ids: SessionIds,
     /// The number of sessions that have existed.
     count: u64,
 }
@@ -50,7 +46,7 @@ struct FollowerFetchSession {
     number: u64,
     epoch: i32,
     last_used: Instant,
-    linger: AdaptiveFollowerFetchLinger,
+    linger: FetchLinger,
     /// The number of partitions on each shard.
     partitions: Vec<usize>,
     _counted: ShardGaugeGuard,
@@ -62,14 +58,14 @@ pub(super) struct FollowerFetchContext {
     /// The epoch after this fetch.
     epoch: i32,
     number: u64,
-    linger: AdaptiveFollowerFetchLinger,
+    linger: FetchLinger,
     partitions: Vec<usize>,
 }
 
-impl FollowerFetchSessionCache {
+impl FollowerSessions {
     /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: FetchSessionIdAllocator) -> FollowerFetchSessionCache {
-        FollowerFetchSessionCache {
+    pub fn new(slots_max: usize, ids: SessionIds) -> FollowerSessions {
+        FollowerSessions {
             by_id: HashMap::new(),
             slots_max,
             ids,
@@ -88,7 +84,7 @@ impl FollowerFetchSessionCache {
             number: self.count,
             epoch: next_epoch(INITIAL_EPOCH),
             last_used: now,
-            linger: AdaptiveFollowerFetchLinger::default(),
+            linger: FetchLinger::default(),
             partitions: vec![0; shards],
             _counted: ShardGaugeGuard::new(ShardGaugeKind::FetchSessions),
         };
@@ -160,10 +156,10 @@ pub(super) fn begin(
     claim: FetchSessionMetadata,
     now: Instant,
 ) -> Option<Result<FollowerFetchContext, ErrorCode>> {
-    if !claim.is_follower || claim.naming == FetchTopicIdentifierKind::ByName {
+    if !claim.is_follower || claim.naming == TopicNaming::ByName {
         return None;
     }
-    let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
+    let sessions = shard.service::<RefCell<FollowerSessions>>();
     if claim.is_incremental() {
         return sessions.borrow_mut().resume(claim, now);
     }
@@ -177,32 +173,30 @@ pub(super) fn begin(
 
 /// Ends a session on the shards that own its partitions.
 fn end(shard: &Rc<Shard>, session: &FollowerFetchSession) {
-    let key = FollowerFetchSessionKey {
+    let key = SessionKey {
         connection_shard: shard.id,
         number: session.number,
     };
     for owner in 0..session.partitions.len() {
         shard.post_to(ShardId(owner), move |there| {
-            there
-                .service::<ShardFollowerFetchSessions>()
-                .end(there, key);
+            there.service::<ShardSessions>().end(there, key);
         });
     }
 }
 
 /// Ends the session with this id on drop, unless the id is taken. A fetch is dropped with its connection, and the
 /// follower's next one may be on another shard, where it would not replace the session.
-struct FollowerFetchSessionEndGuard<'a> {
+struct EndOnDrop<'a> {
     shard: &'a Rc<Shard>,
     id: Option<i32>,
 }
 
-impl Drop for FollowerFetchSessionEndGuard<'_> {
+impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {
         let Some(id) = self.id else {
             return;
         };
-        let sessions = self.shard.service::<RefCell<FollowerFetchSessionCache>>();
+        let sessions = self.shard.service::<RefCell<FollowerSessions>>();
         let ended = sessions.borrow_mut().by_id.remove(&id);
         ended.iter().for_each(|session| end(self.shard, session));
     }
@@ -214,14 +208,14 @@ pub(super) async fn fetch(
     request: &ApiRequest,
     mut session: FollowerFetchContext,
     limits: FetchParams,
-    changes: FollowerFetchSessionChanges,
+    changes: SessionChanges,
 ) -> RequestOutcome {
-    let mut ending = FollowerFetchSessionEndGuard {
+    let mut ending = EndOnDrop {
         shard,
         id: Some(session.id),
     };
     let mut changed = read_until_enough(shard, request, &limits, &mut session, changes).await;
-    let sessions = shard.service::<RefCell<FollowerFetchSessionCache>>();
+    let sessions = shard.service::<RefCell<FollowerSessions>>();
     let is_current = sessions.borrow_mut().end_fetch(&session);
     let has_room = sessions.borrow().partitions() <= CACHED_PARTITIONS_MAX;
     if is_current && has_room && !session.is_empty() {
@@ -234,7 +228,7 @@ pub(super) async fn fetch(
     let reads = changed.within(&limits);
     let reads = reads.inspect(|(_, _, read)| count_sent(shard, read));
     let session_id = if session.is_empty() { 0 } else { session.id };
-    respond(request, session_id, reads, FetchTopicIdentifierKind::ById)
+    respond(request, session_id, reads, TopicNaming::ById)
 }
 
 /// Reads from the shards. If they have too few bytes, it waits for more or for the end of the wait time, and
@@ -244,20 +238,20 @@ async fn read_until_enough(
     request: &ApiRequest,
     limits: &FetchParams,
     session: &mut FollowerFetchContext,
-    mut changes: FollowerFetchSessionChanges,
-) -> FollowerFetchResponsePartitions {
-    let mut changed = FollowerFetchResponsePartitions {
+    mut changes: SessionChanges,
+) -> ChangedPartitions {
+    let mut changed = ChangedPartitions {
         reads: std::mem::take(&mut changes.rejected),
         places: TrustedKeyMap::default(),
     };
-    let waits = shard.service::<DelayedFetchWakeupRegistry>();
+    let waits = shard.service::<FetchWakeups>();
     let waiting = waits.register();
     let ticket = DelayedFetchId {
         connection_shard: shard.id,
         number: waiting.number,
     };
     let mut may_wait = !limits.wait.is_zero() && waits.may_wait();
-    let mut attempt = FirstOrRepeatedFetchRead::First;
+    let mut attempt = ReadAttempt::First;
     let mut appends = 0;
     loop {
         let owners = changes.owners(session);
@@ -266,7 +260,7 @@ async fn read_until_enough(
         let missing = gather.map_or(0, |gather| gather.appends - appends);
         let min_bytes = limits.min_bytes as u64;
         let shard_request = |owner: usize| FollowerFetchShardRequest {
-            session: FollowerFetchSessionKey {
+            session: SessionKey {
                 connection_shard: shard.id,
                 number: session.number,
             },
@@ -306,30 +300,30 @@ async fn read_until_enough(
         let woken = ring::timer::timeout(left, waiting.woken.wait());
         let woken = request.metrics.wait_for_records(woken).await;
         may_wait = (woken.is_ok() || until < limits.deadline) && waits.may_wait();
-        attempt = FirstOrRepeatedFetchRead::Repeated;
+        attempt = ReadAttempt::Repeated;
     }
 }
 
 /// The changes of a session in a request, by the shard that owns the partitions.
-pub(super) struct FollowerFetchSessionChanges {
+pub(super) struct SessionChanges {
     named: Vec<Vec<PartitionToFetch>>,
-    forgotten: Vec<Vec<TopicIdAndPartitionIndex>>,
+    forgotten: Vec<Vec<TopicIdPartition>>,
     /// A follower names these again later. Until then they are not in the session.
-    rejected: Vec<FetchSessionPartitionReadResult>,
+    rejected: Vec<SessionRead>,
 }
 
-impl FollowerFetchSessionChanges {
+impl SessionChanges {
     pub fn new(
         shard: &Shard,
-        named: Vec<RequestedFetchPartition>,
+        named: Vec<RequestedPartition>,
         forgotten: Vec<FetchPartitionKey>,
-    ) -> FollowerFetchSessionChanges {
-        let mut changes = FollowerFetchSessionChanges {
+    ) -> SessionChanges {
+        let mut changes = SessionChanges {
             named: (0..shard.count()).map(|_| Vec::new()).collect(),
             forgotten: vec![Vec::new(); shard.count()],
             rejected: Vec::new(),
         };
-        let key_of = |target: &FetchPartitionKey| TopicIdAndPartitionIndex {
+        let key_of = |target: &FetchPartitionKey| TopicIdPartition {
             topic_id: target.topic_id,
             partition: target.partition,
         };
@@ -339,7 +333,7 @@ impl FollowerFetchSessionChanges {
                 None => changes.named[shard.owner(&key).0].push(read_part(key, &part)),
                 Some(error) => {
                     changes.forget(shard, key);
-                    changes.rejected.push(FetchSessionPartitionReadResult {
+                    changes.rejected.push(SessionRead {
                         key,
                         max_bytes: 0,
                         has_changed: true,
@@ -355,7 +349,7 @@ impl FollowerFetchSessionChanges {
     }
 
     /// A partition without an owner may still be in the session on the shard that had its replica.
-    fn forget(&mut self, shard: &Shard, key: TopicIdAndPartitionIndex) {
+    fn forget(&mut self, shard: &Shard, key: TopicIdPartition) {
         match shard.owner_if_placed(&key) {
             Some(owner) => self.forgotten[owner.0].push(key),
             None => self.forgotten.iter_mut().for_each(|keys| keys.push(key)),
@@ -373,19 +367,19 @@ impl FollowerFetchSessionChanges {
 }
 
 /// The partitions with new records or a changed state for a follower.
-struct FollowerFetchResponsePartitions {
-    reads: Vec<FetchSessionPartitionReadResult>,
-    places: TrustedKeyMap<TopicIdAndPartitionIndex, usize>,
+struct ChangedPartitions {
+    reads: Vec<SessionRead>,
+    places: TrustedKeyMap<TopicIdPartition, usize>,
 }
 
-impl FollowerFetchResponsePartitions {
+impl ChangedPartitions {
     /// Adds a result, or replaces an earlier one of the same partition.
-    fn add(&mut self, new: FetchSessionPartitionReadResult) {
+    fn add(&mut self, new: SessionRead) {
         let place = *self.places.entry(new.key).or_insert(self.reads.len());
         match self.reads.get_mut(place) {
             None => self.reads.push(new),
             Some(known) => {
-                *known = FetchSessionPartitionReadResult {
+                *known = SessionRead {
                     has_changed: new.has_changed || known.has_changed,
                     ..new
                 };

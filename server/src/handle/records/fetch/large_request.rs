@@ -22,11 +22,11 @@ use super::{
     reject,
 };
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
-use crate::handle::partition_walker::{RequestTopicPartitionIterator, Step, yield_between_steps};
+use crate::handle::partition_walker::{PartitionWalker, Step, yield_between_steps};
 use crate::handle::records::fetch::session;
 use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchSessionCache, FetchSessionContext, FetchSessionMetadata,
-    FetchTopicIdentifierKind, RequestedFetchPartition,
+    RequestedPartition, TopicNaming,
 };
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
@@ -39,7 +39,7 @@ const COMPARED_MAX: usize = 16;
 /// Partitions in the order of the request, without duplicates.
 #[derive(Default)]
 struct UniqueFetchPartitions {
-    partitions: Vec<RequestedFetchPartition>,
+    partitions: Vec<RequestedPartition>,
     /// Empty for up to [`COMPARED_MAX`] partitions.
     places: HashMap<FetchPartitionKey, usize>,
 }
@@ -54,7 +54,7 @@ impl UniqueFetchPartitions {
     }
 
     /// Adds a partition. Of duplicates, the last one counts.
-    fn add(&mut self, part: RequestedFetchPartition) {
+    fn add(&mut self, part: RequestedPartition) {
         if let Some(place) = self.place_of(&part.target) {
             self.partitions[place] = part;
             return;
@@ -77,8 +77,8 @@ pub(super) async fn named_partitions(
     shard: &Shard,
     authorizer: &RequestAuthorizer,
     body: &FetchRequest<'_>,
-    naming: FetchTopicIdentifierKind,
-) -> Option<Vec<RequestedFetchPartition>> {
+    naming: TopicNaming,
+) -> Option<Vec<RequestedPartition>> {
     let topics = body.forgotten_topics_data.iter();
     let forgotten: usize = topics.map(|topic| topic.partitions.len()).sum();
     if forgotten > STEPS_MAX {
@@ -176,7 +176,7 @@ pub(super) async fn fetch(
 async fn known_partitions(
     shard: &Shard,
     body: &FetchRequest<'_>,
-    naming: FetchTopicIdentifierKind,
+    naming: TopicNaming,
 ) -> UniqueFetchPartitions {
     let mut known = UniqueFetchPartitions::default();
     let mut topic = None;
@@ -198,20 +198,16 @@ async fn known_partitions(
 
 pub(super) fn walk<'a>(
     body: &FetchRequest<'a>,
-) -> RequestTopicPartitionIterator<'a, FetchTopic<'a>, FetchPartition> {
-    RequestTopicPartitionIterator::new(&body.topics, |topic| topic.partitions)
+) -> PartitionWalker<'a, FetchTopic<'a>, FetchPartition> {
+    PartitionWalker::new(&body.topics, |topic| topic.partitions)
 }
 
-fn topic_of(
-    shard: &Shard,
-    topic: &FetchTopic<'_>,
-    naming: FetchTopicIdentifierKind,
-) -> OwnedTopicNameAndId {
+fn topic_of(shard: &Shard, topic: &FetchTopic<'_>, naming: TopicNaming) -> OwnedTopicNameAndId {
     session::topic_of(shard, &topic.topic, topic.topic_id, naming)
 }
 
-fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> RequestedFetchPartition {
-    RequestedFetchPartition {
+fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> RequestedPartition {
+    RequestedPartition {
         target: FetchPartitionKey {
             topic: name.clone(),
             topic_id: *topic_id,
@@ -225,7 +221,7 @@ fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> Reque
     }
 }
 
-fn exists(shard: &Shard, part: &RequestedFetchPartition) -> bool {
+fn exists(shard: &Shard, part: &RequestedPartition) -> bool {
     reject(shard, part).is_none()
 }
 

@@ -5,24 +5,20 @@ use config::replication::ReadReplicaSelectionPolicy;
 
 use crate::request::ApiRequest;
 use crate::shard::Shard;
-use crate::shard_requests::readable_replicas::ReplicasAllowedToServeFetch;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 
 /// The first version whose clients read from followers, and send their rack.
 const ANY_REPLICA_SINCE: i16 = 11;
 
 /// The replicas for a consumer with this rack, which is empty if it has none.
-pub(super) fn replicas_for(
-    shard: &Shard,
-    request: &ApiRequest,
-    rack: &str,
-) -> ReplicasAllowedToServeFetch {
+pub(super) fn replicas_for(shard: &Shard, request: &ApiRequest, rack: &str) -> ReadableReplicas {
     if request.version() < ANY_REPLICA_SINCE {
-        return ReplicasAllowedToServeFetch::Leader;
+        return ReadableReplicas::Leader;
     }
     if rack.is_empty()
         || shard.config.replication.replica_selector == ReadReplicaSelectionPolicy::Leader
     {
-        return ReplicasAllowedToServeFetch::Any;
+        return ReadableReplicas::Any;
     }
     let image = shard.image();
     let listener = shard.node.listener_names.name(request.listener);
@@ -30,5 +26,5 @@ pub(super) fn replicas_for(
         let is_in_rack = broker.rack.as_deref() == Some(rack);
         is_in_rack && !broker.fenced && broker.endpoint(&listener).is_some()
     });
-    ReplicasAllowedToServeFetch::Near(near.map(|broker| broker.id).collect())
+    ReadableReplicas::Near(near.map(|broker| broker.id).collect())
 }

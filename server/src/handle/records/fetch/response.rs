@@ -13,7 +13,7 @@ use protocol::messages::fetch::{
 use protocol::wire::Records;
 use ring::net::BytesOrFileSliceToSend;
 
-use crate::handle::records::fetch::session::FetchTopicIdentifierKind;
+use crate::handle::records::fetch::session::TopicNaming;
 use crate::metrics::scalars::ShardCounterKind;
 use crate::metrics::topics::{TopicCounterKind, TopicCounters};
 use crate::request::{ApiRequest, RequestOutcome};
@@ -30,7 +30,7 @@ pub(super) fn respond<'a>(
     request: &ApiRequest,
     session_id: i32,
     reads: impl Iterator<Item = (TopicNameAndId<'a>, PartitionIndex, &'a mut LogReadResult)>,
-    naming: FetchTopicIdentifierKind,
+    naming: TopicNaming,
 ) -> RequestOutcome {
     let mut slices = Vec::new();
     let mut topics: Vec<FetchableTopicResponse<'static>> = Vec::new();
@@ -40,8 +40,8 @@ pub(super) fn respond<'a>(
         let add_topic = || {
             topics.push(FetchableTopicResponse {
                 topic: match naming {
-                    FetchTopicIdentifierKind::ByName => Cow::Owned(topic.0.to_owned()),
-                    FetchTopicIdentifierKind::ById => Cow::Borrowed(""),
+                    TopicNaming::ByName => Cow::Owned(topic.0.to_owned()),
+                    TopicNaming::ById => Cow::Borrowed(""),
                 },
                 topic_id: topic.1,
                 ..Default::default()

@@ -17,7 +17,7 @@ use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use security::principal::KafkaPrincipal;
 
 use crate::metrics::scalars::{ShardCounterKind, ShardGaugeGuard, ShardGaugeKind};
-use crate::partition::TopicIdAndPartitionIndex;
+use crate::partition::TopicIdPartition;
 use crate::shard::Shard;
 use crate::shard_requests::fetch_records::LogReadResult;
 
@@ -46,15 +46,10 @@ pub struct FetchPartitionKey {
 /// Returns the name and id of the topic in a fetch. The name is empty if the id is unknown, and the
 /// id is zero if the request has the name. The name is a copy: it is cloned for each partition of each fetch, and
 /// all shards would share the reference count of the image's.
-pub fn topic_of(
-    shard: &Shard,
-    name: &str,
-    id: Uuid,
-    naming: FetchTopicIdentifierKind,
-) -> (Arc<str>, Uuid) {
+pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: TopicNaming) -> (Arc<str>, Uuid) {
     match naming {
-        FetchTopicIdentifierKind::ByName => (name.into(), Uuid::ZERO),
-        FetchTopicIdentifierKind::ById => {
+        TopicNaming::ByName => (name.into(), Uuid::ZERO),
+        TopicNaming::ById => {
             let image = shard.image();
             let name = image.topic_by_id(id).map_or("", |topic| &*topic.name);
             (name.into(), id)
@@ -64,7 +59,7 @@ pub fn topic_of(
 
 /// Looks up the ids that were unknown when the client sent them. It does not send them again when the
 /// topic has been created.
-pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedFetchPartition]) {
+pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedPartition]) {
     for part in partitions {
         let target = &mut part.target;
         if target.topic.is_empty()
@@ -77,9 +72,9 @@ pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedFetchPa
 
 impl FetchPartitionKey {
     /// The partition, if its topic exists.
-    pub fn key(&self, shard: &Shard) -> Option<TopicIdAndPartitionIndex> {
+    pub fn key(&self, shard: &Shard) -> Option<TopicIdPartition> {
         let topic_id = shard.image().topic(&self.topic)?.id;
-        Some(TopicIdAndPartitionIndex {
+        Some(TopicIdPartition {
             topic_id,
             partition: self.partition,
         })
@@ -110,7 +105,7 @@ impl Hash for FetchPartitionKey {
 
 /// One partition of a fetch with its parameters.
 #[derive(Debug, Clone)]
-pub struct RequestedFetchPartition {
+pub struct RequestedPartition {
     pub target: FetchPartitionKey,
     /// The first offset to return.
     pub fetch_offset: Offset,
@@ -125,7 +120,7 @@ pub struct RequestedFetchPartition {
 
 /// How a request identifies topics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchTopicIdentifierKind {
+pub enum TopicNaming {
     /// By name, in versions 0 to 12.
     ByName,
     /// By id, since version 13.
@@ -138,7 +133,7 @@ pub struct FetchSessionMetadata {
     /// The session's id, 0 for none.
     pub id: i32,
     pub epoch: i32,
-    pub naming: FetchTopicIdentifierKind,
+    pub naming: TopicNaming,
     /// Whether the client is a broker that replicates the partitions.
     pub is_follower: bool,
 }
@@ -158,7 +153,7 @@ pub enum FetchSessionContext {
     /// A session that is created after the fetch.
     New {
         /// How its requests identify topics.
-        naming: FetchTopicIdentifierKind,
+        naming: TopicNaming,
         /// Whether it is evicted only when it is old.
         is_follower: bool,
     },
@@ -172,20 +167,20 @@ pub enum FetchSessionContext {
 
 /// A partition with its last response; the fields are `None` if it must be included in the next
 /// one.
-struct FetchSessionCachedPartition {
-    part: RequestedFetchPartition,
+struct CachedPartition {
+    part: RequestedPartition,
     high_watermark: Option<Offset>,
     log_start_offset: Option<Offset>,
 }
 
 struct FetchSession {
     epoch: i32,
-    naming: FetchTopicIdentifierKind,
+    naming: TopicNaming,
     is_follower: bool,
     /// The only principal that may use it; `None` without an authorizer.
     owner: Option<KafkaPrincipal>,
     last_used: Instant,
-    partitions: Vec<FetchSessionCachedPartition>,
+    partitions: Vec<CachedPartition>,
     /// Their indexes.
     places: HashMap<FetchPartitionKey, usize>,
     /// Their indexes in the order of the next response: those with data move to the end.
@@ -199,21 +194,21 @@ pub struct FetchSessionCache {
     /// The number of partitions in all sessions.
     partitions: usize,
     slots_max: usize,
-    ids: FetchSessionIdAllocator,
+    ids: SessionIds,
 }
 
 /// The ids that one of several caches gives to its sessions.
-pub struct FetchSessionIdAllocator {
+pub struct SessionIds {
     first: i32,
     count: i32,
     given: i32,
 }
 
-impl FetchSessionIdAllocator {
+impl SessionIds {
     /// The ids of one of `caches` caches.
-    pub fn new(cache: usize, caches: usize) -> FetchSessionIdAllocator {
+    pub fn new(cache: usize, caches: usize) -> SessionIds {
         let count = i32::MAX / caches as i32 - 1;
-        FetchSessionIdAllocator {
+        SessionIds {
             first: cache as i32 * count + 1,
             count,
             given: 0,
@@ -234,7 +229,7 @@ impl FetchSessionIdAllocator {
 
 impl FetchSessionCache {
     /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: FetchSessionIdAllocator) -> FetchSessionCache {
+    pub fn new(slots_max: usize, ids: SessionIds) -> FetchSessionCache {
         FetchSessionCache {
             sessions: HashMap::new(),
             partitions: 0,
@@ -247,10 +242,10 @@ impl FetchSessionCache {
     pub fn begin(
         &mut self,
         claim: FetchSessionMetadata,
-        named: Vec<RequestedFetchPartition>,
+        named: Vec<RequestedPartition>,
         forgotten: &[FetchPartitionKey],
         now: Instant,
-    ) -> Result<(FetchSessionContext, Vec<RequestedFetchPartition>), ErrorCode> {
+    ) -> Result<(FetchSessionContext, Vec<RequestedPartition>), ErrorCode> {
         if !claim.is_incremental() {
             self.forget(claim.id);
             let session_use = match claim.epoch {
@@ -317,7 +312,7 @@ impl FetchSessionCache {
     pub fn end(
         &mut self,
         session_use: FetchSessionContext,
-        partitions: &[RequestedFetchPartition],
+        partitions: &[RequestedPartition],
         reads: &[LogReadResult],
         now: Instant,
     ) -> Result<(i32, Vec<bool>), ErrorCode> {
@@ -356,11 +351,11 @@ impl FetchSessionCache {
     fn add(
         &mut self,
         mut session: FetchSession,
-        partitions: &[RequestedFetchPartition],
+        partitions: &[RequestedPartition],
         reads: &[LogReadResult],
     ) -> i32 {
         for (part, read) in partitions.iter().zip(reads) {
-            session.add(FetchSessionCachedPartition {
+            session.add(CachedPartition {
                 part: part.clone(),
                 high_watermark: Some(read.high_watermark),
                 log_start_offset: Some(read.log_start_offset),
@@ -399,11 +394,11 @@ impl FetchSessionCache {
 }
 
 impl FetchSession {
-    fn update(&mut self, named: Vec<RequestedFetchPartition>, forgotten: &[FetchPartitionKey]) {
+    fn update(&mut self, named: Vec<RequestedPartition>, forgotten: &[FetchPartitionKey]) {
         for part in named {
             match self.places.get(&part.target) {
                 Some(place) => self.partitions[*place].part = part,
-                None => self.add(FetchSessionCachedPartition {
+                None => self.add(CachedPartition {
                     part,
                     high_watermark: None,
                     log_start_offset: None,
@@ -431,7 +426,7 @@ impl FetchSession {
     }
 
     /// A partition that is named twice keeps its first place and gets its last parameters.
-    fn add(&mut self, cached: FetchSessionCachedPartition) {
+    fn add(&mut self, cached: CachedPartition) {
         let next = self.partitions.len();
         let place = *self
             .places
@@ -462,7 +457,7 @@ impl FetchSession {
     }
 }
 
-impl FetchSessionCachedPartition {
+impl CachedPartition {
     fn update_response(&mut self, read: &LogReadResult) -> bool {
         let has_changed = read.bytes() > 0
             || read.is_urgent()
@@ -488,8 +483,8 @@ mod tests {
 
     use super::*;
 
-    fn fetch_partition(partition: i32, fetch_offset: i64) -> RequestedFetchPartition {
-        RequestedFetchPartition {
+    fn fetch_partition(partition: i32, fetch_offset: i64) -> RequestedPartition {
+        RequestedPartition {
             target: FetchPartitionKey {
                 topic: "t".into(),
                 topic_id: Uuid::ZERO,
@@ -520,9 +515,9 @@ mod tests {
     #[test]
     fn unknown_topic_ids_are_looked_up_again() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(0, 1));
+        let mut sessions = FetchSessionCache::new(10, SessionIds::new(0, 1));
         let (id, by_id) = (Uuid([1; 16]), |id, epoch| FetchSessionMetadata {
-            naming: FetchTopicIdentifierKind::ById,
+            naming: TopicNaming::ById,
             ..claim(id, epoch)
         });
         let mut unknown = fetch_partition(0, 0);
@@ -569,7 +564,7 @@ mod tests {
         FetchSessionMetadata {
             id,
             epoch,
-            naming: FetchTopicIdentifierKind::ByName,
+            naming: TopicNaming::ByName,
             is_follower: false,
         }
     }
@@ -577,7 +572,7 @@ mod tests {
     #[test]
     fn incremental_responses_contain_only_changes() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(1, 2));
+        let mut sessions = FetchSessionCache::new(10, SessionIds::new(1, 2));
         let (session_use, partitions) = sessions
             .begin(
                 claim(0, 0),
@@ -614,7 +609,7 @@ mod tests {
     #[test]
     fn invalid_sessions_are_refused() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(0, 1));
+        let mut sessions = FetchSessionCache::new(10, SessionIds::new(0, 1));
         let unknown = sessions.begin(claim(7, 1), vec![], &[], now);
         assert_eq!(unknown.unwrap_err(), ErrorCode::FetchSessionIdNotFound);
         let (session_use, partitions) = sessions
@@ -626,7 +621,7 @@ mod tests {
         let skipped = sessions.begin(claim(id, 2), vec![], &[], now);
         assert_eq!(skipped.unwrap_err(), ErrorCode::InvalidFetchSessionEpoch);
         let by_id = FetchSessionMetadata {
-            naming: FetchTopicIdentifierKind::ById,
+            naming: TopicNaming::ById,
             ..claim(id, 1)
         };
         let mixed = sessions.begin(by_id, vec![], &[], now);
@@ -636,7 +631,7 @@ mod tests {
     #[test]
     fn a_full_cache_evicts_smaller_or_old_sessions() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(1, FetchSessionIdAllocator::new(0, 1));
+        let mut sessions = FetchSessionCache::new(1, SessionIds::new(0, 1));
         let mut open = |partitions: i32, is_follower, now| {
             let partitions: Vec<_> = (0..partitions)
                 .map(|partition| fetch_partition(partition, 0))

@@ -13,8 +13,8 @@ use protocol::messages::produce::{
 use protocol::wire::WireEncoder;
 
 use crate::handle::partition_walker::Step;
-use crate::logging::rate_limit::LoggingRateLimiter;
-use crate::logging::text::QuotedTextForLogging;
+use crate::logging::rate_limit::LineLimit;
+use crate::logging::text::Quoted;
 use crate::metrics::requests::count_error_codes;
 use crate::partition::AppendOutcome;
 use crate::request::{ApiRequest, ConnectionCloseReason, EncodedResponse, RequestOutcome};
@@ -97,7 +97,7 @@ impl<'a> Response<'a> {
 }
 
 fn log_rejection(request: &ApiRequest, topic: &str, partition: i32, outcome: &AppendOutcome) {
-    static LINES: LoggingRateLimiter = LoggingRateLimiter::few();
+    static LINES: LineLimit = LineLimit::few();
     // The client finds the new leader by itself, or the partition logs the cause.
     let is_explained = matches!(
         outcome.error,
@@ -108,12 +108,12 @@ fn log_rejection(request: &ApiRequest, topic: &str, partition: i32, outcome: &Ap
         let message = details.and_then(|it| it.message.as_deref());
         tracing::info!(
             target: "server::handle::records::produce",
-            topic = %QuotedTextForLogging(topic),
+            topic = %Quoted(topic),
             partition,
-            client_id = %QuotedTextForLogging(&request.client_id()),
+            client_id = %Quoted(&request.client_id()),
             peer = %request.peer,
             error = outcome.error.name(),
-            reason = %QuotedTextForLogging(message.unwrap_or(outcome.error.message())),
+            reason = %Quoted(message.unwrap_or(outcome.error.message())),
             "refused a producer's records{more}"
         );
     }

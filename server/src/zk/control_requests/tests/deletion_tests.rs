@@ -32,7 +32,7 @@ fn replicas_stop_and_are_deleted() {
 fn only_replicas_that_the_node_has_keep_a_shard() {
     with_broker(async |broker, _| {
         let is_placed = |topic_id, partition| {
-            let key = TopicIdAndPartitionIndex::new(topic_id, PartitionIndex(partition));
+            let key = TopicIdPartition::new(topic_id, PartitionIndex(partition));
             broker.shard.owns(&key)
         };
         assert_eq!(broker.assign(Uuid::ZERO, vec![state(0, ME, 3)]).await, [0]);
