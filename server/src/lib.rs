@@ -9,6 +9,7 @@
 
 #![recursion_limit = "256"]
 
+mod admin;
 mod authorizer;
 mod clock;
 mod connection;

@@ -156,6 +156,7 @@ const SERVER_PARTS: &[&str] = &[
     "inter_broker",
     "kraft",
     "zk",
+    "admin",
     "log_dir_moves",
     "coordination",
     "maintenance",

@@ -4,19 +4,16 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::ErrorMessageBudget;
-use controller::elect_leaders::{ElectLeadersType, PartitionsToElect, elect, elect_with_log_ends};
+use controller::elect_leaders::{ElectLeadersType, PartitionsToElect};
 use protocol::error::ErrorCode;
 use protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 
+use crate::admin;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::kraft::controller_timers::decide;
-use crate::metadata::change::MetadataChangeShardRequest;
-use crate::node::metadata_mode::MetadataMode;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::controller::admin_operations;
+use crate::shard::Shard;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ElectLeadersRequest::decode)?;
@@ -27,22 +24,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         other => Err(invalid_request(format!("Unknown election type {other}"))),
     };
     let elected = match election {
-        Ok(election) if shard.node.zk_broker().is_some() => {
-            admin_operations::elect(&shard, election, requested).await
-        }
-        Ok(election) if matches!(shard.node.metadata_mode, MetadataMode::KraftController(_)) => {
-            decide(&shard, move |context, status| {
-                status.with_sessions(|it| {
-                    elect_with_log_ends(context.image, Some(it), election, &requested)
-                })
-            })
-            .await
-        }
-        Ok(election) => {
-            let change =
-                MetadataChangeShardRequest::new(move |image| elect(image, election, &requested));
-            shard.send_request(METADATA_SHARD, change).await
-        }
+        Ok(election) => admin::elect(&shard, election, requested).await,
         Err(rejection) => Err(rejection),
     };
     let error_code = match code_of(&elected) {

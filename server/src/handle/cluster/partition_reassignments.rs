@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::reassignments::{ReassignmentTarget, in_progress, reassign};
+use controller::reassignments::ReassignmentTarget;
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
@@ -16,11 +16,10 @@ use protocol::messages::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 
+use crate::admin;
 use crate::handle::error_fields::{code_of, message_of};
-use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::controller::admin_operations::{self, PartitionValuesByTopic};
+use crate::shard::Shard;
 
 pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterPartitionReassignmentsRequest::decode)?;
@@ -33,13 +32,7 @@ pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         (topic.name.to_string(), requests.collect())
     });
     let requests: Vec<(String, Vec<ReassignmentTarget>)> = requests.collect();
-    let results = match shard.node.zk_broker() {
-        Some(_) => admin_operations::reassign(&shard, requests).await,
-        None => {
-            let change = MetadataChangeShardRequest::new(move |image| reassign(image, &requests));
-            shard.send_request(METADATA_SHARD, change).await
-        }
-    };
+    let results = admin::reassign(&shard, requests).await;
     let mut response = AlterPartitionReassignmentsResponse {
         error_message: None,
         ..Default::default()
@@ -74,10 +67,7 @@ pub async fn list(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             .map(|topic| (topic.name.to_string(), topic.partition_indexes.clone()))
             .collect()
     });
-    let found = match shard.node.zk_broker() {
-        Some(_) => admin_operations::reassignments(&shard, requested).await,
-        None => Ok(of_standalone_node(&shard, requested.as_deref())),
-    };
+    let found = admin::reassignments(&shard, requested).await;
     let error_code = found.as_ref().err().unwrap_or(&ErrorCode::None).code();
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
     let partition = |(index, assignment): (i32, ReplicaAssignment)| OngoingPartitionReassignment {
@@ -98,24 +88,4 @@ pub async fn list(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         ..Default::default()
     };
     request.respond(&response, ListPartitionReassignmentsResponse::encode)
-}
-
-fn of_standalone_node(
-    shard: &Shard,
-    requested: Option<&[(String, Vec<i32>)]>,
-) -> PartitionValuesByTopic<ReplicaAssignment> {
-    let image = shard.image();
-    let topics = in_progress(&image, requested).into_iter();
-    let topics = topics.map(|(name, partitions)| {
-        let partitions = partitions.into_iter().map(|(index, partition)| {
-            let replicas = ReplicaAssignment {
-                replicas: partition.replicas.clone(),
-                adding: partition.adding.clone(),
-                removing: partition.removing.clone(),
-            };
-            (index, replicas)
-        });
-        (name.to_owned(), partitions.collect())
-    });
-    topics.collect()
 }

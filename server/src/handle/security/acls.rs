@@ -1,6 +1,5 @@
 //! DescribeAcls, CreateAcls and DeleteAcls. The API table has checked the client's right on the cluster.
 //!
-//! A standalone node commits a change as one batch of records; a broker in ZooKeeper mode writes it pattern by pattern.
 //! Filters are applied on another thread, since each may be compared with all ACLs.
 
 use std::borrow::Cow;
@@ -23,13 +22,11 @@ use protocol::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 
-use crate::entropy::random_u64;
+use crate::admin::{self, RejectedPatterns};
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::acl_store::{ChangeAclsShardRequest, RefreshAclsShardRequest, RejectedPatterns};
+use crate::shard::Shard;
 
 /// The message of Kafka's controller, which differs from the broker's.
 const NO_AUTHORIZER: &str = "No Authorizer is configured.";
@@ -123,7 +120,8 @@ pub async fn create_acls(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
         yield_between_steps(n).await;
     }
     let action = AclCreateOrDelete::Create;
-    let committed = commit(&shard, kind, AclCreateOrDeleteBatch { action, bindings }).await;
+    let committed =
+        admin::change_acls(&shard, kind, AclCreateOrDeleteBatch { action, bindings }).await;
     let (response, version) = (CreateAclsResponse::default(), request.version());
     let mut encoder = request.begin_response();
     response.begin(&mut encoder, version, body.creations.len());
@@ -170,7 +168,7 @@ pub async fn delete_acls(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
     let filters = body.filters.iter().map(filter);
     let filters = filters.collect::<Result<Vec<_>, _>>()?;
     let valid = filters.iter().flatten().cloned().collect();
-    let (deleted, rejected) = match delete(&shard, kind, valid).await {
+    let (deleted, rejected) = match admin::delete_acls(&shard, kind, valid).await {
         Ok(outcome) => outcome,
         Err(rejection) => return reject_all(rejection),
     };
@@ -205,23 +203,6 @@ pub async fn delete_acls(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
     request.finish_response(encoder)
 }
 
-/// Deletes what the filters select. Returns the ACLs of each filter, and the patterns that have kept theirs.
-async fn delete(
-    shard: &Rc<Shard>,
-    kind: KraftOrZkAuthorizerKind,
-    filters: Vec<AclFilter>,
-) -> Result<(Vec<Vec<Arc<AclBinding>>>, RejectedPatterns), ApiError> {
-    if kind == KraftOrZkAuthorizerKind::ZooKeeper {
-        let named = filters.iter().flat_map(|it| it.pattern.named_patterns());
-        let refresh = RefreshAclsShardRequest(named.collect());
-        shard.send_request(METADATA_SHARD, refresh).await?;
-    }
-    let acls = shard.image().acls().clone();
-    let (change, deleted) =
-        ring::compute(move || AclCreateOrDeleteBatch::deletion(&acls, &filters, kind)).await;
-    Ok((deleted, commit(shard, kind, change).await?))
-}
-
 fn matching_acl(binding: &AclBinding, result: Result<(), ApiError>) -> DeleteAclsMatchingAcl<'_> {
     let AclBinding { pattern, entry } = binding;
     DeleteAclsMatchingAcl {
@@ -234,26 +215,6 @@ fn matching_acl(binding: &AclBinding, result: Result<(), ApiError>) -> DeleteAcl
         host: Cow::Borrowed(&entry.host),
         operation: entry.operation as i8,
         permission_type: entry.permission_type as i8,
-    }
-}
-
-/// Stores a change, and returns once all shards of this node apply it.
-async fn commit(
-    shard: &Rc<Shard>,
-    kind: KraftOrZkAuthorizerKind,
-    change: AclCreateOrDeleteBatch,
-) -> Result<RejectedPatterns, ApiError> {
-    match kind {
-        KraftOrZkAuthorizerKind::ZooKeeper => {
-            let write = ChangeAclsShardRequest(change);
-            shard.send_request(METADATA_SHARD, write).await
-        }
-        KraftOrZkAuthorizerKind::Standard => {
-            let write =
-                MetadataChangeShardRequest::new(move |image| change.decide(image, &mut random_u64));
-            shard.send_request(METADATA_SHARD, write).await?;
-            Ok(RejectedPatterns::new())
-        }
     }
 }
 

@@ -16,6 +16,7 @@ use protocol::messages::create_partitions::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
+use crate::admin;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::entropy::random_u64;
 use crate::handle::change_chunks::AdminRequestChunkIterator;
@@ -25,8 +26,6 @@ use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::controller::admin_operations::busy_topics;
-use crate::zk::controller::handler_requests::publish;
 
 pub async fn handle(
     shard: Rc<Shard>,
@@ -71,7 +70,7 @@ async fn grow_chunk(
     mode: CommitOrValidate,
     deadline: TopicAdminRequestDeadline,
 ) -> CreatePartitionsResults {
-    let busy = busy_topics(shard, topics.iter().map(|topic| &*topic.name)).await;
+    let busy = admin::busy_topics(shard, topics.iter().map(|topic| &*topic.name)).await;
     let (mut results, mut allowed) = (CreatePartitionsResults::new(), Vec::new());
     for topic in topics {
         let name = &*topic.name;
@@ -107,7 +106,7 @@ async fn grow_chunk(
     }
     if mode == CommitOrValidate::Commit {
         let grown = results.iter().filter(|(_, result)| result.is_ok());
-        publish(shard, grown.map(|(name, _)| name.as_str())).await;
+        admin::publish(shard, grown.map(|(name, _)| name.as_str())).await;
         let counts: HashMap<&str, i32> = allowed.iter().map(|it| (&*it.name, it.count)).collect();
         for (name, result) in results.iter_mut().filter(|(_, result)| result.is_ok()) {
             let first = before.topic(name).map_or(0, |it| it.partitions.len());

@@ -20,6 +20,7 @@ use protocol::messages::create_topics::{
 use protocol::topic_name;
 use protocol::wire::LazilyDecodedWireArray;
 
+use crate::admin;
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::request_fields::execution_mode;
@@ -27,8 +28,6 @@ use crate::handle::topics::change_deadline::TopicAdminRequestDeadline;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::controller::admin_operations::busy_topics;
-use crate::zk::controller::handler_requests::publish;
 
 /// The number of settings that are read of one topic. Since fewer exist, a longer list contains an
 /// unknown or duplicate one among them.
@@ -105,7 +104,7 @@ async fn create_chunk<'a>(
     for topic in chunk {
         *times.entry(&topic.name).or_default() += 1;
     }
-    let busy = busy_topics(shard, chunk.iter().map(|topic| &*topic.name)).await;
+    let busy = admin::busy_topics(shard, chunk.iter().map(|topic| &*topic.name)).await;
     let mut rejected_names = HashSet::new();
     for topic in chunk {
         match prohibited(shard, &topic.name, times[&*topic.name]) {
@@ -158,7 +157,7 @@ async fn complete(
     deadline: TopicAdminRequestDeadline,
 ) {
     let created = results.iter().filter(|(_, result)| result.is_ok());
-    publish(shard, created.map(|(name, _)| name.as_str())).await;
+    admin::publish(shard, created.map(|(name, _)| name.as_str())).await;
     for (name, result) in results {
         if let Ok(created) = result
             && let Err(rejection) = deadline.created(shard, name, 0..created.partitions).await

@@ -13,6 +13,7 @@ use protocol::messages::delete_topics::{
 };
 use protocol::wire::WireEncoder;
 
+use crate::admin;
 use crate::authorizer::RequestAuthorizer;
 use crate::handle::change_chunks::AdminRequestChunkIterator;
 use crate::handle::partition_walker::yield_between_steps;
@@ -21,7 +22,6 @@ use crate::handle::topics::deletion_authorizer::DeleteTopicsAuthorizer;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::controller::handler_requests::publish;
 
 /// The first version that may identify topics by id.
 const BY_ID_SINCE: i16 = 6;
@@ -140,8 +140,8 @@ async fn delete_chunk(
             let accepted = deleted.iter().filter(|topic| topic.result.is_ok());
             let names = accepted.filter_map(|topic| topic.name.as_deref());
             // First the brokers delete their replicas, then the controller frees the names.
-            publish(shard, names.clone()).await;
-            publish(shard, names).await;
+            admin::publish(shard, names.clone()).await;
+            admin::publish(shard, names).await;
             for topic in deleted.iter_mut().filter(|topic| topic.result.is_ok()) {
                 let name = topic.name.as_deref().unwrap_or_default();
                 topic.result = deadline.deleted(shard, name, topic.id).await;

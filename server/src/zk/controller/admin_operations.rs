@@ -105,26 +105,20 @@ pub async fn reassignments(
 
 /// Topics that cannot be created or grown at present.
 #[derive(Default)]
-pub struct DeletingOrReassigningTopics {
+pub struct BusyTopics {
     /// They are being deleted.
     pub deleted: BTreeSet<String>,
     /// Some of their partitions are being reassigned.
     pub reassigned: BTreeSet<Arc<str>>,
 }
 
-/// Finds the busy ones among these topics. There are none unless this is the controller of a cluster.
-pub async fn busy_topics(
-    shard: &Rc<Shard>,
-    names: impl Iterator<Item = &str>,
-) -> DeletingOrReassigningTopics {
-    if shard.node.zk_broker().is_none() {
-        return DeletingOrReassigningTopics::default();
-    }
+/// Finds the busy ones among these topics. There are none unless this is the controller.
+pub async fn busy_topics(shard: &Rc<Shard>, names: impl Iterator<Item = &str>) -> BusyTopics {
     let mut deleted: BTreeSet<_> = names.map(str::to_owned).collect();
     let busy = inspect(shard, move |term| {
         deleted.retain(|name| term.is_deleting(name));
         let reassigned = term.reassignments().map(|(name, _)| name.topic.clone());
-        DeletingOrReassigningTopics {
+        BusyTopics {
             deleted,
             reassigned: reassigned.collect(),
         }

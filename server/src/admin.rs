@@ -1,0 +1,140 @@
+//! What admin requests need of the cluster's controller, in every mode. Handlers call this and `metadata/change`.
+//!
+//! With a metadata log, each operation is a decision on the image. With ZooKeeper, the controller's thread has
+//! state that no image shows, and ACLs are written pattern by pattern.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use controller::ApiError;
+use controller::acls::{AclBinding, AclCreateOrDeleteBatch, AclFilter, KraftOrZkAuthorizerKind};
+use controller::elect_leaders::{
+    self, ElectLeadersResults, ElectLeadersType, PartitionsToElect, elect_with_log_ends,
+};
+use controller::reassignments::{self, ReassignmentTarget, in_progress};
+use controller::zookeeper::ReplicaAssignment;
+use protocol::error::ErrorCode;
+
+use crate::entropy::random_u64;
+use crate::kraft::controller_timers::decide;
+use crate::metadata::change::MetadataChangeShardRequest;
+use crate::node::metadata_mode::MetadataMode;
+use crate::shard::{METADATA_SHARD, Shard};
+pub use crate::zk::acl_store::RejectedPatterns;
+use crate::zk::acl_store::{ChangeAclsShardRequest, RefreshAclsShardRequest};
+use crate::zk::controller::admin_operations::{self as zk, BusyTopics, PartitionValuesByTopic};
+use crate::zk::controller::handler_requests;
+
+/// Elects the leaders of these partitions, or of all that need it.
+pub async fn elect(
+    shard: &Rc<Shard>,
+    election: ElectLeadersType,
+    requested: PartitionsToElect,
+) -> Result<ElectLeadersResults, ApiError> {
+    match shard.node.metadata_mode {
+        MetadataMode::ZooKeeper(_) => zk::elect(shard, election, requested).await,
+        MetadataMode::KraftController(_) => {
+            decide(shard, move |context, status| {
+                status.with_sessions(|it| {
+                    elect_with_log_ends(context.image, Some(it), election, &requested)
+                })
+            })
+            .await
+        }
+        MetadataMode::Standalone | MetadataMode::Kraft(_) => {
+            let change = MetadataChangeShardRequest::new(move |image| {
+                elect_leaders::elect(image, election, &requested)
+            });
+            shard.send_request(METADATA_SHARD, change).await
+        }
+    }
+}
+
+/// Begins or cancels reassignments.
+pub async fn reassign(
+    shard: &Rc<Shard>,
+    topics: Vec<(String, Vec<ReassignmentTarget>)>,
+) -> Result<ElectLeadersResults, ApiError> {
+    if shard.node.zk_broker().is_some() {
+        return zk::reassign(shard, topics).await;
+    }
+    let change =
+        MetadataChangeShardRequest::new(move |image| reassignments::reassign(image, &topics));
+    shard.send_request(METADATA_SHARD, change).await
+}
+
+/// The reassignments of these partitions, or of all, that are in progress.
+pub async fn reassignments(
+    shard: &Rc<Shard>,
+    requested: PartitionsToElect,
+) -> Result<PartitionValuesByTopic<ReplicaAssignment>, ErrorCode> {
+    if shard.node.zk_broker().is_some() {
+        return zk::reassignments(shard, requested).await;
+    }
+    let image = shard.image();
+    let topics = in_progress(&image, requested.as_deref()).into_iter();
+    let topics = topics.map(|(name, partitions)| {
+        let partitions = partitions.into_iter().map(|(index, partition)| {
+            let replicas = ReplicaAssignment {
+                replicas: partition.replicas.clone(),
+                adding: partition.adding.clone(),
+                removing: partition.removing.clone(),
+            };
+            (index, replicas)
+        });
+        (name.to_owned(), partitions.collect())
+    });
+    Ok(topics.collect())
+}
+
+/// Those of these topics that cannot be created or grown at present, although the image would allow it.
+pub async fn busy_topics(shard: &Rc<Shard>, names: impl Iterator<Item = &str>) -> BusyTopics {
+    match shard.node.zk_broker() {
+        Some(_) => zk::busy_topics(shard, names).await,
+        None => BusyTopics::default(),
+    }
+}
+
+/// Waits until a stored change of these topics is carried out. A metadata log has done that with its commit.
+pub async fn publish(shard: &Rc<Shard>, topics: impl Iterator<Item = &str>) {
+    if shard.node.zk_broker().is_some() {
+        handler_requests::publish(shard, topics).await;
+    }
+}
+
+/// Deletes what the filters select. Returns the ACLs of each filter, and the patterns that have kept theirs.
+pub async fn delete_acls(
+    shard: &Rc<Shard>,
+    kind: KraftOrZkAuthorizerKind,
+    filters: Vec<AclFilter>,
+) -> Result<(Vec<Vec<Arc<AclBinding>>>, RejectedPatterns), ApiError> {
+    if kind == KraftOrZkAuthorizerKind::ZooKeeper {
+        let named = filters.iter().flat_map(|it| it.pattern.named_patterns());
+        let refresh = RefreshAclsShardRequest(named.collect());
+        shard.send_request(METADATA_SHARD, refresh).await?;
+    }
+    let acls = shard.image().acls().clone();
+    let (change, deleted) =
+        ring::compute(move || AclCreateOrDeleteBatch::deletion(&acls, &filters, kind)).await;
+    Ok((deleted, change_acls(shard, kind, change).await?))
+}
+
+/// Stores a change, and returns once all shards of this node apply it.
+pub async fn change_acls(
+    shard: &Rc<Shard>,
+    kind: KraftOrZkAuthorizerKind,
+    change: AclCreateOrDeleteBatch,
+) -> Result<RejectedPatterns, ApiError> {
+    match kind {
+        KraftOrZkAuthorizerKind::ZooKeeper => {
+            let write = ChangeAclsShardRequest(change);
+            shard.send_request(METADATA_SHARD, write).await
+        }
+        KraftOrZkAuthorizerKind::Standard => {
+            let write =
+                MetadataChangeShardRequest::new(move |image| change.decide(image, &mut random_u64));
+            shard.send_request(METADATA_SHARD, write).await?;
+            Ok(RejectedPatterns::new())
+        }
+    }
+}
