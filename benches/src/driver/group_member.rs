@@ -5,17 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
 
-use client::{ClientTopicPartition, CoordinatorType, range_assignor};
+use client::{ClientTopicPartition, CoordinatorType, GroupMember};
 use protocol::error::ErrorCode;
-use protocol::messages::heartbeat::HeartbeatRequest;
-use protocol::messages::join_group::{
-    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
-};
-use protocol::messages::leave_group::LeaveGroupRequest;
-use protocol::messages::offset_commit::OffsetCommitRequest;
 use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
-use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::coordinator_client::{BenchCoordinatorClient, first_error};
 use super::mailbox::{BenchClientMessage, BenchGroupMemberEvent, BenchLoadThreadMailbox};
@@ -26,10 +20,9 @@ use crate::admin_client::BenchOffsetSpec;
 use crate::clock::Nanos;
 
 /// The default of `session.timeout.ms`. Members join again at their next heartbeat, so it suffices for a rebalance too.
-const SESSION_TIMEOUT_MS: i32 = 45_000;
+const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 /// The default of `heartbeat.interval.ms`.
 const HEARTBEAT_INTERVAL: Nanos = Nanos(3_000_000_000);
-const PROTOCOL_TYPE: &str = "consumer";
 
 /// Asks the member for [`BenchGroupMemberEvent::LogBounds`]. When the sender is dropped, the member leaves.
 pub struct BenchLogBoundsRequest;
@@ -37,10 +30,8 @@ pub struct BenchLogBoundsRequest;
 pub struct BenchGroupMember {
     run: Arc<BenchRunContext>,
     index: BenchGroupMemberIndex,
-    group_id: String,
+    member: GroupMember,
     coordinator: BenchCoordinatorClient,
-    member_id: String,
-    generation: i32,
     partitions: Vec<usize>,
     mailbox: BenchLoadThreadMailbox,
     client: usize,
@@ -63,9 +54,7 @@ impl BenchGroupMember {
             coordinator: BenchCoordinatorClient::new(Arc::clone(&run), of, group_id.clone()),
             run,
             index,
-            group_id,
-            member_id: String::new(),
-            generation: -1,
+            member: GroupMember::new(group_id, None),
             partitions: Vec::new(),
             mailbox: services.mailbox().clone(),
             client,
@@ -90,7 +79,7 @@ impl BenchGroupMember {
             match error.code() {
                 Some(ErrorCode::MemberIdRequired) => continue,
                 Some(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration) => {}
-                Some(ErrorCode::UnknownMemberId) => self.member_id.clear(),
+                Some(ErrorCode::UnknownMemberId) => self.member.forget_id(),
                 _ => return Err(error),
             }
             if self.run.is_over() {
@@ -108,40 +97,20 @@ impl BenchGroupMember {
     fn join(&mut self) -> Result<()> {
         let run = Arc::clone(&self.run);
         let topic = &run.topics[self.index.topic];
-        let request = JoinGroupRequest {
-            group_id: self.group_id.as_str().into(),
-            session_timeout_ms: SESSION_TIMEOUT_MS,
-            rebalance_timeout_ms: SESSION_TIMEOUT_MS,
-            member_id: self.member_id.clone().into(),
-            protocol_type: PROTOCOL_TYPE.into(),
-            protocols: vec![JoinGroupRequestProtocol {
-                name: range_assignor::NAME.into(),
-                metadata: range_assignor::subscription(std::slice::from_ref(&topic.name)).into(),
-            }],
-            ..JoinGroupRequest::default()
-        };
+        let topics = std::slice::from_ref(&topic.name);
+        let request = self.member.join(topics, SESSION_TIMEOUT, SESSION_TIMEOUT);
         let joined = self.coordinator.call(&request, |response| {
-            if !response.member_id.is_empty() {
-                self.member_id = response.member_id.to_string();
-            }
+            self.member.on_join(response);
             response.error_code
         })?;
-        self.generation = joined.generation_id;
-        let request = SyncGroupRequest {
-            group_id: self.group_id.as_str().into(),
-            generation_id: self.generation,
-            member_id: self.member_id.as_str().into(),
-            group_instance_id: None,
-            protocol_type: Some(PROTOCOL_TYPE.into()),
-            protocol_name: Some(range_assignor::NAME.into()),
-            assignments: assignments(&joined, topic),
-        };
+        let counts = [(topic.name.clone(), topic.partitions())].into();
+        let request = self.member.sync(&joined, &counts);
         let synced = self.coordinator.call(&request, |it| it.error_code)?;
         let assigned = client::assigned_partitions_of(&synced.assignment, |it| it == topic.name);
         let assigned = assigned.map(|it| it.partition as usize);
         self.partitions = assigned.filter(|it| *it < topic.partitions()).collect();
         let event = BenchGroupMemberEvent::Assigned {
-            generation: self.generation,
+            generation: self.member.generation(),
             positions: self.committed_positions(topic)?,
         };
         self.send(event);
@@ -151,7 +120,7 @@ impl BenchGroupMember {
     /// The committed offset of each assigned partition, or its first offset of the run.
     fn committed_positions(&mut self, topic: &BenchRunTopic) -> Result<Vec<(usize, i64)>> {
         let request = OffsetFetchRequest {
-            group_id: self.group_id.as_str().into(),
+            group_id: self.member.group().into(),
             topics: Some(vec![OffsetFetchRequestTopic {
                 name: topic.name.as_str().into(),
                 partition_indexes: self.partitions.iter().map(|it| *it as i32).collect(),
@@ -207,12 +176,7 @@ impl BenchGroupMember {
     }
 
     fn heartbeat(&mut self) -> Result<()> {
-        let request = HeartbeatRequest {
-            group_id: self.group_id.as_str().into(),
-            generation_id: self.generation,
-            member_id: self.member_id.as_str().into(),
-            group_instance_id: None,
-        };
+        let request = self.member.heartbeat();
         self.coordinator
             .call(&request, |it| it.error_code)
             .map(drop)
@@ -228,11 +192,7 @@ impl BenchGroupMember {
             (name, topic.ledger(partition).position(self.index.group))
         };
         let positions: BTreeMap<_, _> = self.partitions.iter().map(position).collect();
-        let request = OffsetCommitRequest {
-            generation_id_or_member_epoch: self.generation,
-            member_id: self.member_id.as_str().into(),
-            ..client::commit_request(&self.group_id, &positions)
-        };
+        let request = self.member.commit(&positions);
         let committed = self.coordinator.call(&request, |response| {
             let partitions = response.topics.iter().flat_map(|it| &it.partitions);
             first_error(partitions.map(|it| it.error_code))
@@ -249,15 +209,10 @@ impl BenchGroupMember {
     }
 
     fn leave(&mut self) {
-        if self.member_id.is_empty() {
+        let Some(request) = self.member.leave() else {
             return;
-        }
-        self.commit_last_positions();
-        let request = LeaveGroupRequest {
-            group_id: self.group_id.as_str().into(),
-            member_id: self.member_id.as_str().into(),
-            members: Vec::new(),
         };
+        self.commit_last_positions();
         // After an error, the session expires.
         let _ = self.coordinator.call(&request, |it| it.error_code);
     }
@@ -277,18 +232,4 @@ impl BenchGroupMember {
     fn send(&self, event: BenchGroupMemberEvent) {
         (self.mailbox).send_to_client(self.client, BenchClientMessage::Group(event));
     }
-}
-
-/// Only the leader's response lists the members. They all subscribe to the same topic.
-fn assignments(
-    joined: &JoinGroupResponse<'_>,
-    topic: &BenchRunTopic,
-) -> Vec<SyncGroupRequestAssignment<'static>> {
-    let members: Vec<&str> = joined.members.iter().map(|it| &*it.member_id).collect();
-    let assignment = |(member, partitions): (&str, Vec<i32>)| SyncGroupRequestAssignment {
-        member_id: member.to_owned().into(),
-        assignment: range_assignor::assignment([(topic.name.clone(), partitions)]).into(),
-    };
-    let ranges = range_assignor::assign(&members, topic.partitions());
-    ranges.into_iter().map(assignment).collect()
 }

@@ -20,6 +20,7 @@ pub mod join;
 pub mod known_properties;
 mod kraft_admin;
 mod list_offsets;
+mod member;
 mod metadata;
 mod note;
 pub mod partitioner;
@@ -50,6 +51,7 @@ pub use groups::{
 };
 pub use kraft_admin::{BootstrapEndpointType, MetadataQuorumDescription};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
+pub use member::GroupMember;
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
 pub use request_versions::{MultiGroupOffsetFetchRequest, ToolClientRequest};
 pub use send_to_leaders::ResultsByPartition;
