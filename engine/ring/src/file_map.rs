@@ -9,13 +9,14 @@
 
 use crate::disk::MountedFileSystem;
 use crate::page_cache::page_bytes;
+use memmap2::{Mmap, MmapOptions};
 use std::cell::Cell;
 use std::fs::File;
 use std::hint::black_box;
 use std::io;
-use std::os::fd::AsRawFd;
+use std::mem::ManuallyDrop;
 use std::os::unix::fs::MetadataExt;
-use std::ptr::{self, NonNull};
+use std::ptr;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering, compiler_fence};
 
@@ -25,8 +26,7 @@ const PAGE_BYTES_MIN: usize = 4096;
 /// The beginning of a file, mapped for reading. The file may be closed.
 #[derive(Debug)]
 pub struct MappedFile {
-    start: NonNull<u8>,
-    len: usize,
+    pages: ManuallyDrop<Mmap>,
     disk: MountedFileSystem,
     /// A page could not be read, and the map was replaced by zeroes.
     broken: AtomicBool,
@@ -37,31 +37,18 @@ thread_local! {
     static READING: Cell<*const MappedFile> = const { Cell::new(ptr::null()) };
 }
 
-// SAFETY: the map is only read, and belongs to no thread.
-unsafe impl Send for MappedFile {}
-// SAFETY: as above; the handler replaces the pages for all threads, and they all see `broken`.
-unsafe impl Sync for MappedFile {}
-
 impl MappedFile {
     /// Maps the first `len` bytes of a file and reads them ahead, which may wait for the disk.
     pub fn new(file: &File, len: usize) -> io::Result<Self> {
         static HANDLER: Once = Once::new();
         HANDLER.call_once(handle_bus_errors);
         // Some file systems do not support shared maps, and a read-only map can be private.
-        let flags = libc::MAP_PRIVATE;
-        let (fd, disk) = (
-            file.as_raw_fd(),
-            MountedFileSystem::of_device(file.metadata()?.dev()),
-        );
-        // SAFETY: a new mapping touches no existing memory.
-        let start = unsafe { libc::mmap(ptr::null_mut(), len, libc::PROT_READ, flags, fd, 0) };
-        if start == libc::MAP_FAILED {
-            return Err(io::Error::last_os_error());
-        }
+        // SAFETY: the file is not written to below `len`; where it is all the same, entries are wrong, and any
+        // bytes are valid. The handler covers a truncation.
+        let pages = unsafe { MmapOptions::new().len(len).map_copy_read_only(file)? };
         let map = Self {
-            start: NonNull::new(start.cast()).expect("mmap never returns address 0"),
-            len,
-            disk,
+            disk: MountedFileSystem::of_device(file.metadata()?.dev()),
+            pages: ManuallyDrop::new(pages),
             broken: AtomicBool::new(false),
         };
         map.load()?;
@@ -83,16 +70,10 @@ impl MappedFile {
         let mut pages = [0; 1024];
         let page_bytes = page_bytes() as usize;
         let step = pages.len() * page_bytes;
-        (0..self.len).step_by(step).all(|at| {
-            let bytes = step.min(self.len - at);
+        self.pages.chunks(step).all(|range| {
+            let (start, bytes) = (range.as_ptr().cast_mut(), range.len());
             // SAFETY: the range is in the mapping, and `pages` has a byte for each of its pages.
-            let rc = unsafe {
-                libc::mincore(
-                    self.start.as_ptr().add(at).cast(),
-                    bytes,
-                    pages.as_mut_ptr(),
-                )
-            };
+            let rc = unsafe { libc::mincore(start.cast(), bytes, pages.as_mut_ptr()) };
             let pages = &pages[..bytes.div_ceil(page_bytes)];
             rc != 0 || pages.iter().all(|page| page & 1 == 1)
         })
@@ -104,9 +85,7 @@ impl MappedFile {
         let outer = READING.replace(self);
         // The handler runs on this thread, and must see the value set before the first access.
         compiler_fence(Ordering::SeqCst);
-        // SAFETY: the mapping has `len` bytes and lives as long as `self`. Its file is not written
-        // to below `len`; where it is all the same, entries are wrong, and any bytes are valid.
-        let found = inspect(unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.len) });
+        let found = inspect(&self.pages);
         compiler_fence(Ordering::SeqCst);
         READING.set(outer);
         match self.is_broken() {
@@ -123,21 +102,9 @@ impl MappedFile {
 
 impl Drop for MappedFile {
     fn drop(&mut self) {
-        let (start, len) = (self.start.as_ptr().expose_provenance(), self.len);
-        self.disk.release(MemoryMappingToUnmap { start, len });
-    }
-}
-
-/// The mapping of a dropped [`MappedFile`].
-struct MemoryMappingToUnmap {
-    start: usize,
-    len: usize,
-}
-
-impl Drop for MemoryMappingToUnmap {
-    fn drop(&mut self) {
-        // SAFETY: a mapping of ours that nothing borrows any more.
-        unsafe { libc::munmap(ptr::with_exposed_provenance_mut(self.start), self.len) };
+        // SAFETY: the field is not used again.
+        let pages = unsafe { ManuallyDrop::take(&mut self.pages) };
+        self.disk.release(pages);
     }
 }
 
@@ -162,13 +129,14 @@ extern "C" fn on_bus_error(
     // nothing else is in the range that is replaced.
     let replaced = unsafe {
         READING.get().as_ref().is_some_and(|map| {
-            let (start, at) = (map.start.as_ptr() as usize, (*info).si_addr() as usize);
+            let (start, at) = (map.pages.as_ptr() as usize, (*info).si_addr() as usize);
             // Set before the replacement, so that every thread that sees zeroes also sees the flag.
-            (start..start + map.len).contains(&at) && {
+            (start..start + map.pages.len()).contains(&at) && {
                 map.broken.store(true, Ordering::SeqCst);
                 let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED;
-                let start = map.start.as_ptr().cast();
-                libc::mmap(start, map.len, libc::PROT_READ, flags, -1, 0) != libc::MAP_FAILED
+                let start = map.pages.as_ptr().cast_mut().cast();
+                libc::mmap(start, map.pages.len(), libc::PROT_READ, flags, -1, 0)
+                    != libc::MAP_FAILED
             }
         })
     };
@@ -183,6 +151,8 @@ extern "C" fn on_bus_error(
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd;
+
     use super::*;
 
     #[test]
@@ -195,7 +165,11 @@ mod tests {
         assert!(map.is_loaded());
         // SAFETY: the pages of a read-only mapping are loaded again when they are read.
         unsafe {
-            libc::madvise(map.start.as_ptr().cast(), BYTES, libc::MADV_DONTNEED);
+            libc::madvise(
+                map.pages.as_ptr().cast_mut().cast(),
+                BYTES,
+                libc::MADV_DONTNEED,
+            );
             libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED);
         }
         assert!(!map.is_loaded());
