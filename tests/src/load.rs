@@ -28,8 +28,7 @@ use self::history::{History, Partition, Record};
 use self::progress::ClientActivity;
 use self::word_count::WordCount;
 use crate::batch::FetchedBatch;
-use crate::cluster::{Cluster, POLL, stored_batches};
-use crate::node::Target;
+use crate::cluster::{BrokerKind, Cluster, POLL, stored_batches};
 use crate::state::{SOON, reach_in_steps};
 
 pub use progress::{IntervalStatistics, LoadProgress};
@@ -67,8 +66,7 @@ pub enum Acks {
 pub struct LoadOptions {
     /// Of the writers without transactions.
     pub acks: Acks,
-    /// Whether clients leave a broker that does not respond after three seconds instead of ten. With Kafka among
-    /// the brokers, records that librdkafka has sent in two epochs are then printed and no failure.
+    /// Whether clients leave a broker that does not respond after three seconds instead of ten.
     pub short_timeouts: bool,
     /// Whether librdkafka refreshes its metadata each second, and so forgets a broker while it restarts. In ZooKeeper
     /// mode Kafka's names no broker at first, after which librdkafka may never connect again (its issue 5301).
@@ -242,9 +240,9 @@ impl Load {
         for &(time, id, writer) in &history.sequence_errors {
             let kind = cluster.kind_at(id, time);
             println!("OUT_OF_ORDER_SEQUENCE_NUMBER for {writer} from broker {id}, {kind:?}");
+            *history.is_kafka_at_fault.entry(writer).or_insert(true) &= kind != BrokerKind::Chiplog;
         }
-        let has_kafka = cluster.brokers().any(|it| it.target() != Target::Chiplog);
-        checker::assert_no_anomaly(&history, has_kafka && self.context.options.short_timeouts);
+        checker::assert_no_anomaly(&history);
         cluster.assert_replicas_are_equal();
         for topic in [
             PLAIN,

@@ -18,7 +18,7 @@ pub enum AnomalyKind {
     Lost,
     /// A record has two offsets.
     Duplicated,
-    /// A duplicate that no broker can detect, and that does not fail a run. If a broker rejects one request
+    /// A duplicate that Kafka has caused, and that does not fail a run. If Kafka rejects one request
     /// because it does not lead yet, the next one in flight is out of sequence. librdkafka then raises its epoch
     /// and sends all unacknowledged records as new ones, also those that an earlier leader has replicated.
     SentInTwoEpochs,
@@ -55,7 +55,7 @@ pub struct Anomaly {
 }
 
 /// Prints the anomalies, and panics if there are any.
-pub fn assert_no_anomaly(history: &History, allows_two_epochs: bool) {
+pub fn assert_no_anomaly(history: &History) {
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     for anomaly in check(history) {
         by_kind
@@ -69,9 +69,7 @@ pub fn assert_no_anomaly(history: &History, allows_two_epochs: bool) {
             println!("    {line}");
         }
     }
-    if allows_two_epochs {
-        by_kind.remove(&AnomalyKind::SentInTwoEpochs);
-    }
+    by_kind.remove(&AnomalyKind::SentInTwoEpochs);
     assert!(by_kind.is_empty(), "anomalies: {:?}", by_kind.keys());
 }
 
@@ -162,8 +160,11 @@ impl Checker<'_> {
             epoch.filter(|_| history.final_reads.contains(&copy))
         });
         let acknowledged = history.sent.get(&earlier.record).and_then(|it| it.offset);
+        let by_kafka = history.is_kafka_at_fault.get(earlier.record.writer) == Some(&true);
         let kind = match epochs {
-            [Some(old), Some(new)] if old < new && acknowledged != Some(earlier.offset) => {
+            [Some(old), Some(new)]
+                if by_kafka && old < new && acknowledged != Some(earlier.offset) =>
+            {
                 AnomalyKind::SentInTwoEpochs
             }
             _ => AnomalyKind::Duplicated,
@@ -387,11 +388,19 @@ mod tests {
 
     #[test]
     fn only_unacknowledged_records_may_be_sent_in_a_new_epoch() {
-        let found = |acknowledged, epochs: [i16; 4]| {
+        let found_with = |by_kafka: Option<bool>, acknowledged, epochs: [i16; 4]| {
             let mut history = history(&[acknowledged, None], &[(0, 0), (1, 1), (0, 2), (1, 3)]);
             history.epochs = (0..).map(|offset| (("t", 0), offset)).zip(epochs).collect();
+            history
+                .is_kafka_at_fault
+                .extend(by_kafka.map(|it| ("w", it)));
             kinds(history)
         };
+        for by_kafka in [None, Some(false)] {
+            let found = found_with(by_kafka, Some(2), [0, 0, 1, 1]);
+            assert_eq!(found, [AnomalyKind::Duplicated; 2]);
+        }
+        let found = |acknowledged, epochs| found_with(Some(true), acknowledged, epochs);
         assert_eq!(
             found(Some(2), [0, 0, 1, 1]),
             [AnomalyKind::SentInTwoEpochs; 2]

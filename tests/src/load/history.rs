@@ -78,6 +78,8 @@ pub struct History {
     pub epochs: BTreeMap<(Partition, i64), i16>,
     /// When a broker responded with OUT_OF_ORDER_SEQUENCE_NUMBER, its id, and the writer, which then raises its epoch.
     pub sequence_errors: Vec<(Instant, i32, &'static str)>,
+    /// For each writer that got this error, whether only Kafka returned it.
+    pub is_kafka_at_fault: BTreeMap<&'static str, bool>,
     /// The steps of all members of the consumer group, in their order.
     pub members: Vec<MemberEvent>,
     /// The records of which each copier has committed copies, in the order of the copies.
