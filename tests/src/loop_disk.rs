@@ -11,7 +11,10 @@ use tempfile::TempDir;
 
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE
-cd "$1" && truncate -s 256M image && mkfs.ext4 -q image && mkdir disk && mount -o loop image disk || exit
+PATH=$PATH:/usr/sbin:/sbin
+cd "$1" && truncate -s 256M image && mkfs.ext4 -q image && mkdir disk || exit
+echo done
+mount -o loop image disk || exit
 echo done
 while read -r option; do fsfreeze "$option" disk && echo done || break; done
 fsfreeze --unfreeze disk 2> /dev/null
@@ -30,7 +33,7 @@ pub struct LoopDisk {
 pub struct FreezeGuard<'a>(&'a mut LoopDisk);
 
 impl LoopDisk {
-    /// Creates and mounts a file system. If that is not permitted, prints a message and returns `None`.
+    /// Creates and mounts a file system. If that is not permitted, reports the skip and returns `None`.
     pub fn mount() -> Option<LoopDisk> {
         let directory = TempDir::new().expect("a temporary directory can be made");
         let mut command = Command::new("sh");
@@ -42,9 +45,10 @@ impl LoopDisk {
             shell,
             directory,
         };
+        assert!(disk.is_done(), "the image of a file system can be written");
         let is_mounted = disk.is_done();
         if !is_mounted {
-            eprintln!("mounting a loop device is not permitted here; test skipped");
+            test_support::skip("mounting a loop device is not permitted here");
         }
         is_mounted.then_some(disk)
     }

@@ -109,7 +109,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tests/crowd", &["tests"]),
     ("tests/operations", &["tests"]),
     // The tests of any crate may use these.
-    ("tests/documents", &[]),
+    ("tests/support", &[]),
     ("tests/rng", &[]),
     // Kafka's znodes are compared with what this code writes.
     ("tests/znodes", &["protocol", "controller", "tests"]),

@@ -25,7 +25,7 @@ fn cached_pages_are_detected_on_overlayfs() {
     };
     let allowed = |flags: &&str| run(flags, "true").status.success();
     let Some(flags) = ["-m", "-rm"].into_iter().find(allowed) else {
-        eprintln!("mounting an overlay is not permitted; test skipped");
+        test_support::skip("mounting an overlay is not permitted");
         return;
     };
     let output = run(flags, "exec \"$2\"");

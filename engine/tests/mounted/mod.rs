@@ -8,8 +8,8 @@ use std::process::{Command, Output};
 const MOUNTED: &str = "ENGINE_MOUNTED";
 
 /// Runs `inside` on the file system that the shell command `mount` mounts at `$1`. `test` is the name
-/// of the calling test, which the child process runs again. If mounting is not permitted, prints a
-/// message and passes.
+/// of the calling test, which the child process runs again. If mounting is not permitted, the test
+/// is skipped.
 pub fn on(mount: &str, test: &str, inside: impl FnOnce(&Path)) {
     if let Some(mounted) = std::env::var_os(MOUNTED) {
         return inside(Path::new(&mounted));
@@ -28,7 +28,7 @@ pub fn on(mount: &str, test: &str, inside: impl FnOnce(&Path)) {
         .into_iter()
         .find(|flags| run(flags, "true").status.success())
     else {
-        eprintln!("{mount}: not permitted here; test skipped");
+        test_support::skip(&format!("not permitted: {mount}"));
         return;
     };
     let output = run(flags, &format!("exec \"$2\" --exact {test}"));

@@ -21,7 +21,7 @@ const HEADINGS: [(MetricSeries, &str); 11] = [
 
 #[test]
 fn the_documented_series_are_current() {
-    test_documents::assert_current("metrics.md", "series", &tables());
+    test_support::assert_current("metrics.md", "series", &tables());
 }
 
 fn tables() -> String {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use protocol::api::{API_TABLE, ApiKey, ApiSpec};
-use test_documents::assert_current;
+use test_support::assert_current;
 
 /// APIs that are supported in part.
 const NOTES: &[(&[ApiKey], &str)] = &[

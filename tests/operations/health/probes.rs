@@ -111,7 +111,7 @@ fn a_stalled_shard_fails_the_liveness_probe_and_the_watchdog() {
     let port = HttpTestClient::of(&node);
     wait_for_probe(port, "/readyz", 200, "ready");
     let Some(holder) = NodeThreadHolder::hold(&node, "shard-1") else {
-        println!("skipped: this user may not use ptrace");
+        test_support::skip("this user may not use ptrace");
         return;
     };
     wait_for_probe(

@@ -38,7 +38,7 @@ impl OverlayRootFileSystem {
     /// original process the result is `None`.
     pub fn enter(test: &str, base: impl FnOnce() -> PathBuf) -> Option<OverlayRootFileSystem> {
         if !rustix::process::geteuid().is_root() {
-            eprintln!("other users and overlays need root; test skipped");
+            test_support::skip("other users and overlays need root");
             return None;
         }
         // It may need the machine's network.

@@ -8,8 +8,9 @@ use std::thread;
 use std::time::Instant;
 
 use crate::console::{self, LintMode};
+use crate::gen_messages::{self, CodegenMode};
 use crate::step::{XtaskError, cargo, timed};
-use crate::{clients, data, peers, system_packages};
+use crate::{clients, data, defects, fuzz, peers, system_packages};
 
 /// Which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +61,12 @@ const QUICK_TESTS: &[&str] = &[
 /// stops the others.
 pub fn run(coverage: Suite) -> Result<(), XtaskError> {
     let begin = Instant::now();
+    system_packages::install_missing(coverage)?;
+    console::require_node()?;
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
-        // A missing package is reported without waiting for the build.
-        let download = || download(coverage).inspect_err(|failure| eprintln!("{failure}"));
+        // A failure is reported without waiting for the build.
+        let download = || prepare(coverage).inspect_err(|failure| eprintln!("{failure}"));
         let downloads = scope.spawn(download);
         let built = build::build_and_lint();
         (downloads.join().expect("downloads do not panic"), built)
@@ -81,6 +84,10 @@ pub fn run(coverage: Suite) -> Result<(), XtaskError> {
         )));
     }
     tested?;
+    if coverage == Suite::Full {
+        timed("injected defects", "cargo xtask defects", defects::run)?;
+        timed("fuzz targets", "cargo xtask fuzz --build", fuzz::build)?;
+    }
     println!("check passed in {:.0} s", begin.elapsed().as_secs_f64());
     Ok(())
 }
@@ -104,15 +111,17 @@ fn format() -> Result<(), XtaskError> {
     cargo_step("format", &["fmt", "--all", "--check"])
 }
 
-fn download(coverage: Suite) -> Result<(), XtaskError> {
-    system_packages::install_missing(system_packages::FOR_CHECK)?;
+/// Downloads what the tests need, and runs the checks that need downloads but no build.
+fn prepare(coverage: Suite) -> Result<(), XtaskError> {
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
+    timed("generated code", "cargo xtask gen-messages --check", || {
+        gen_messages::run(CodegenMode::Check, None)
+    })?;
     timed("real data", "cargo xtask data", data::run)?;
     console::run(LintMode::Check)?;
     match coverage {
         Suite::Standard => Ok(()),
         Suite::Full => {
-            system_packages::install_missing(system_packages::FOR_FULL_CHECK)?;
             let repeat_with = "cargo xtask peers kafka-4";
             timed("Kafka 4's jars", repeat_with, peers::run_with_kafka_4)?;
             clients::download()

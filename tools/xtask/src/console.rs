@@ -46,11 +46,17 @@ pub fn run(mode: LintMode) -> Result<(), XtaskError> {
     })
 }
 
-fn fetch_tools() -> Result<(), XtaskError> {
+/// Fails unless Node.js is new enough for the tools.
+pub fn require_node() -> Result<(), XtaskError> {
     let has_version = "const [major, minor] = process.versions.node.split('.').map(Number);\
                        process.exit(major * 100 + minor >= 2019 ? 0 : 1)";
-    let missing = "the console's checks need Node.js 20.19 or newer, and npm";
-    require(&["node", "--eval", has_version], missing)?;
+    let missing =
+        "the console's checks need Node.js 20.19 or newer, as Debian 13 and nodejs.org have it";
+    require(&["node", "--eval", has_version], missing)
+}
+
+fn fetch_tools() -> Result<(), XtaskError> {
+    require_node()?;
     let (settings, tools) = (workspace_root().join(TOOL_SETTINGS), tools_directory());
     copy_folder(&settings, &tools)?;
     let wanted = read(&settings.join(LOCK_FILE))?;

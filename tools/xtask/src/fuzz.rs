@@ -1,13 +1,15 @@
 //! `cargo xtask fuzz [MINUTES [TARGET]]`: runs all fuzz targets, or one, for MINUTES each.
 //!
-//! This is not part of `check`, because it needs a nightly compiler and cargo-fuzz, and its results
+//! `check --full` only compiles them, because a run needs a nightly compiler and cargo-fuzz, and its results
 //! are random.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::step::{XtaskError, require, succeed, timed, workspace_root};
+use crate::step::{
+    XtaskError, cargo_command, require, succeed, target_directory, timed, workspace_root,
+};
 
 const USAGE: &str = "usage: cargo xtask fuzz [MINUTES [TARGET]]";
 const MINUTES_DEFAULT: u64 = 10;
@@ -39,6 +41,18 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         Some(target) if ran == 0 => Err(XtaskError::new(format!("there is no target {target}"))),
         _ => Ok(()),
     }
+}
+
+/// Checks that all targets compile, with the stable compiler.
+pub fn build() -> Result<(), XtaskError> {
+    FOLDERS.iter().try_for_each(|folder| {
+        succeed(
+            cargo_command()
+                .args(["check", "--locked", "--bins", "--target-dir"])
+                .arg(target_directory().join("fuzz"))
+                .arg(format!("--manifest-path={folder}/Cargo.toml")),
+        )
+    })
 }
 
 /// Returns the number of targets that it ran.

@@ -10,6 +10,7 @@ mod clients;
 mod cluster;
 mod console;
 mod data;
+mod defects;
 mod fuzz;
 mod gen_messages;
 mod package;
@@ -29,7 +30,7 @@ usage: cargo xtask <chore>
   check [--quick | --full]
                  format, build, lints and one test of every behaviour, with the time of each program;
                  --quick leaves out what needs Java, a download or a running node; --full adds
-                 repetitions, long simulations, all faults of chaos, and the tests of `clients`
+                 repetitions, long simulations, all faults of chaos, `clients`, `defects` and `fuzz --build`
   clients [NAME] [--long] [--cluster [--kraft QUORUM]]
                  run clients of other languages, Kafka Streams and Kafka Connect against a node
                  (needs Java, Maven, Python, pip, Node and Go); --long for five minutes of a group
@@ -52,6 +53,8 @@ usage: cargo xtask <chore>
   gen-messages [--check] [--jars DIRECTORY]
                  write protocol/src/messages from the schemas of Kafka's jars; --check compares
   fuzz [MINUTES [TARGET]]  run every fuzz target, or one, for MINUTES each (10 if not given)
+  fuzz --build   only compile them
+  defects        build each bug-* feature, and require that a test fails
   bench-engine [--save]
                  run the engine's criterion benchmarks and compare them with the baseline, or replace it";
 
@@ -90,6 +93,8 @@ fn run(arguments: &[String]) -> Result<(), XtaskError> {
             gen_messages::run(CodegenMode::Check, Some(directory))
         }
         ["bench-engine", arguments @ ..] => bench_engine::run(arguments),
+        ["defects"] => defects::run(),
+        ["fuzz", "--build"] => fuzz::build(),
         ["fuzz", minutes @ ..] => fuzz::run(minutes),
         _ => Err(XtaskError::new(USAGE)),
     }

@@ -1,48 +1,74 @@
-//! Installs the Debian packages with the programs that the tests of monitoring run.
+//! Looks for all that a check needs of the machine, and installs the Debian packages that are missing.
 
 use std::process::Command;
 
+use crate::check::Suite;
 use crate::step::{XtaskError, require, succeed};
 
-/// A program that has the option `--version`, and the packages that it needs.
-type ProgramWithPackages = (&'static str, &'static [&'static str]);
-
-/// What every check needs.
-pub const FOR_CHECK: &[ProgramWithPackages] = &[
-    ("prometheus", &["prometheus"]),
-    ("promtool", &["prometheus"]),
-    ("chromium", &["chromium", "fonts-liberation"]),
-    ("node", &["nodejs"]),
-    ("npm", &["npm"]),
+/// Each has a shell command that succeeds if it is installed, and Debian's packages.
+const FOR_CHECK: &[(&str, &str)] = &[
+    ("g++ --version && make --version", "build-essential"),
+    ("echo '#include <zlib.h>' | cc -E -", "zlib1g-dev"),
+    ("javac -version", "default-jdk-headless"),
+    ("command -v mvn", "maven"),
+    ("openssl version", "openssl"),
+    ("python3 -m pip --version", "python3-pip"),
+    ("command -v node && command -v npm", "nodejs npm"),
+    ("command -v chromium", "chromium fonts-liberation"),
+    ("command -v prometheus && command -v promtool", "prometheus"),
+    ("command -v ip", "iproute2"),
+    ("command -v unshare && command -v mount", "util-linux mount"),
+    ("command -v mkfs.ext4", "e2fsprogs"),
 ];
-/// What only a full check needs.
-pub const FOR_FULL_CHECK: &[ProgramWithPackages] = &[("debootstrap", &["debootstrap"])];
+const FOR_FULL_CHECK: &[(&str, &str)] = &[
+    ("command -v debootstrap", "debootstrap"),
+    ("command -v go", "golang-go"),
+];
 
-/// Installs the packages of the programs that are missing. Without root or apt, the error has the command for that.
-pub fn install_missing(programs: &[ProgramWithPackages]) -> Result<(), XtaskError> {
-    let is_missing = |program: &str| require(&[program, "--version"], "").is_err();
-    let missing = programs.iter().filter(|(program, _)| is_missing(program));
-    let mut packages: Vec<&str> = missing
-        .flat_map(|(_, packages)| *packages)
-        .copied()
-        .collect();
-    packages.dedup();
+/// Installs what is missing. Without root or apt, the error has the one command for that.
+pub fn install_missing(suite: Suite) -> Result<(), XtaskError> {
+    let mut packages = missing(FOR_CHECK);
+    if suite == Suite::Full {
+        packages.extend(missing(FOR_FULL_CHECK));
+    }
     if packages.is_empty() {
         return Ok(());
     }
-    let install = ["install", "--yes", "--quiet=2", "--no-install-recommends"];
-    if !rustix::process::geteuid().is_root() || is_missing("apt-get") {
-        let packages = packages.join(" ");
+    let names = packages.join(" ");
+    if !rustix::process::geteuid().is_root() || !succeeds("command -v apt-get") {
         return Err(XtaskError::new(format!(
-            "programs of the tests are missing. On Debian: sudo apt-get install --no-install-recommends {packages}"
+            "programs of the tests are missing. On Debian:\n    \
+             sudo apt-get update && sudo apt-get install --no-install-recommends {names}"
         )));
     }
-    println!("    installing the Debian packages {}", packages.join(", "));
-    let apt = || {
+    println!("==> installing the Debian packages {names}");
+    let apt = |task| {
         let mut command = Command::new("apt-get");
         command.env("DEBIAN_FRONTEND", "noninteractive");
+        command.args([task, "--yes", "--quiet=2"]);
         command
     };
-    succeed(apt().args(["update", "--quiet=2"]))?;
-    succeed(apt().args(install).args(packages))
+    succeed(&mut apt("update"))?;
+    succeed(apt("install").arg("--no-install-recommends").args(packages))
+}
+
+fn missing(needed: &[(&str, &'static str)]) -> Vec<&'static str> {
+    let missing = needed.iter().filter(|(probe, _)| !succeeds(probe));
+    missing.flat_map(|(_, names)| names.split(' ')).collect()
+}
+
+fn succeeds(probe: &str) -> bool {
+    let script = format!("PATH=$PATH:/usr/sbin:/sbin; {probe}");
+    require(&["sh", "-c", &script], "").is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_missing_packages_are_named_at_once() {
+        let needed = [("false", "a b"), ("true", "c"), ("no-such-program", "d")];
+        assert_eq!(missing(&needed), ["a", "b", "d"]);
+    }
 }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use controller::topic_config::{TOPIC_KEYS, topic_key};
 use protocol::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
-use test_documents::assert_current;
+use test_support::assert_current;
 
 use super::*;
 

@@ -11,6 +11,7 @@ use std::thread;
 use std::time::Instant;
 
 use rustix::process::{Pid, WaitId, WaitIdOptions, nice, waitid};
+use test_support::SKIPPED;
 
 use crate::step::{TEST_THREADS, XtaskError, target_directory};
 
@@ -46,20 +47,28 @@ pub struct Schedule {
     pub background: Vec<Job>,
 }
 
-/// Runs all jobs. The failure lists those that failed.
+/// Runs all jobs, and lists the tests that were skipped. Those are failures too where `CI` is set.
 pub fn run(schedule: Schedule) -> Result<(), XtaskError> {
-    run_in(&target_directory().join("check"), schedule)
+    let skipped = run_in(&target_directory().join("check"), schedule)?;
+    println!("{} tests skipped", skipped.len());
+    skipped.iter().for_each(|test| println!("    {test}"));
+    if !skipped.is_empty() && std::env::var_os("CI").is_some() {
+        return Err(XtaskError::new("CI is set, so no test may be skipped"));
+    }
+    Ok(())
 }
 
-fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
+/// Returns the skipped tests. The failure lists the jobs that failed.
+fn run_in(outputs: &Path, schedule: Schedule) -> Result<Vec<String>, XtaskError> {
     fs::create_dir_all(outputs).map_err(XtaskError::at(outputs))?;
     println!("==> tests, with output in {}", outputs.display());
-    let failures = Mutex::new(Vec::new());
-    let run_job = |job| {
-        if let Err(failure) = run_and_report(job, outputs) {
-            let mut failures = failures.lock().expect("lock poisoned");
-            failures.push(failure.to_string());
-        }
+    let (failures, skipped) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+    let run_job = |job| match run_and_report(job, outputs) {
+        Ok(tests) => skipped.lock().expect("lock poisoned").extend(tests),
+        Err(why) => failures
+            .lock()
+            .expect("lock poisoned")
+            .push(why.to_string()),
     };
     schedule.exclusive.into_iter().for_each(run_job);
     let queue = Mutex::new(schedule.queued.into_iter());
@@ -77,12 +86,12 @@ fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
     });
     let failures = failures.into_inner().expect("lock poisoned");
     if failures.is_empty() {
-        return Ok(());
+        return Ok(skipped.into_inner().expect("lock poisoned"));
     }
     Err(XtaskError::new(format!("failed:\n{}", failures.join("\n"))))
 }
 
-fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), XtaskError> {
+fn run_and_report(mut job: Job, outputs: &Path) -> Result<Vec<String>, XtaskError> {
     let name = &job.name;
     let path = outputs.join(name.replace(['/', ':', ' '], "-") + ".log");
     let begin = Instant::now();
@@ -90,12 +99,13 @@ fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), XtaskError> {
         .map_err(|error| XtaskError::new(format!("  {name} cannot be run: {error}")))?;
     let seconds = begin.elapsed().as_secs_f64();
     let times = format!("{name:<44} {seconds:6.1} s, CPU {cpu_seconds:6.1} s");
-    if status.success() {
-        println!("    {times}");
-        return Ok(());
-    }
     let output = fs::read(&path).map_err(XtaskError::at(&path))?;
     let output = String::from_utf8_lossy(&output);
+    if status.success() {
+        println!("    {times}");
+        let skips = output.lines().filter_map(|it| it.split_once(SKIPPED));
+        return Ok(skips.map(|(_, test)| format!("{name}: {test}")).collect());
+    }
     let failure = format!("  {name}: {status}\n    repeat with: {}", job.repeat_with);
     println!("    {times}  FAILED\n{output}\n{failure}");
     Err(XtaskError::new(failure))
@@ -143,6 +153,19 @@ mod tests {
             command,
             repeat_with: format!("repeat {name}"),
         }
+    }
+
+    #[test]
+    fn skipped_tests_are_listed() {
+        let outputs = tempfile::tempdir().expect("a temporary directory can be created");
+        let script = format!("echo 'test x ... {SKIPPED}x: needs root' >&2");
+        let schedule = Schedule {
+            exclusive: vec![job("a", &script), job("b", "echo ok")],
+            queued: Vec::new(),
+            background: Vec::new(),
+        };
+        let skipped = run_in(outputs.path(), schedule).expect("the jobs pass");
+        assert_eq!(skipped, ["a: x: needs root"]);
     }
 
     #[test]
