@@ -3,6 +3,8 @@
 //!
 //! All functions block on the disk: they are called at startup, at shutdown, and through
 //! `ring::offload`.
+//!
+//! No log is created beside one that cannot be seen, since a disk that is not mounted comes back with its records.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;

@@ -2,6 +2,8 @@
 //!
 //! The counts of all buckets follow each other as zigzag varints, and -N stands for N empty buckets.
 //! Logs have them behind a header, compressed with zlib, behind a second header, in Base64.
+//!
+//! The crate's serialization would bring a second deflate into the node.
 
 use std::io::{Read, Write};
 

@@ -8,6 +8,8 @@
 //!
 //! The lists are tagged fields of the partition's records, and the log ends one of each heartbeat. Kafka skips them, and
 //! sees an ISR that is never empty. A new controller has the log ends again after one heartbeat of each broker.
+//!
+//! Kafka's own fields need a `metadata.version` that Kafka 3.9 cannot read.
 
 use std::collections::BTreeMap;
 

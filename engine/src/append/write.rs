@@ -4,6 +4,8 @@
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
 //! file to its old length. Space for later writes (`preallocate`) is prepared after the batches.
+//!
+//! Indexes grow by whole pages: when memory is short, a write to a part of a page would first read the device.
 
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
 use crate::append::next_segment::NextSegment;

@@ -4,6 +4,9 @@
 //! event. The age of an event that happened after the log was loaded is measured by the monotonic
 //! clock, so setting the wall clock has no effect on it. An event read from the log only has its
 //! wall-clock time, and is at least as old as the load.
+//!
+//! Committed offsets that only the wall clock calls expired are kept for one more retention time, since it may be
+//! wrong.
 
 use std::ops::{Add, Sub};
 

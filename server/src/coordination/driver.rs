@@ -6,6 +6,9 @@
 //!
 //! Invariants: every request gets one response. The result of every append is reported to the
 //! machine once, before the machine is unloaded.
+//!
+//! An append whose outcome is unknown is repeated. Kafka gives up, and may then decide differently from what the log
+//! says.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};

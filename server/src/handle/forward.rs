@@ -2,6 +2,9 @@
 //!
 //! The controller authorizes the client and counts its `controller_mutation_rate`. This broker holds the connection
 //! for the throttle time of either.
+//!
+//! After a change the broker waits for the controller's high watermark. Looking for the change itself would fail
+//! whenever another client has changed the same again.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Walks through the topics and partitions of a request, and serves up to [`STEPS_MAX`] of them at
 //! a time, so that the memory for a request does not grow with their number.
+//!
+//! Other tasks run between the chunks: 20 ms is the longest that a shard may be away from its other connections.
 
 use std::rc::Rc;
 use std::sync::Arc;

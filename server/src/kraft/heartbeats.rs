@@ -2,6 +2,8 @@
 //! something new to report.
 //!
 //! As in Kafka, a broker that was fenced keeps running, and its next heartbeats have it unfenced.
+//!
+//! One whose registration was replaced stops. Kafka's keeps running, and never gets a role again.
 
 use std::time::{Duration, Instant};
 

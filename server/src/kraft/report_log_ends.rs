@@ -1,5 +1,7 @@
 //! Has the broker's heartbeats report where its logs end, for the partitions whose election waits for that
 //! (`controller/kraft_control/unclean_starts`). No partition waits under Kafka's controllers.
+//!
+//! A KRaft controller cannot ask: it has no connections to brokers, and no credentials for them.
 
 use std::rc::Rc;
 use std::sync::Arc;

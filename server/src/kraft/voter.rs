@@ -5,6 +5,8 @@
 //! controller reach the task through a [`KraftVoterHandle`].
 //!
 //! Invariant: after an action has failed, or a committed record did not apply, the node neither votes nor fetches again.
+//!
+//! Unlike a broker, a voter does not repair its log: it would forget a vote, or records whose commit has counted on it.
 
 mod connections;
 mod handle;

@@ -1,4 +1,6 @@
 //! Reads the brokers' registrations in each new image for what this broker has to tell the controller.
+//!
+//! While another broker shuts down, each image causes a heartbeat: that shutdown waits for all to report its offset.
 
 use std::rc::Rc;
 use std::sync::Arc;

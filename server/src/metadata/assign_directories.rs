@@ -5,6 +5,9 @@
 //! A standalone node writes the records itself. A KRaft broker queues its assignments for
 //! `inter_broker/controller_client/assign_replicas_to_dirs`, and checks a replica's directory again in every image that
 //! changes the partition: so an assignment that was lost or overtaken is corrected.
+//!
+//! The directory of an empty log that replaces the last in-sync replica is not reported: the controller would elect it,
+//! and the other replicas would delete their records.
 
 use std::cell::RefCell;
 use std::rc::Rc;

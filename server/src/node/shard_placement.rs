@@ -15,6 +15,9 @@
 //!
 //! Invariant: a replica keeps its shard until it is released. So removed replicas and other preferred leaders can
 //! leave shards uneven; new replicas fill the gaps, and the next start places all of them again.
+//!
+//! A formula of topic and partition would be uneven where one of N brokers leads every Nth partition. A move between
+//! shards would fail the requests that wait for the partition.
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,9 @@
 //! Measures how long a partition has been waiting for a disk that does not respond.
 //!
 //! A write that only waits behind others does not hang: its disk makes progress.
+//!
+//! A stalled disk gets no more appends, and doubles the memory for requests: its waiting appends would otherwise stop
+//! all connections from being read.
 
 use std::time::{Duration, Instant};
 

@@ -8,6 +8,8 @@
 //! 4. The logs are loaded and the listeners bound; then `start` starts the shards, with their roles.
 //! 5. Last in-sync replicas are compared with their followers (`compare_replicas`).
 //! 6. The controller unfences the broker, and the listeners accept connections.
+//!
+//! Ports are bound late, because clients would wait in the backlog instead of trying another broker.
 
 use std::collections::HashMap;
 use std::rc::Rc;

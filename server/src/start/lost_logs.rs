@@ -3,6 +3,9 @@
 //! A log is also missing if the broker ended before it had created it. That replica has to lead without an operator,
 //! so a log counts as lost only if its directory is gone, or if a checkpoint shows that it had records. If a
 //! checkpoint is unreadable, the last in-sync replica of several is not elected either: another one can be.
+//!
+//! If only the log was deleted, its replica is assigned to a directory id that no broker has. The metadata then shows
+//! the loss to later starts.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,8 @@
 //! `-stray` directories elsewhere. None is deleted.
 //!
 //! A start that fails on the way repeats all of it, since the metadata log is renamed last.
+//!
+//! What stays gets a new leader epoch, since other replicas may have other records with the same offsets and epoch.
 
 use std::io;
 use std::iter::repeat;

@@ -1,4 +1,7 @@
 //! Runs a thread for each shard: creates its runtime, opens its partitions and starts its tasks.
+//!
+//! Shards keep the default scheduling policy. `SCHED_BATCH` saves CPU time with many small requests, but raises the p99
+//! beside busy programs.
 
 use std::borrow::Cow;
 use std::rc::Rc;

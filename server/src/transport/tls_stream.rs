@@ -8,6 +8,8 @@
 //!
 //! Invariants: an idle connection holds one buffer of the smallest size. One that waits for a slow reader holds
 //! one batch of records, whatever the size of the response.
+//!
+//! Kernel TLS is not used: it may be missing, and older kernels cannot change keys.
 
 use std::cell::{Cell, RefCell};
 use std::io;

@@ -1,4 +1,6 @@
 //! Runs one kind of blocking work on other threads, with limits on how much of it runs and waits.
+//!
+//! Scrapes that wait share the next result, not the one in progress, so that no response is older than its request.
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! `static_binary` builds and strips the command, `licences` collects the notices of what is linked into it, and
 //! `debian` builds the package. Files get their modes from `file_tree`, whatever the umask is.
+//!
+//! The binary has a static glibc, not musl: its allocator and `memcpy` are those that the benchmarks measure.
 
 mod debian;
 mod file_tree;

@@ -2,6 +2,8 @@
 //!
 //! Handles overload: a full submission queue is submitted early, a full completion queue is emptied
 //! first.
+//!
+//! Each ring registers the CPUs of its workers, since the kernel's default ignores `taskset`.
 
 mod chains;
 

@@ -2,6 +2,9 @@
 //!
 //! A broker's appends are not synced, as in Kafka: no commit depends on an observer, and what a power loss removes is
 //! fetched again. Invariant: the image is the replay of the newest snapshot and of the log up to `applied`.
+//!
+//! A broker records how far the log is committed, and refuses a leader that lacks those records. A quorum that was
+//! formatted again or restored would otherwise truncate the copy.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -1,5 +1,8 @@
 //! Passes requests of handlers on any shard to the controller. The error is NOT_CONTROLLER if this broker is
 //! not the controller or stops being it, and REQUEST_TIMED_OUT if ZooKeeper keeps the controller waiting.
+//!
+//! The controller responds once all brokers know the result, or are 2 s late: the next requests go to those brokers,
+//! and a controller that stops would take its queues with it.
 
 use std::rc::Rc;
 use std::time::Duration;
