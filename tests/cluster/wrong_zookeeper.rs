@@ -1,5 +1,5 @@
 //! Shows: three brokers lose nothing if ZooKeeper returns empty, as another cluster's or from a backup, and the
-//! steps of docs/cluster.md recover one that is lost or restored.
+//! steps of docs/recover.md recover one that is lost or restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,7 +1,7 @@
 //! The schedules of KIP-903 and KIP-966. Shows: three chiplog brokers lose no acknowledged record in them; with
 //! `CHIPLOG_TEST_TARGET=kafka`, that three Kafka brokers do.
 //!
-//! With `CHIPLOG_KAFKA_BROKERS=2,3` these brokers are Kafka, and only what docs/cluster_protocol.md promises
+//! With `CHIPLOG_KAFKA_BROKERS=2,3` these brokers are Kafka, and only what docs/modes.md promises
 //! is asserted. Broker 1 is the controller.
 
 use std::fs::{self, OpenOptions};
