@@ -142,7 +142,9 @@ fn disk_calls_are_only_in_their_layer() {
     let mut used = Vec::new();
     for source in all(".rs") {
         let engine = source.path.starts_with("engine/src/");
-        let server = source.path.starts_with("server/src/");
+        let server = ["server/src/", "server/config/", "server/zookeeper/"]
+            .iter()
+            .any(|folder| source.path.starts_with(folder));
         if source.is_test() || LAYER.contains(&source.path.as_str()) {
             continue;
         }
