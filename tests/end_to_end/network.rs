@@ -245,13 +245,16 @@ fn slow_uploads_fit_into_a_small_container() -> io::Result<()> {
 
 #[test]
 fn a_hangup_stops_the_node_cleanly() {
-    let mut node = Node::start();
+    // The test itself may run under nohup.
+    let reset = ["env", "--default-signal=HUP"];
+    let mut node = Node::start_with(Setup::new().through(&reset));
     node.stop_by(Signal::HUP);
     if node.target() == Target::Chiplog {
         assert!(node.output().contains("shut down completed"));
     }
     // A closed terminal accepts no log lines either.
     let nowhere = ["sh", "-c", "exec \"$0\" \"$@\" >/dev/full 2>&1"];
+    let nowhere = [&reset[..], &nowhere].concat();
     Node::start_with(Setup::new().through(&nowhere)).stop_by(Signal::HUP);
     // With nohup, the node continues to run.
     let mut node = Node::start_with(Setup::new().through(&["nohup"]));
