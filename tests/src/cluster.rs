@@ -215,7 +215,7 @@ impl Cluster {
 
     /// Pauses a broker's process while `during` runs.
     pub fn pause(&self, id: i32, during: impl FnOnce()) {
-        self[id].signal(Signal::STOP);
+        self[id].pause();
         during();
         self[id].signal(Signal::CONT);
     }

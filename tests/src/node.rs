@@ -94,7 +94,7 @@ impl Node {
             directory,
             peers: None,
         };
-        node.wait_for_first_response(begin)?;
+        node.wait_for_first_response(begin, 0)?;
         Ok(node)
     }
 
@@ -150,9 +150,10 @@ impl Node {
             let registration = command_line::registration_path(self.directory.path());
             zookeeper::wait_for_ephemeral(port, &registration, false);
         }
+        let earlier_bytes = self.output().len();
         let begin = Instant::now();
         self.spawn_again();
-        self.wait_for_first_response(begin)?;
+        self.wait_for_first_response(begin, earlier_bytes)?;
         self.wait_for_peers();
         Ok(())
     }
@@ -356,7 +357,12 @@ impl Node {
         (self.setup.host.unwrap_or(Ipv4Addr::LOCALHOST), self.port).into()
     }
 
-    fn wait_for_first_response(&mut self, begin: Instant) -> Result<(), FailedStart> {
+    /// `earlier_bytes` of the output are of earlier starts.
+    fn wait_for_first_response(
+        &mut self,
+        begin: Instant,
+        earlier_bytes: usize,
+    ) -> Result<(), FailedStart> {
         // A controller's only listener may be encrypted, and serves no Metadata.
         let is_controller = self.setting("process.roles") == Some("controller");
         let responded = reach("the node responds to ApiVersions", 3 * SOON, || {
@@ -365,7 +371,10 @@ impl Node {
             }
             let mut node = Connection::open_at(self.address()).ok()?;
             if is_controller {
-                return Some(Ok(()));
+                // chiplog binds its port before it reads the files, for which it may still refuse to start.
+                let has_started = self.target != Target::Chiplog
+                    || self.output()[earlier_bytes..].contains("] started");
+                return has_started.then_some(Ok(()));
             }
             let mut response = node.try_ask(API_VERSIONS, 0, &Body::new()).ok()?;
             (response.i16() == 0).then_some(Ok(()))

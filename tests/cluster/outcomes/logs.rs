@@ -3,7 +3,6 @@
 use chiplog_tests::cluster::MetadataService;
 use chiplog_tests::raw::{FIND_COORDINATOR, PRODUCE};
 use chiplog_tests::state::reach;
-use rustix::process::Signal;
 
 use super::*;
 
@@ -169,7 +168,7 @@ fn a_write_that_times_out_names_the_follower() {
     let cluster = start(2, ClusterOptions::default());
     create(&cluster, "t", "0:1");
     cluster.produce(0, "t", &[b"x"]);
-    cluster[1].signal(Signal::STOP);
+    cluster[1].pause();
     let within_100_ms = Body::new().i16(-1).i16(-1).i32(100).i32(1).string("t");
     let request = within_100_ms.i32(1).i32(0).bytes(&batch(&[b"x"]));
     cluster[0].connect().ask(PRODUCE, 7, &request);

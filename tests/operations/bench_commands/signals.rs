@@ -96,7 +96,7 @@ fn a_second_signal_ends_at_once_and_names_the_topics() {
     let node = Node::start_with(setup());
     let arguments = format!("run {ENDLESS} --bootstrap-server @ --set topics.count=2");
     let mut command = RunningBenchCommand::start(&arguments, &node);
-    node.signal(Signal::STOP);
+    node.pause();
     command.signal(Signal::INT);
     reach("the results do not wait for the node", SOON, || {
         serde_json::from_str::<Value>(&command.read("output")).ok()

@@ -110,7 +110,7 @@ fn a_revocation_applies_although_its_notification_is_deleted_unread() {
     let (node, token) = start(&zookeeper, listener);
     let output = node.output();
     assert!(!output.contains("a notification is gone"), "{output}");
-    node.signal(Signal::STOP);
+    node.pause();
     revoke(&zookeeper, &token);
     for prefix in [
         "/delegation_token/token_changes/token_change_",

@@ -143,7 +143,7 @@ fn a_kill_during_the_controlled_shutdown_is_not_taken_for_a_backup() {
     cluster[1].stop();
     cluster.wait_for_isr(&[BROKER], SHARED, BROKER, &[BROKER]);
     // The controller records the shutdown when the broker cannot fetch it any more.
-    cluster.quorum()[CONTROLLER].signal(Signal::STOP);
+    cluster.quorum()[CONTROLLER].pause();
     cluster[BROKER].signal(Signal::TERM);
     if BrokerKind::selected() != BrokerKind::Kafka {
         cluster[BROKER].wait_for_line(&["waiting for the controlled shutdown"]);
