@@ -318,7 +318,7 @@ impl BrokerComparisonBenchOptions {
                 };
                 if !binary.is_file() {
                     let path = binary.display();
-                    let said = format!("{path} does not exist: run cargo build --profile dist");
+                    let said = format!("{path} does not exist: run cargo build --release");
                     return Err(BenchError::Unusable(said));
                 }
                 let mut settings = self.chiplog_overrides.clone();

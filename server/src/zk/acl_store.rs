@@ -22,7 +22,7 @@ use controller::zookeeper::{
     AclChangeNotification, ResourceAcls, ZnodeContent, ZnodePath, is_acl_znode_name,
 };
 use protocol::error::ErrorCode;
-use zookeeper::ZkChangeNotificationCursor;
+use zookeeper::NotificationCursor;
 use zookeeper::{
     VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeperClient,
     request_all,
@@ -94,7 +94,7 @@ pub(super) struct ZkAclStore {
     requests_max: usize,
     lock: ShardLocalAsyncMutex,
     /// The notifications up to which the image is up to date.
-    seen: RefCell<BTreeMap<PatternType, ZkChangeNotificationCursor>>,
+    seen: RefCell<BTreeMap<PatternType, NotificationCursor>>,
 }
 
 /// What ZooKeeper has for a pattern.

@@ -7,8 +7,8 @@
 use controller::zookeeper::ZnodePath;
 use protocol::ids::TimestampMs;
 use zookeeper::{
-    VersionedZnode, ZkChangeNotificationCursor, ZkChangeNotificationList, ZkResult, ZkWriteOp,
-    ZooKeeperClient, read_all,
+    NotificationCursor, NotificationList, VersionedZnode, ZkResult, ZkWriteOp, ZooKeeperClient,
+    read_all,
 };
 
 use crate::clock;
@@ -22,8 +22,8 @@ const DELETED_TOGETHER_MAX: usize = 250;
 /// Reads the notifications that were created since `seen`. Returns `None` if anything may have changed: in another
 /// session, or if one of them is gone or `parse` rejects it.
 pub async fn read_since<T>(
-    list: &ZkChangeNotificationList,
-    seen: ZkChangeNotificationCursor,
+    list: &NotificationList,
+    seen: NotificationCursor,
     zookeeper: &dyn ZooKeeperClient,
     requests_max: usize,
     parse: impl Fn(&[u8]) -> Option<T>,
@@ -52,7 +52,7 @@ pub async fn read_since<T>(
 
 /// Deletes some of the oldest notifications if they have expired. That ends the caller's watch, so the others follow.
 pub async fn delete_old(
-    list: ZkChangeNotificationList,
+    list: NotificationList,
     zookeeper: &dyn ZooKeeperClient,
     requests_max: usize,
 ) -> ZkResult<()> {
@@ -124,7 +124,7 @@ mod tests {
                 steps.extend(deleted.iter().map(delete));
                 zookeeper.write(steps).await.unwrap();
                 let after = zookeeper.notifications(&parent).await.unwrap();
-                let read = async |list: &ZkChangeNotificationList, seen| {
+                let read = async |list: &NotificationList, seen| {
                     let read = read_since(list, seen, &zookeeper, 2, |data| data.first().copied());
                     read.await.unwrap()
                 };

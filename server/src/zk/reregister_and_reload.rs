@@ -17,7 +17,7 @@ use controller::zookeeper::{
 };
 use ring::event::{FirstFinishedFutureOutput, first_of};
 use zookeeper::session::ZkSession;
-use zookeeper::{ZkChangeNotificationCursor, ZkChangeNotificationList};
+use zookeeper::{NotificationCursor, NotificationList};
 use zookeeper::{ZkResult, ZkSessionId, ZnodeChangeFuture, ZooKeeperClient};
 
 use super::change_count::{count_forever, follow_producer_ids};
@@ -211,8 +211,8 @@ impl ZkReregisterAndReloadTask {
     /// Reads the settings that the notifications since `seen` name.
     async fn read_changed_settings(
         &self,
-        found: &ZkChangeNotificationList,
-        seen: ZkChangeNotificationCursor,
+        found: &NotificationList,
+        seen: NotificationCursor,
     ) -> ZkResult<()> {
         let parse = |data: &[u8]| Some(ConfigChangeNotification::parse(data).ok()?.0);
         let requests_max = self.settings.requests_max;

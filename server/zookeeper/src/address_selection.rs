@@ -231,8 +231,10 @@ impl ZkRoundRobinConnector {
         self.failures.extend(failures);
         // The order is random so that the brokers spread over the servers.
         let rank = |it: &String| (!self.rejected.contains(it), !self.suspects.contains_key(it));
-        self.left
-            .sort_by_cached_key(|target| (rank(&target.endpoint), getrandom::u64().ok()));
+        self.left.sort_by_cached_key(|target| {
+            let random = getrandom::u64().expect("the operating system gives random bytes");
+            (rank(&target.endpoint), random)
+        });
     }
 
     /// The crate checks a certificate against the host that it is given, and tries the addresses of a name

@@ -12,7 +12,7 @@ use super::{
     VersionedZnode, ZkRejectionReason, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
     ZnodeCreateMode, ZooKeeperClient, ZooKeeperError,
 };
-use crate::notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
+use crate::notifications::{NotificationCursor, NotificationList};
 
 /// A ZooKeeper server with one session at a time. Clones share it.
 #[derive(Clone, Default)]
@@ -210,11 +210,11 @@ impl InMemoryZnodes {
             .collect()
     }
 
-    fn notifications(&self, session: ZkSessionId, parent: &ZnodePath) -> ZkChangeNotificationList {
-        ZkChangeNotificationList {
+    fn notifications(&self, session: ZkSessionId, parent: &ZnodePath) -> NotificationList {
+        NotificationList {
             parent: parent.clone(),
             existing: self.children(parent),
-            position: ZkChangeNotificationCursor {
+            position: NotificationCursor {
                 session,
                 parent_created_by: 0,
                 next: self.next_notifications.get(parent).copied().unwrap_or(0),
@@ -270,7 +270,7 @@ impl ZooKeeperClient for InMemoryZooKeeper {
         ready(Ok((children, changed)))
     }
 
-    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList> {
+    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<NotificationList> {
         let session = self.session();
         ready(Ok(self.lock().znodes.notifications(session, parent)))
     }
@@ -278,7 +278,7 @@ impl ZooKeeperClient for InMemoryZooKeeper {
     fn watch_notifications(
         &self,
         parent: &ZnodePath,
-    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)> {
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
         let session = self.session();
         let list = self.lock().znodes.notifications(session, parent);
         let before = list.clone();

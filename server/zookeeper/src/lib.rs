@@ -31,7 +31,7 @@ use controller::zookeeper::{InvalidZnodeError, ZkNotificationKind, ZnodeContent,
 use protocol::error::ErrorCode;
 use protocol::ids::TimestampMs;
 
-pub use notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
+pub use notifications::{NotificationCursor, NotificationList};
 
 /// The largest size of a write. ZooKeeper closes the connection on requests of 1 MiB.
 pub const WRITE_BYTES_MAX: usize = 1_000_000;
@@ -231,13 +231,13 @@ pub trait ZooKeeperClient: Send + Sync {
     ) -> ZkResponseFuture<(Vec<ZnodePath>, ZnodeChangeFuture)>;
 
     /// Lists the notifications of a parent; none if it does not exist.
-    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList>;
+    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<NotificationList>;
 
     /// Lists the notifications of a parent that exists, and watches whether one is created or deleted.
     fn watch_notifications(
         &self,
         parent: &ZnodePath,
-    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)>;
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)>;
 
     /// Carries out all steps or none. Returns the replaced znodes, without their content.
     fn write(&self, steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>>;

@@ -6,7 +6,7 @@ use crate::ZkSessionId;
 
 /// The position of a parent's notifications when they were listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ZkChangeNotificationCursor {
+pub struct NotificationCursor {
     /// The session that listed them.
     pub session: ZkSessionId,
     /// The transaction that created the parent; 0 if it does not exist.
@@ -17,18 +17,18 @@ pub struct ZkChangeNotificationCursor {
 
 /// The notifications of one parent at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ZkChangeNotificationList {
+pub struct NotificationList {
     /// The znode whose children they are.
     pub parent: ZnodePath,
     /// Those that exist, in any order.
     pub existing: Vec<ZnodePath>,
     /// Where the next list continues.
-    pub position: ZkChangeNotificationCursor,
+    pub position: NotificationCursor,
 }
 
-impl ZkChangeNotificationCursor {
+impl NotificationCursor {
     /// The position after `listed` was read too. A list may be older than one that was read before it.
-    pub fn advanced_to(self, listed: ZkChangeNotificationCursor) -> ZkChangeNotificationCursor {
+    pub fn advanced_to(self, listed: NotificationCursor) -> NotificationCursor {
         match self.is_comparable(listed) && self.next > listed.next {
             true => self,
             false => listed,
@@ -36,7 +36,7 @@ impl ZkChangeNotificationCursor {
     }
 
     /// Whether both count the notifications of the same parent in the same session.
-    pub fn is_comparable(self, other: ZkChangeNotificationCursor) -> bool {
+    pub fn is_comparable(self, other: NotificationCursor) -> bool {
         (self.session, self.parent_created_by) == (other.session, other.parent_created_by)
     }
 }

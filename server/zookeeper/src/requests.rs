@@ -18,7 +18,7 @@ use super::{
     VersionedZnode, ZkRejectionReason, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
     ZnodeCreateMode, ZooKeeperClient, ZooKeeperError,
 };
-use crate::notifications::{ZkChangeNotificationCursor, ZkChangeNotificationList};
+use crate::notifications::{NotificationCursor, NotificationList};
 
 /// Sends requests on one connection, from any thread.
 pub struct ZkRequestSender {
@@ -140,7 +140,7 @@ impl ZooKeeperClient for ZkRequestSender {
         })
     }
 
-    fn notifications(&self, znode: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList> {
+    fn notifications(&self, znode: &ZnodePath) -> ZkResponseFuture<NotificationList> {
         let (parent, session) = (znode.clone(), self.session());
         self.send_request(znode, |client, path| async move {
             match client.get_children(&path).await {
@@ -154,7 +154,7 @@ impl ZooKeeperClient for ZkRequestSender {
     fn watch_notifications(
         &self,
         znode: &ZnodePath,
-    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)> {
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
         let (parent, session, changed) = (znode.clone(), self.session(), self.changed(znode));
         self.send_request(znode, |client, path| async move {
             let (names, stat, watcher) = client.get_and_watch_children(&path).await?;
@@ -287,13 +287,13 @@ fn notification_list(
     parent: ZnodePath,
     names: &[String],
     stat: Option<&Stat>,
-) -> ZkChangeNotificationList {
+) -> NotificationList {
     // `cversion` counts creations and deletions, so each child that is gone twice. The sum may use the sign's bit.
     let created = |stat: &Stat| (stat.cversion.wrapping_add(stat.num_children) >> 1) & i32::MAX;
-    ZkChangeNotificationList {
+    NotificationList {
         existing: known_children(&parent, names),
         parent,
-        position: ZkChangeNotificationCursor {
+        position: NotificationCursor {
             session,
             parent_created_by: stat.map_or(0, |stat| stat.czxid),
             next: stat.map_or(0, created),

@@ -31,7 +31,7 @@ use super::{
     VersionedZnode, ZkReconnectValidator, ZkResponseFuture, ZkSessionId, ZkWriteOp,
     ZnodeChangeFuture, ZooKeeperClient,
 };
-use crate::notifications::ZkChangeNotificationList;
+use crate::notifications::NotificationList;
 
 /// These lines belong to the logger `server`.
 const LOG_TARGET: &str = "server::zk::zookeeper::session";
@@ -435,14 +435,14 @@ impl ZooKeeperClient for ZkSession {
         self.send_request(znode, ZkRequestSender::watch_children)
     }
 
-    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<ZkChangeNotificationList> {
+    fn notifications(&self, parent: &ZnodePath) -> ZkResponseFuture<NotificationList> {
         self.send_request(parent, ZkRequestSender::notifications)
     }
 
     fn watch_notifications(
         &self,
         parent: &ZnodePath,
-    ) -> ZkResponseFuture<(ZkChangeNotificationList, ZnodeChangeFuture)> {
+    ) -> ZkResponseFuture<(NotificationList, ZnodeChangeFuture)> {
         self.send_request(parent, ZkRequestSender::watch_notifications)
     }
 

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use controller::acls::{PatternType, ResourcePattern, ResourceType};
 use controller::zookeeper::{AclChangeNotification, ZnodeContent, ZnodePath};
-use zookeeper::ZkChangeNotificationList;
+use zookeeper::NotificationList;
 use zookeeper::ZkResult;
 
 use super::ZkAclStore;
@@ -86,7 +86,7 @@ impl ZkAclStore {
     async fn catch_up(
         &self,
         pattern_type: PatternType,
-        notifications: &ZkChangeNotificationList,
+        notifications: &NotificationList,
     ) -> ZkResult<()> {
         let _lock = self.lock.lock().await;
         let seen = self.seen.borrow().get(&pattern_type).copied();
