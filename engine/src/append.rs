@@ -8,7 +8,7 @@
 //! `write_buffers` and `roll`; `write` writes to the files; `finish` updates the log and returns the
 //! results. `flush` makes the result durable, and `blocking` does all steps at once.
 //!
-//! Work that needs the device is kept apart from the appends: ahead of them `preallocate`, `reserve_blocks` and
+//! Work that needs the device is kept apart from the appends: ahead of them `zeroes`, and `reserve_blocks` for the
 //! `next_segment`, in proportion to the `write_rate`; behind them `write_back` and `flush`.
 
 pub(crate) mod assign_offsets_and_plan_write;
@@ -17,7 +17,6 @@ pub(crate) mod check_batches_and_enqueue;
 pub(crate) mod finish;
 pub(crate) mod flush;
 pub(crate) mod next_segment;
-pub(crate) mod preallocate;
 pub(crate) mod record_rules;
 pub(crate) mod reserve_blocks;
 pub(crate) mod roll;
@@ -27,6 +26,7 @@ pub(crate) mod write;
 pub(crate) mod write_back;
 pub(crate) mod write_buffers;
 pub(crate) mod write_rate;
+pub(crate) mod zeroes;
 
 use crate::producers::verification::VerificationGuard;
 use bytes::Bytes;

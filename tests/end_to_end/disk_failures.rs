@@ -113,7 +113,8 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
 
 #[test]
 fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
-    let node = Node::start_with(Setup::new().on(Disk::Small {
+    let setup = Setup::new().set("log.segment.bytes", &(8 * MIB).to_string());
+    let node = Node::start_with(setup.on(Disk::Small {
         bytes: 128 * MIB as u64,
     }));
     if node.target() == Target::Kafka {
@@ -122,10 +123,11 @@ fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
     }
     node.create_topic(TOPIC, 1);
     let mut client = node.connect();
-    let segment = (node.log_directory()).join(format!("{TOPIC}-0/{:020}.log", 0));
+    let directory = node.log_directory().join(format!("{TOPIC}-0"));
     let has_reserved_blocks = || {
-        let file = fs::metadata(&segment).expect("the segment exists");
-        file.blocks() * 512 > file.len() + MIB as u64
+        let entries = fs::read_dir(&directory).expect("the log exists");
+        let mut files = entries.filter_map(|entry| entry.ok()?.metadata().ok());
+        files.any(|file| file.blocks() * 512 > file.len() + MIB as u64)
     };
     let mut acknowledged = 0;
     let mut produce = || {

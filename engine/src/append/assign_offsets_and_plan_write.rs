@@ -439,6 +439,7 @@ impl LogWriteBuilder<'_> {
                     .saturating_sub(target.age.jitter_ms)
             || target.offset_entries >= active.offset_index.entries_max()
             || target.time_entries + 1 >= active.time_index.entries_max()
+            || (self.in_flight.rolls_to.is_none() && self.log.is_early_roll_due())
     }
 
     fn last_offset(&self, append: &QueuedAppend) -> Offset {

@@ -1,4 +1,4 @@
-//! Reserves blocks beyond a segment's end, and gives them back.
+//! Reserves blocks for a new segment, and gives back those that it does not use.
 //!
 //! On ext4 an append into blocks that are not reserved waits while writeback allocates others for the same file, and
 //! that may have to read the device. Reserved blocks do not count for a file's length, so readers and recovery do not
@@ -13,7 +13,6 @@ use protocol::ids::TimestampMs;
 use ring::file::File;
 use std::fs::OpenOptions;
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -58,15 +57,14 @@ impl Log {
     }
 }
 
-/// Reserves a range of a file in `directory`, if its disk has twice as much to spare. Blocking.
-pub(super) fn reserve(file: &File, range: Range<u64>, directory: &Path) -> io::Result<()> {
+/// Reserves blocks for an empty file in `directory`, if its disk has twice as much to spare. Blocking.
+pub(super) fn reserve(file: &File, bytes: u64, directory: &Path) -> io::Result<()> {
     /// The reservations that the free space may not show yet.
     static PENDING_BYTES: AtomicU64 = AtomicU64::new(0);
-    let bytes = range.end - range.start;
     let pending = PENDING_BYTES.fetch_add(bytes, Ordering::SeqCst) + bytes;
     let reserved = DiskSpace::of(directory).and_then(|space| {
         match pending <= space.usable_bytes.saturating_sub(space.kept_free()) / 2 {
-            true => disk::reserve(file, range),
+            true => disk::reserve(file, 0..bytes),
             false => Err(io::ErrorKind::StorageFull.into()),
         }
     });

@@ -3,15 +3,13 @@
 //! A [`PlannedLogWrite`] owns everything it needs and does not know the log's state; [`LogWriteResult`] is its
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
-//! file to its old length. Space for later writes (`preallocate`) is prepared after the batches.
+//! file to its old length. Space for later writes (`zeroes`) is prepared after the batches.
 //!
 //! Indexes grow by whole pages: when memory is short, a write to a part of a page would first read the device.
 
 use crate::append::assign_offsets_and_plan_write::InFlightLogWriteState;
-use crate::append::next_segment::NextSegment;
-use crate::append::preallocate::PreallocationRange;
 use crate::append::roll::PlannedSegmentRoll;
-use crate::append::{preallocate, reserve_blocks, write_rate};
+use crate::append::{reserve_blocks, zeroes};
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
@@ -19,7 +17,7 @@ use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
 use crate::producers::earlier_batches::{BatchSearch, FoundBatches};
-use crate::segment::active_file::FileWrite;
+use crate::segment::active_file::{FileWrite, SpaceChange};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
@@ -224,13 +222,7 @@ impl PlannedLogWrite {
         written: &mut LogWriteResult,
     ) -> Result<(), LogWriteFailure> {
         if let Some(space) = self.write.space.take() {
-            change_space(
-                space,
-                self.write.file.clone(),
-                self.write.position,
-                self.directory.clone(),
-            )
-            .await;
+            change_space(space, self.write.file.clone(), self.write.position).await;
         }
         if let Some(aborted) = self.aborted.take() {
             let directory = self.directory.clone();
@@ -292,35 +284,22 @@ impl Caller {
 }
 
 impl Log {
-    /// Also begins to prepare the next segment, if the active one will be full within seconds.
     fn begin_file_write(
         &mut self,
         pieces: Vec<Bytes>,
         recent_bytes: u64,
         now: TimestampMs,
     ) -> FileWrite {
-        let end_max = u64::from(self.config.segment_bytes_max);
-        let write = self
-            .segments
+        let bytes = pieces.iter().map(Bytes::len).sum::<usize>() as u64;
+        self.prepare_next_segment(bytes, recent_bytes, now);
+        let (end_max, may_roll_early) = (
+            self.config.segment_bytes_max.into(),
+            self.may_roll_early(now),
+        );
+        self.segments
             .active
             .file
-            .begin_write(pieces, end_max, recent_bytes);
-        let end = write.position + write.pieces.iter().map(Bytes::len).sum::<usize>() as u64;
-        let left = end_max.saturating_sub(end);
-        if left < recent_bytes {
-            let (on, directory) = (write.file.disk(), &self.directory);
-            let bytes = end_max.min(recent_bytes * preallocate::RESERVED_PER_RECENT_BYTE);
-            let next = self
-                .next_segment
-                .get_or_insert_with(|| NextSegment::prepare(on, directory.clone(), bytes));
-            next.keep_loaded(
-                on,
-                directory,
-                now,
-                write_rate::WINDOW_MS * left as i64 / recent_bytes as i64,
-            );
-        }
-        write
+            .begin_write(pieces, end_max, may_roll_early)
     }
 }
 
@@ -375,25 +354,20 @@ impl IndexWrites {
     }
 }
 
-/// Must end before the next write begins. Zeroes and a cut would destroy its data, and behind a reservation it would
-/// hold up the writes of other logs that the kernel runs after it.
-async fn change_space(ahead: PreallocationRange, file: File, position: u64, directory: Arc<Path>) {
-    let on = file.disk();
-    let prepared = match ahead {
-        PreallocationRange::Blocks(range) => {
-            let reserve = move || reserve_blocks::reserve(&file, range, &directory);
-            disk::offload(on, DiskCallKind::Write, reserve).await
+/// Must end before the next write begins, whose data it would destroy.
+async fn change_space(change: SpaceChange, file: File, end: u64) {
+    match change {
+        SpaceChange::Zeroes(range) => {
+            let written = disk::write_in_ring(&file, vec![zeroes::zeroes(&range)], range.start);
+            if let Err(error) = written.await {
+                tracing::debug!(%error, "no zeroes written ahead");
+            }
         }
-        PreallocationRange::Zeroes(range) => {
-            disk::write_in_ring(&file, vec![preallocate::zeroes(&range)], range.start).await
+        SpaceChange::Release => {
+            let on = file.disk();
+            let release = move || reserve_blocks::release(&file, end);
+            disk::offload(on, DiskCallKind::Sync, release).await;
         }
-        PreallocationRange::Release => {
-            let release = move || reserve_blocks::release(&file, position);
-            return disk::offload(on, DiskCallKind::Sync, release).await;
-        }
-    };
-    if let Err(error) = prepared {
-        tracing::debug!(%error, "no space prepared ahead");
     }
 }
 

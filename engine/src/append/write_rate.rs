@@ -14,6 +14,7 @@ pub(crate) struct WriteRate {
     window_start: i64,
     current: u64,
     previous: u64,
+    busy_since: i64,
     busy_at: i64,
 }
 
@@ -30,8 +31,16 @@ impl WriteRate {
         if recent < BUSY_BYTES_MIN {
             return 0;
         }
+        if self.is_quiet(now) {
+            self.busy_since = now.0;
+        }
         self.busy_at = now.0;
         recent
+    }
+
+    /// Whether the log was quiet a window ago, so that its rate is not known yet.
+    pub(crate) fn is_newly_busy(&self, now: TimestampMs) -> bool {
+        (now.0 - self.busy_since).abs() < WINDOW_MS
     }
 
     pub(crate) fn is_quiet(&self, now: TimestampMs) -> bool {
@@ -51,6 +60,9 @@ mod tests {
         }
         assert!(rate.is_quiet(TimestampMs(100_000)));
         assert_eq!(rate.add(2_000_000, TimestampMs(100_000)), 2_500_000);
+        assert!(
+            rate.is_newly_busy(TimestampMs(104_999)) && !rate.is_newly_busy(TimestampMs(105_000))
+        );
         assert!(!rate.is_quiet(TimestampMs(110_000)));
         assert_eq!(rate.add(1, TimestampMs(110_000)), 0);
     }

@@ -6,7 +6,7 @@
 //! same damage and truncate again, and file systems do not restore truncated bytes after data
 //! written later.
 
-use crate::append::preallocate;
+use crate::append::zeroes;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
@@ -122,16 +122,16 @@ pub(crate) fn recover_segment(
     })
 }
 
-/// Whether the rest of the file consists of zeroes written by `preallocate`. Fewer zeroes than a
+/// Whether the rest of the file consists of zeroes written by `append/zeroes`. Fewer zeroes than a
 /// batch's offset and length fields may be the beginning of a batch.
 fn is_zeroes_ahead(file: &File, from: Position, end: Position) -> io::Result<bool> {
     let bytes = (end.0 - from.0) as usize;
-    if !(LOG_OVERHEAD..=preallocate::ZEROES.len()).contains(&bytes) {
+    if !(LOG_OVERHEAD..=zeroes::ZEROES.len()).contains(&bytes) {
         return Ok(false);
     }
     let mut behind = vec![0; bytes];
     disk::read_exact_at(file, &mut behind, u64::from(from.0))?;
-    Ok(behind == preallocate::ZEROES[..behind.len()])
+    Ok(behind == zeroes::ZEROES[..behind.len()])
 }
 
 /// Locates a batch, or returns why it is invalid. For messages of formats 0 and 1, also checks the

@@ -5,12 +5,13 @@
 //! Invariants: `flushed <= readable <= written`; the last two differ only while a write is in flight, and there is at
 //! most one. Zeroes, cuts and the undoing of a failed write rely on that, so they are steps of a write.
 
-use crate::append::preallocate::{PreallocationRange, PreparedSpace};
 use crate::append::write_back::{self, WriteBack};
+use crate::append::zeroes::ZeroesAhead;
 use crate::read::tail_cache::TailCache;
 use bytes::Bytes;
 use protocol::ids::Position;
 use ring::file::File;
+use std::ops::Range;
 
 #[derive(Debug)]
 pub(crate) struct ActiveFile {
@@ -21,7 +22,11 @@ pub(crate) struct ActiveFile {
     readable: Position,
     /// The end after the write in flight.
     written: Position,
-    space: PreparedSpace,
+    /// The bytes that the file had blocks for when it was created. None are added, since appends would wait for that.
+    reserved_bytes: u64,
+    /// A cut has freed the blocks after the end.
+    is_cut: bool,
+    zeroes: ZeroesAhead,
     write_back: WriteBack,
     cache: TailCache,
 }
@@ -33,7 +38,15 @@ pub(crate) struct FileWrite {
     pub(crate) position: u64,
     pub(crate) pieces: Vec<Bytes>,
     pub(crate) write_back: Option<write_back::Step>,
-    pub(crate) space: Option<PreallocationRange>,
+    pub(crate) space: Option<SpaceChange>,
+}
+
+/// What is done after the end of the batches.
+#[derive(Debug)]
+pub(crate) enum SpaceChange {
+    Zeroes(Range<u64>),
+    /// The reserved blocks are given back.
+    Release,
 }
 
 impl ActiveFile {
@@ -44,7 +57,9 @@ impl ActiveFile {
             flushed: end,
             readable: end,
             written: end,
-            space: PreparedSpace::new(end.0.into()),
+            reserved_bytes: 0,
+            is_cut: false,
+            zeroes: ZeroesAhead::new(end.0.into()),
             write_back: WriteBack::new(end.0.into()),
             cache: TailCache::default(),
         }
@@ -52,32 +67,37 @@ impl ActiveFile {
 
     /// The roll that created the file has reserved blocks for it, and begun its first write.
     pub(crate) fn on_rolled(&mut self, reserved_bytes: u64, written: Position) {
-        self.space.set_reserved(reserved_bytes);
+        self.reserved_bytes = reserved_bytes;
         self.written = written;
     }
 
-    /// Plans a write at the end. The segment will be closed at `end_max`; `recent_bytes` are those of `write_rate`.
+    /// Plans a write at the end. The segment will be closed at `end_max`.
+    ///
+    /// Appends wait while writeback allocates blocks for their file, so that is put off if it `may_roll_early`.
     pub(crate) fn begin_write(
         &mut self,
         pieces: Vec<Bytes>,
         end_max: u64,
-        recent_bytes: u64,
+        may_roll_early: bool,
     ) -> FileWrite {
         let mut write = self.write_at_end(pieces);
         if !write.pieces.is_empty() {
             self.written += write.pieces.iter().map(Bytes::len).sum::<usize>() as u32;
             self.cache.add(self.readable, &write.pieces);
-            write.write_back = self.write_back.due(self.written.0.into());
-            write.space = self.space.due(self.written.0.into(), end_max, recent_bytes);
+            let end = self.written.0.into();
+            if self.has_reserved_blocks() || !may_roll_early {
+                write.write_back = self.write_back.due(end);
+            }
+            write.space = self.zeroes.due(end, end_max).map(SpaceChange::Zeroes);
         }
         write
     }
 
     /// Plans a write that only gives back the blocks after the end.
     pub(crate) fn begin_release(&mut self) -> FileWrite {
-        self.space.cut_back(self.readable.0.into());
+        self.on_cut();
         FileWrite {
-            space: Some(PreallocationRange::Release),
+            space: Some(SpaceChange::Release),
             ..self.write_at_end(Vec::new())
         }
     }
@@ -91,12 +111,12 @@ impl ActiveFile {
     /// The write in flight has failed, and the file may have been cut at the readable end.
     pub(crate) fn undo_write(&mut self) {
         self.written = self.readable;
-        self.space.cut_back(self.readable.0.into());
+        self.on_cut();
     }
 
     /// All that is readable is about to be synced.
     pub(crate) fn begin_flush(&mut self) {
-        self.space.on_flush((self.readable - self.flushed).into());
+        self.zeroes.on_flush((self.readable - self.flushed).into());
         self.flushed = self.readable;
     }
 
@@ -115,11 +135,21 @@ impl ActiveFile {
     }
 
     pub(crate) fn has_reserved_blocks(&self) -> bool {
-        self.space.has_blocks_after(self.readable.0.into())
+        !self.is_cut && self.reserved_bytes > self.readable.0.into()
+    }
+
+    /// Whether it has ever had reserved blocks.
+    pub(crate) fn was_prepared(&self) -> bool {
+        self.reserved_bytes > 0
     }
 
     pub(crate) fn cache(&self) -> &TailCache {
         &self.cache
+    }
+
+    fn on_cut(&mut self) {
+        self.is_cut = true;
+        self.zeroes = ZeroesAhead::new(self.readable.0.into());
     }
 
     fn write_at_end(&self, pieces: Vec<Bytes>) -> FileWrite {

@@ -4,7 +4,7 @@
 
 use super::producers::{marker, transactional};
 use super::*;
-use crate::append::preallocate;
+use crate::append::zeroes;
 use crate::compact::KEY_BYTES;
 use crate::directory::LogDirectory;
 use crate::directory::checkpoint::{EpochStart, write_epochs, write_offsets};
@@ -620,15 +620,19 @@ fn documented_numbers_match_the_code() {
         ),
         (
             "bytes reserved for each recent byte",
-            preallocate::RESERVED_PER_RECENT_BYTE as i64,
+            crate::append::next_segment::RESERVED_PER_RECENT_BYTE,
+        ),
+        (
+            "recent bytes of a log that rolls early, at least",
+            crate::append::next_segment::EARLY_ROLL_BYTES_MIN as i64,
         ),
         (
             "bytes of a flush that zeroes are written ahead for, at most",
-            preallocate::SMALL_FLUSH_BYTES_MAX as i64,
+            zeroes::SMALL_FLUSH_BYTES_MAX as i64,
         ),
         (
             "bytes of zeroes ahead at most, and the rest of a page",
-            preallocate::ZEROES_AHEAD_MAX as i64,
+            zeroes::ZEROES_AHEAD_MAX as i64,
         ),
         (
             "bytes of one cleaned key in the cleaner's map",

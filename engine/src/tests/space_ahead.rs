@@ -1,4 +1,4 @@
-//! A busy log reserves blocks and prepares its next segment; a quiet one has neither.
+//! A busy log prepares its next segment and reserves blocks for it; a quiet one has neither.
 
 use super::world::{Stop, World, config};
 use super::*;
@@ -28,7 +28,7 @@ fn release(log: &mut Log) {
 pub(super) fn roll_and_release(world: &mut World) -> Result<(), Stop> {
     world.open()?;
     let mut log = world.create("busy")?;
-    for _ in 0..4 {
+    for _ in 0..7 {
         world.append(&mut log, &large_batch())?;
         run(ring::yield_now());
     }
@@ -60,16 +60,48 @@ fn space_is_reserved_only_while_a_log_is_busy() {
     assert_eq!(names(), names_before, "prepared files have no names");
     world.append(&mut log, &large_batch()).unwrap();
     assert!(unused(3) + 800_100 >= config("busy").segment_bytes_max.into());
-    assert!(unused(0) > 500_000, "the roll frees nothing");
+    assert!(
+        unused(0) < 100_000,
+        "nothing is reserved in an active segment"
+    );
+    for _ in 0..3 {
+        world.append(&mut log, &large_batch()).unwrap();
+    }
+    assert!(unused(3) > 500_000, "the roll frees nothing");
     world
         .flush(&mut log, LogFlushScope::SealedSegments)
         .unwrap();
-    assert!(unused(0) < 100_000);
+    assert!(unused(3) < 100_000);
     assert!(!log.is_quiet(NOW) && log.is_quiet(TimestampMs(NOW.0 + QUIET_MS)));
     release(&mut log);
-    assert!(unused(3) < 100_000 && !log.has_reserved_space());
+    assert!(unused(6) < 100_000 && !log.has_reserved_space());
     world.close(log).unwrap();
     fault::unwatch();
     verify_indexes(&directory);
+    world.check();
+}
+
+#[test]
+fn a_fast_log_rolls_early_but_not_for_each_burst() {
+    let mut world = World::new();
+    fault::watch(None);
+    world.open().unwrap();
+    let mut log = world.create("fast").unwrap();
+    let mut base_after = |log: &mut Log, batches| {
+        for _ in 0..batches {
+            world.append(log, &large_batch()).unwrap();
+        }
+        log.segments.active.base_offset.0
+    };
+    // 21 batches are 16 MiB, and 42 a quarter of a segment.
+    assert_eq!(base_after(&mut log, 21), 0);
+    assert_eq!(base_after(&mut log, 1), 21);
+    assert!(log.segments.active.file.has_reserved_blocks());
+    release(&mut log);
+    assert_eq!(base_after(&mut log, 41), 21);
+    assert_eq!(base_after(&mut log, 1), 63);
+    world.close(log).unwrap();
+    fault::unwatch();
+    verify_indexes(&world.path("fast"));
     world.check();
 }

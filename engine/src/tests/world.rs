@@ -66,6 +66,10 @@ pub(super) fn config(topic: &str) -> Arc<LogConfig> {
             file_delete_delay_ms: 0,
             ..LogConfig::default()
         },
+        "fast" => LogConfig {
+            segment_bytes_max: 128 << 20,
+            ..small
+        },
         "busy" => LogConfig {
             segment_bytes_max: 3 << 20,
             ..small

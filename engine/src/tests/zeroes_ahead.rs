@@ -1,4 +1,4 @@
-//! Zeroes written ahead of a log that is flushed a little at a time (`preallocate`): they exist while
+//! Zeroes written ahead of a log that is flushed a little at a time (`append/zeroes`): they exist while
 //! the segment is active, and are never mistaken for data.
 
 use super::*;

@@ -21,12 +21,18 @@ pub async fn watch_forever(shard: Rc<Shard>) {
     let checked: Rc<RefCell<Vec<MountedFileSystem>>> = Rc::default();
     while !shard.is_stopping() {
         let mut partitions = shard.partitions();
+        let now = clock::now_ms();
+        if partitions
+            .iter()
+            .any(|it| it.log().is_ok_and(|log| !log.is_quiet(now)))
+        {
+            lock_program();
+        }
         partitions.retain(|partition| {
             partition.drop_unused_cache();
             partition.log().is_ok_and(|log| log.has_reserved_space())
         });
         for (disk, partitions) in by_disk(partitions) {
-            lock_program();
             if checked.borrow().contains(&disk) {
                 continue;
             }
