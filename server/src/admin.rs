@@ -6,17 +6,21 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::ApiError;
 use controller::acls::{AclBinding, AclCreateOrDeleteBatch, AclFilter, KraftOrZkAuthorizerKind};
 use controller::elect_leaders::{
     self, ElectLeadersResults, ElectLeadersType, PartitionsToElect, elect_with_log_ends,
 };
+use controller::features::{self, FeatureUpdate, FeatureUpdateResults};
 use controller::reassignments::{self, ReassignmentTarget, in_progress};
+use controller::topics::CommitOrValidate;
 use controller::zookeeper::ReplicaAssignment;
+use controller::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use protocol::error::ErrorCode;
+use protocol::ids::{BrokerId, Uuid};
 
 use crate::entropy::random_u64;
 use crate::kraft::controller_timers::decide;
+use crate::kraft::voter::KraftVoterHandle;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::metadata_mode::MetadataMode;
 use crate::shard::{METADATA_SHARD, Shard};
@@ -136,5 +140,57 @@ pub async fn change_acls(
             shard.send_request(METADATA_SHARD, write).await?;
             Ok(RejectedPatterns::new())
         }
+    }
+}
+
+/// Changes the finalized levels of features.
+pub async fn update_features(
+    shard: &Rc<Shard>,
+    updates: Vec<FeatureUpdate>,
+    mode: CommitOrValidate,
+) -> Result<FeatureUpdateResults, ApiError> {
+    let me = shard.node.broker_id;
+    let change = match shard.node.zk_broker() {
+        Some(_) => MetadataChangeShardRequest::new(move |_| Ok(reject_all(&updates))),
+        None => {
+            let voters = static_voters(shard).await;
+            MetadataChangeShardRequest::new(move |image| {
+                Ok(features::update(image, me, &voters, &updates, mode))
+            })
+        }
+    };
+    shard
+        .send_request(METADATA_SHARD, change.by_controller())
+        .await
+}
+
+/// The voters of `controller.quorum.voters`, which are those without a directory id.
+async fn static_voters(shard: &Shard) -> Vec<BrokerId> {
+    if !shard.node.is_kraft_controller() {
+        return Vec::new();
+    }
+    let ids = KraftVoterHandle::of(shard).inspect(|raft| {
+        let keys = raft.voters().iter().map(|it| it.key);
+        keys.filter(|it| it.directory == Uuid::ZERO)
+            .map(|it| it.id)
+            .collect()
+    });
+    ids.await.unwrap_or_default()
+}
+
+/// Clusters with ZooKeeper have no features.
+fn reject_all(updates: &[FeatureUpdate]) -> MetadataRecordsAndResponse<FeatureUpdateResults> {
+    let mut messages = ErrorMessageBudget::default();
+    let results = updates.iter().map(|update| {
+        let text = match update.level {
+            1.. => "Could not apply finalized feature update because the provided feature is not supported.",
+            _ => "Can not delete non-existing finalized feature.",
+        };
+        let rejected = Err(ApiError::new(ErrorCode::InvalidRequest, text));
+        (update.feature.clone(), messages.admit(rejected))
+    });
+    MetadataRecordsAndResponse {
+        records: Vec::new(),
+        outcome: results.collect(),
     }
 }

@@ -58,6 +58,16 @@ impl MetadataMode {
         }
     }
 
+    /// Whether a stored change of a topic may not be carried out yet.
+    pub fn applies_changes_later(&self) -> bool {
+        matches!(self, MetadataMode::ZooKeeper(_))
+    }
+
+    /// Whether admin requests are checked and answered as by Kafka's brokers before KRaft, where the two differ.
+    pub fn has_old_admin_rules(&self) -> bool {
+        matches!(self, MetadataMode::ZooKeeper(_))
+    }
+
     /// The state in which a partition is opened that is `recorded` in the image.
     pub fn initial_state<'a>(&self, recorded: &'a PartitionImage) -> Cow<'a, PartitionImage> {
         match self.roles_come_from_image() {

@@ -266,7 +266,7 @@ async fn change_expiry(
 /// KRaft's controller leaves the field at its default; a broker sets it.
 fn expiry_of_error(shard: &Shard, error: ErrorCode) -> i64 {
     let is_of_broker = error == ErrorCode::DelegationTokenRequestNotAllowed;
-    match is_of_broker || shard.config.zookeeper.is_some() {
+    match is_of_broker || shard.node.metadata_mode.has_old_admin_rules() {
         true => NEVER_MS,
         false => 0,
     }

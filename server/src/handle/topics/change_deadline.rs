@@ -57,8 +57,7 @@ impl TopicAdminRequestDeadline {
         is_done: impl Fn(&MetadataImage) -> bool,
         left: &str,
     ) -> Result<(), ApiError> {
-        // A standalone node has carried the change out when it is stored.
-        while shard.node.zk_broker().is_some() && !is_done(&shard.image()) {
+        while shard.node.metadata_mode.applies_changes_later() && !is_done(&shard.image()) {
             if ring::timer::now() >= self.0 || shard.is_stopping() {
                 static LINES: LineLimit = LineLimit::few();
                 if let Some(more) = LINES.due(topic) {

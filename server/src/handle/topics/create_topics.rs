@@ -172,7 +172,7 @@ async fn complete(
 fn prohibited(shard: &Shard, name: &str, times: usize) -> Option<ApiError> {
     let text = if name == topic_name::CLUSTER_METADATA {
         format!("Creation of internal topic {name} is prohibited.")
-    } else if times > 1 && shard.node.zk_broker().is_some() {
+    } else if times > 1 && shard.node.metadata_mode.has_old_admin_rules() {
         "Found multiple entries for this topic.".to_owned()
     } else if times > 1 {
         "Duplicate topic name.".to_owned()

@@ -51,9 +51,9 @@ pub async fn handle(
     };
     if request.version() >= BY_ID_SINCE {
         // With KRaft only that topic is rejected.
-        let has_zookeeper = shard.node.zk_broker().is_some();
+        let has_old_rules = shard.node.metadata_mode.has_old_admin_rules();
         for (n, topic) in body.topics.iter().enumerate() {
-            if has_zookeeper && topic.name.is_some() && !topic.topic_id.is_zero() {
+            if has_old_rules && topic.name.is_some() && !topic.topic_id.is_zero() {
                 let reason = "Topic name and topic ID can not both be specified.";
                 return Err(ConnectionCloseReason(reason.to_owned()));
             }

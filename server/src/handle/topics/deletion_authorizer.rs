@@ -20,9 +20,9 @@ type DeletionRejection = (ErrorCode, Option<String>);
 
 impl DeleteTopicsAuthorizer {
     pub fn new(shard: &Shard, authorizer: RequestAuthorizer) -> DeleteTopicsAuthorizer {
-        DeleteTopicsAuthorizer(match shard.node.zk_broker() {
-            Some(_) => authorizer,
-            None => authorizer.unless_cluster_allows(AclOperation::Delete),
+        DeleteTopicsAuthorizer(match shard.node.metadata_mode.has_old_admin_rules() {
+            true => authorizer,
+            false => authorizer.unless_cluster_allows(AclOperation::Delete),
         })
     }
 
@@ -59,9 +59,12 @@ impl DeleteTopicsAuthorizer {
         image: &MetadataImage,
         name: &str,
     ) -> Result<(), DeletionRejection> {
-        let error = match (self.rights_on(name), shard.node.zk_broker()) {
-            ((true, true), _) | ((_, true), Some(_)) => return Ok(()),
-            ((true, false), None) if image.topic(name).is_none() => {
+        let error = match (
+            self.rights_on(name),
+            shard.node.metadata_mode.has_old_admin_rules(),
+        ) {
+            ((true, true), _) | ((_, true), true) => return Ok(()),
+            ((true, false), false) if image.topic(name).is_none() => {
                 ErrorCode::UnknownTopicOrPartition
             }
             _ => DENIED,
@@ -82,8 +85,11 @@ impl DeleteTopicsAuthorizer {
                 false => (ErrorCode::NotController, None),
             });
         };
-        match (self.rights_on(&known.name), shard.node.zk_broker()) {
-            ((true, true), _) | ((_, true), None) => Ok(()),
+        match (
+            self.rights_on(&known.name),
+            shard.node.metadata_mode.has_old_admin_rules(),
+        ) {
+            ((true, true), _) | ((_, true), false) => Ok(()),
             ((true, false), _) => Err((DENIED, Some(known.name.to_string()))),
             ((false, _), _) => Err((DENIED, None)),
         }
