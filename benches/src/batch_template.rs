@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use protocol::batch::{
     ATTRIBUTES_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchAttributes,
     BatchBuilder, BatchOptions, CRC_AT, CRC_COVERS_FROM, Compression, MAX_TIMESTAMP_AT, NewRecord,
-    PRODUCER_EPOCH_AT, PRODUCER_ID_AT, sequence_after,
+    PRODUCER_EPOCH_AT, PRODUCER_ID_AT,
 };
 use protocol::checksum::{crc32c, crc32c_append};
 
@@ -44,9 +44,6 @@ pub struct BenchBatchTemplateOptions {
     pub keys: u64,
 }
 
-/// The distance between consecutive keys, for a scattered order.
-const KEY_STEP: u64 = 2_654_435_761;
-
 /// The records that all batches of a run share.
 pub struct BenchRecordBatchTemplate {
     shape: BenchBatchTemplateOptions,
@@ -66,14 +63,6 @@ struct BenchPrecomputedRecordBatch {
     records_crc: u32,
     /// The contribution of each bit of the header's CRC to the batch's CRC; CRCs are linear.
     header_bits: Option<[u32; 32]>,
-}
-
-/// The state of a producer, which is not idempotent by default.
-#[derive(Default)]
-pub(crate) struct BenchProducerSequenceState {
-    identity: Option<(i64, i16)>,
-    sequences: Vec<i32>,
-    records_keyed: u64,
 }
 
 /// What the header of a batch says about its producer.
@@ -107,32 +96,6 @@ impl BenchOutgoingRecordBatch {
     /// The size of the batch in bytes.
     pub fn bytes(&self) -> usize {
         BATCH_OVERHEAD + self.records_bytes
-    }
-}
-
-impl BenchProducerSequenceState {
-    /// An idempotent producer with sequence number 0 in each partition.
-    pub fn idempotent(producer_id: i64, epoch: i16, partitions: usize) -> Self {
-        Self {
-            identity: Some((producer_id, epoch)),
-            sequences: vec![0; partitions],
-            records_keyed: 0,
-        }
-    }
-
-    /// The producer id, epoch and base sequence of the next batch for a partition.
-    fn next(&mut self, partition: usize, records: u32) -> BenchBatchProducerFields {
-        let Some((id, epoch)) = self.identity else {
-            return BenchBatchProducerFields::NONE;
-        };
-        let base_sequence = self.sequences[partition];
-        self.sequences[partition] = sequence_after(base_sequence, records as i32);
-        BenchBatchProducerFields {
-            id,
-            epoch,
-            base_sequence,
-            is_transactional: false,
-        }
     }
 }
 
@@ -198,23 +161,6 @@ impl BenchRecordBatchTemplate {
         self.sized(records).records_crc
     }
 
-    /// A batch for a partition, with the current time as the timestamp.
-    pub(crate) fn batch(
-        &self,
-        records: u32,
-        sender: &mut BenchProducerSequenceState,
-        partition: usize,
-    ) -> BenchOutgoingRecordBatch {
-        let producer = sender.next(partition, records);
-        if self.shape.keys == 0 {
-            return self.batch_of(records, producer);
-        }
-        let first = sender.records_keyed;
-        sender.records_keyed += u64::from(records);
-        let key = |record: u64| (first + record).wrapping_mul(KEY_STEP) % self.shape.keys;
-        self.keyed_batch(records, producer, key)
-    }
-
     /// A batch of a template without keys, with the current time as the timestamp.
     pub(crate) fn batch_of(
         &self,
@@ -242,11 +188,9 @@ impl BenchRecordBatchTemplate {
     pub(crate) fn stamped_batch(
         &self,
         records: u32,
-        sender: &mut BenchProducerSequenceState,
-        partition: usize,
+        producer: BenchBatchProducerFields,
         stamp: impl Fn(u64) -> Nanos,
     ) -> BenchOutgoingRecordBatch {
-        let producer = sender.next(partition, records);
         self.patched_batch(records, producer, |bytes, record, value_at| {
             bytes[value_at..][..8].copy_from_slice(&stamp(record).0.to_be_bytes());
         })
@@ -402,10 +346,15 @@ mod tests {
     fn batches_of_every_size_are_valid() {
         for record_bytes in [0, 10, 100, 1000] {
             let template = template(record_bytes, Compression::None);
-            let mut sender = BenchProducerSequenceState::idempotent(77, 3, 2);
             let mut sequence = 0;
             for records in 1..=template.records_max() {
-                let batch = template.batch(records, &mut sender, 1);
+                let producer = BenchBatchProducerFields {
+                    id: 77,
+                    epoch: 3,
+                    base_sequence: sequence,
+                    is_transactional: false,
+                };
+                let batch = template.batch_of(records, producer);
                 let bytes = whole(&batch);
                 assert!(bytes.len() <= 16_384 && bytes.len() == batch.bytes());
                 let view = BatchView::first_of(&bytes).expect("a batch");
@@ -422,8 +371,7 @@ mod tests {
         for compression in Compression::ALL {
             let template = template(100, compression);
             for records in [1, 2, template.records_max()] {
-                let bytes =
-                    whole(&template.batch(records, &mut BenchProducerSequenceState::default(), 0));
+                let bytes = whole(&template.batch_of(records, BenchBatchProducerFields::NONE));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 assert_eq!(view.compression(), Ok(compression));
@@ -436,8 +384,7 @@ mod tests {
     fn values_begin_with_timestamps() {
         let template = template(100, Compression::None);
         let stamp = |record| Nanos(1_000_000 + record);
-        let batch =
-            template.stamped_batch(70, &mut BenchProducerSequenceState::default(), 0, stamp);
+        let batch = template.stamped_batch(70, BenchBatchProducerFields::NONE, stamp);
         let bytes = whole(&batch);
         let view = BatchView::first_of(&bytes).expect("a batch");
         view.validate_relaxed().expect("valid");
@@ -456,10 +403,10 @@ mod tests {
                 keys: 50,
                 ..template(record_bytes, Compression::None).shape
             });
-            let mut sender = BenchProducerSequenceState::default();
             let mut seen = std::collections::HashMap::new();
-            for _ in 0..25 {
-                let bytes = whole(&template.batch(8, &mut sender, 0));
+            for batch in 0..25 {
+                let key = |record| (batch * 8 + record) % 50;
+                let bytes = whole(&template.keyed_batch(8, BenchBatchProducerFields::NONE, key));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 for record in view.records().expect("plain").map(Result::unwrap) {

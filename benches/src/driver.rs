@@ -7,12 +7,16 @@
 //!
 //! Other threads do what blocks, and respond through a `mailbox`: opening connections (`thread_services`),
 //! `refresh_leaders`, and the requests to coordinators of each `group_member` and for a producer's `transactions`.
+//!
+//! `bench produce` and `bench consume` lead the same threads through a `strict` run instead of the phases.
 
+mod assignment;
 mod batch_factory;
 mod broker_link;
 mod consumer;
 mod coordinator_client;
 mod error_log;
+mod fetch_request;
 mod group_member;
 mod load_thread;
 mod mailbox;
@@ -20,13 +24,16 @@ mod offset_ranges;
 mod partition_ledger;
 mod phases;
 mod plan;
+mod produce_request;
 mod producer;
 mod record_accumulator;
 mod record_source;
 mod refresh_leaders;
+pub(crate) mod request_totals;
 mod run_context;
 mod run_recorder;
 mod running_load;
+pub(crate) mod strict;
 mod thread_sample;
 mod thread_services;
 mod transactions;
@@ -39,6 +46,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use security::connector::ClientSecurityConnector;
 
 pub use plan::*;
+pub use strict::ProgressObserver;
 
 use crate::admin_client::BenchOffsetSpec;
 use crate::clock::{Nanos, unix_millis};

@@ -1,7 +1,6 @@
 //! Errors of the benchmarks, and which of them Kafka's clients retry.
 
 use std::io;
-use std::net::SocketAddr;
 
 use client::ToolClientError;
 use protocol::error::ErrorCode;
@@ -69,10 +68,6 @@ impl BenchError {
     pub fn timed_out(doing: impl Into<String>, timeout: Nanos) -> Self {
         let (doing, seconds) = (doing.into(), timeout.seconds());
         Self::TimedOut { doing, seconds }
-    }
-
-    pub(crate) fn closed(broker: SocketAddr) -> Self {
-        Self::Broken(format!("{broker} closed the connection"))
     }
 
     pub(crate) fn io(doing: String, source: io::Error) -> Self {

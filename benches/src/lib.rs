@@ -5,7 +5,6 @@
 
 #![forbid(unsafe_code)]
 
-mod acknowledged_offsets;
 pub mod admin_client;
 pub mod batch_template;
 pub mod client_properties;
@@ -26,7 +25,6 @@ mod payload;
 mod poller;
 pub mod process_cost;
 pub mod produce;
-pub mod progress;
 pub mod rate_search;
 pub mod results;
 mod schedule;

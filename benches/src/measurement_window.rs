@@ -1,10 +1,4 @@
 //! The measured part of a run, from the end of the warm-up to the last response.
-//!
-//! The first load thread that notices the end of the warm-up reads the processes' costs, so that
-//! work and cost are measured from the same time.
-
-use std::io;
-use std::sync::OnceLock;
 
 use crate::clock::Nanos;
 use crate::process_cost::{BenchCpuAndMemoryCost, ProcessResourceUsage};
@@ -12,14 +6,8 @@ use crate::{BenchError, IoErrorContextExt, Result};
 
 /// The start of the measurement, and the costs of the processes at that time.
 pub struct BenchMeasurementWindow {
-    opens_at: Nanos,
+    opened_at: Nanos,
     broker_pids: Vec<u32>,
-    opened: OnceLock<Result<ResourceUsageAtMeasurementStart, io::ErrorKind>>,
-}
-
-#[derive(Clone, Copy)]
-struct ResourceUsageAtMeasurementStart {
-    at: Nanos,
     brokers: ProcessResourceUsage,
     own: ProcessResourceUsage,
 }
@@ -33,26 +21,14 @@ pub struct BenchBrokerAndClientUsage {
 }
 
 impl BenchMeasurementWindow {
-    pub fn new(opens_at: Nanos, broker_pids: Vec<u32>) -> Self {
-        Self {
-            opens_at,
-            broker_pids,
-            opened: OnceLock::new(),
-        }
-    }
-
-    pub fn opens_at(&self) -> Nanos {
-        self.opens_at
-    }
-
-    /// Whether the window is open at `now`. The first call after the opening reads the costs.
-    pub fn is_open(&self, now: Nanos) -> bool {
-        if now < self.opens_at {
-            return false;
-        }
-        self.opened
-            .get_or_init(|| self.read(now).map_err(|error| error.kind()));
-        true
+    pub fn open(broker_pids: &[u32]) -> Result<Self> {
+        let doing = || format!("reading the cost of processes {broker_pids:?}");
+        Ok(Self {
+            broker_pids: broker_pids.to_vec(),
+            brokers: ProcessResourceUsage::of_all(broker_pids).context(doing())?,
+            own: ProcessResourceUsage::of_self().context(doing())?,
+            opened_at: Nanos::now(),
+        })
     }
 
     /// Ends the measurement at `until`, with the number of processed records.
@@ -62,33 +38,19 @@ impl BenchMeasurementWindow {
         records: u64,
         payload_bytes: u64,
     ) -> Result<BenchBrokerAndClientUsage> {
-        let doing = || format!("reading the cost of processes {:?}", self.broker_pids);
         if records == 0 {
             let said = "nothing was counted: the topic is empty or the run too short";
             return Err(BenchError::Unusable(said.to_owned()));
         }
-        let after = self.read(until).context(doing())?;
-        let before = match self.opened.get() {
-            Some(Ok(before)) => *before,
-            Some(Err(kind)) => return Err(BenchError::io(doing(), (*kind).into())),
-            None => after,
-        };
-        let seconds = until.since(before.at).seconds();
+        let after = Self::open(&self.broker_pids)?;
+        let seconds = until.since(self.opened_at).seconds();
         let cost = |before, after| {
             BenchCpuAndMemoryCost::between(before, after, seconds, records, payload_bytes)
         };
         Ok(BenchBrokerAndClientUsage {
             seconds,
-            broker: (!self.broker_pids.is_empty()).then(|| cost(before.brokers, after.brokers)),
-            generator: cost(before.own, after.own),
-        })
-    }
-
-    fn read(&self, at: Nanos) -> io::Result<ResourceUsageAtMeasurementStart> {
-        Ok(ResourceUsageAtMeasurementStart {
-            at,
-            brokers: ProcessResourceUsage::of_all(&self.broker_pids)?,
-            own: ProcessResourceUsage::of_self()?,
+            broker: (!self.broker_pids.is_empty()).then(|| cost(self.brokers, after.brokers)),
+            generator: cost(self.own, after.own),
         })
     }
 }

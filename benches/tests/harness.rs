@@ -92,6 +92,20 @@ fn the_checksum_depends_only_on_the_records() {
 }
 
 #[test]
+fn batches_and_checksums_are_those_of_earlier_releases() {
+    let broker = FakeBroker::start(6, Fault::None);
+    let report = produce::run(produce::ProduceBenchOptions {
+        bootstrap_server: broker.address().to_string(),
+        connections: 3,
+        records: Some(20_001),
+        ..produce::ProduceBenchOptions::default()
+    })
+    .expect("produce");
+    assert_eq!(report.batches, 156);
+    assert_eq!(report.checksum, "13d8dab26ca7bb38");
+}
+
+#[test]
 fn one_record_is_in_flight_on_each_connection() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
     let report = produce::run(produce::ProduceBenchOptions {

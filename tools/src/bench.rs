@@ -15,7 +15,7 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use benches::progress::BenchProgressObserver;
+use benches::driver::ProgressObserver;
 use clap::Subcommand;
 
 use crate::progress_bar::{ProgressBarUnit, ToolProgressBar};
@@ -62,7 +62,7 @@ pub fn run(bench: BenchSubcommand) -> ExitCode {
     }
 }
 
-fn with_bar<T>(label: &'static str, run: impl FnOnce(BenchProgressObserver<'_>) -> T) -> T {
+fn with_bar<T>(label: &'static str, run: impl FnOnce(ProgressObserver<'_>) -> T) -> T {
     const STEPS: u32 = 1_000_000;
     let bar = ToolProgressBar::new(label, ProgressBarUnit::Percent, STEPS.into());
     let observer = |share: f64| bar.set_position((share * f64::from(STEPS)) as u64);

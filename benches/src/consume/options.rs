@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser};
 
+use crate::clock::Nanos;
+use crate::driver::{BenchGroupPlan, BenchGroupRead, BenchRunPlan, StrictPlan};
 use crate::workload::units::parse_seconds;
 use crate::{BenchError, Result};
 
@@ -84,5 +86,31 @@ impl ConsumeBenchOptions {
             return Err(BenchError::Unusable(said.to_owned()));
         }
         Ok(())
+    }
+
+    pub(super) fn plan(&self) -> BenchRunPlan {
+        let mut plan = BenchRunPlan {
+            topics: vec![self.topic.clone()],
+            groups: vec![BenchGroupPlan {
+                members: self.connections,
+                read: BenchGroupRead::CatchUp,
+                fetch_min_bytes: self.min_bytes,
+                fetch_max_bytes: self.max_bytes,
+                partition_max_bytes: self.partition_max_bytes,
+                fetch_max_wait: Nanos::from_millis(self.max_wait_ms.into()),
+                checks_crcs: self.check_crc,
+                ..BenchGroupPlan::default()
+            }],
+            request_timeout: Nanos::from_seconds(self.timeout),
+            threads: self.threads,
+            strict: Some(StrictPlan {
+                has_sessions: self.fetch_session,
+                fetched_max: self.records,
+                ..StrictPlan::default()
+            }),
+            ..BenchRunPlan::default()
+        };
+        plan.producers.per_topic = 0;
+        plan
     }
 }

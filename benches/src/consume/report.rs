@@ -4,9 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::admin_client::BenchTopicWithLeaders;
 use crate::consume::ConsumeBenchOptions;
-use crate::consume::load::ConsumeBenchThreadStats;
+use crate::driver::request_totals::RequestTotals;
 use crate::latency::LatencyPercentiles;
 use crate::measurement_window::BenchBrokerAndClientUsage;
 use crate::process_cost::BenchCpuAndMemoryCost;
@@ -49,23 +48,22 @@ pub struct ConsumeBenchReport {
 impl ConsumeBenchReport {
     pub(super) fn new(
         options: &ConsumeBenchOptions,
-        topic: &BenchTopicWithLeaders,
-        tally: &ConsumeBenchThreadStats,
+        partitions: usize,
+        fetched: &RequestTotals,
         costs: BenchBrokerAndClientUsage,
     ) -> Self {
-        let fetched = &tally.fetched;
         Self {
-            topic: topic.name.clone(),
-            partitions: topic.leaders.len(),
+            topic: options.topic.clone(),
+            partitions,
             connections: options.connections,
             seconds: costs.seconds,
             records: fetched.records,
             bytes: fetched.bytes,
             records_per_second: fetched.records as f64 / costs.seconds,
             mb_per_second: fetched.bytes as f64 / 1e6 / costs.seconds,
-            fetches: tally.fetches,
+            fetches: fetched.requests,
             batches: fetched.batches,
-            latency_from_sent: tally.from_sent.summary(),
+            latency_from_sent: fetched.from_sent.summary(),
             broker: costs.broker,
             generator: costs.generator,
             checksum: format!("{:016x}", fetched.checksum),

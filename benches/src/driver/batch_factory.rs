@@ -28,6 +28,7 @@ pub struct BenchBatchFactory {
     key_bytes: u64,
     batch_bytes_max: u64,
     compression: Compression,
+    kept_bytes_max: u64,
 }
 
 enum BenchBatchValues {
@@ -56,11 +57,12 @@ pub struct BenchBatchContent {
 
 impl BenchBatchFactory {
     pub fn new(plan: &BenchRunPlan) -> Self {
-        let has_keys = plan.keys != BenchRecordKeys::None;
+        let has_keys =
+            plan.keys != BenchRecordKeys::None || plan.strict.is_some_and(|it| it.keys > 0);
         let shape = |record_bytes, random_ratio| BenchBatchTemplateOptions {
             record_bytes,
             random_ratio,
-            seed: 1,
+            seed: plan.strict.map_or(1, |it| it.seed),
             batch_bytes_max: plan.producers.batch_bytes,
             batch_records_max: usize::MAX,
             compression: plan.producers.compression,
@@ -95,6 +97,8 @@ impl BenchBatchFactory {
         };
         Self {
             values,
+            // Checksums need every size anyway.
+            kept_bytes_max: plan.strict.map_or(COMPRESSED_SIZES_BYTES_MAX, |_| u64::MAX),
             key_bytes: if has_keys { KEY_BYTES } else { 0 },
             batch_bytes_max: plan.producers.batch_bytes as u64,
             compression: plan.producers.compression,
@@ -146,6 +150,14 @@ impl BenchBatchFactory {
         ((bytes as f64 / record_bytes) as u64).max(1)
     }
 
+    /// `None` if values have different sizes.
+    pub fn template(&self) -> Option<&BenchRecordBatchTemplate> {
+        match &self.values {
+            BenchBatchValues::SameSize { template, .. } => Some(template),
+            BenchBatchValues::Listed { .. } => None,
+        }
+    }
+
     pub fn build(
         &self,
         content: &BenchBatchContent,
@@ -165,7 +177,7 @@ impl BenchBatchFactory {
         let is_plain = self.compression == Compression::None;
         let smaller_sizes_bytes = u64::from(records).pow(2) * record_bytes / 2;
         let may_be_kept =
-            records == template.records_max() || smaller_sizes_bytes <= COMPRESSED_SIZES_BYTES_MAX;
+            records == template.records_max() || smaller_sizes_bytes <= self.kept_bytes_max;
         match content.keys.is_empty() {
             true if is_plain || may_be_kept => template.batch_of(records, producer),
             false if is_plain => {

@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::Ordering;
 
 use super::thread_services::{
     BenchConnectionOpening, BenchConnectionToken, BenchLoadThreadServices,
@@ -41,7 +40,8 @@ enum BenchBrokerLinkState {
 pub struct BenchInFlightRequest<R> {
     pub correlation: i32,
     pub content: R,
-    sent_at: Nanos,
+    pub sent_at: Nanos,
+    pub wire_bytes: usize,
 }
 
 impl<R> BenchBrokerLink<R> {
@@ -102,12 +102,12 @@ impl<R> BenchBrokerLink<R> {
         Ok(())
     }
 
-    /// Adds a request, which `write` queues with the given correlation id. The link must have room.
+    /// Adds a request, which `write` queues with the given correlation id, returning its size. The link must have room.
     pub fn queue(
         &mut self,
         content: R,
         now: Nanos,
-        write: impl FnOnce(&mut BenchConnection, &R, i32) -> Result<()>,
+        write: impl FnOnce(&mut BenchConnection, &R, i32) -> Result<usize>,
     ) -> Result<()> {
         let BenchBrokerLinkState::Open(connection) = &mut self.state else {
             unreachable!("a link with room is open");
@@ -119,8 +119,9 @@ impl<R> BenchBrokerLink<R> {
             correlation,
             content,
             sent_at: now,
+            wire_bytes: *written.as_ref().unwrap_or(&0),
         });
-        written
+        written.map(drop)
     }
 
     /// Sends queued bytes. If the send buffer is full, an event continues.
@@ -180,24 +181,22 @@ impl<R> BenchBrokerLink<R> {
     }
 
     /// With acks=0, takes a request once all are written to the socket.
-    pub fn take_written(&mut self) -> Option<R> {
+    pub fn take_written(&mut self) -> Option<BenchInFlightRequest<R>> {
         let is_written = self.flushed == SocketFlushStatus::All;
-        let request = self.in_flight.pop_front_if(|_| is_written);
-        request.map(|request| request.content)
+        self.in_flight.pop_front_if(|_| is_written)
     }
 
     /// Closes the connection, reports the error, and returns the requests that were in flight.
     pub fn close(
         &mut self,
-        error: &BenchError,
+        error: BenchError,
         now: Nanos,
         services: &BenchLoadThreadServices,
     ) -> Vec<R> {
         let run = &services.run;
-        // Before the load begins, the cause is usually the set-up: an address, a login, the limit of open files.
-        match error.is_retriable() && run.has_begun.load(Ordering::Relaxed) {
+        match error.is_retriable() && run.retries() {
             true => run.errors.count(error),
-            false => run.errors.fail(error),
+            false => run.errors.fail_with(error),
         }
         services.refresh_leaders();
         self.state = BenchBrokerLinkState::ClosedUntil(now.plus(self.backoff));

@@ -1,27 +1,27 @@
 //! One consumer of a group. Like Kafka's, it has a fetch session with each leader of its partitions, and one request
-//! in flight on each. It reads the headers of batches, and enters their offsets in the ledgers.
+//! in flight on each. Its `assignment` reads the responses.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
-use client::AbortedTransactionFilter;
-use protocol::batch::{BatchError, BatchIter};
 use protocol::error::ErrorCode;
-use protocol::messages::fetch::{FetchResponse, PartitionData};
+use protocol::messages::fetch::FetchResponse;
 use protocol::wire::Records;
 
+use super::assignment::{
+    BenchAssignedPartition, BenchAssignedPartitions, BenchPartitionFetchState,
+};
 use super::broker_link::BenchBrokerLink;
+use super::fetch_request::{self, BenchFetchSessionPosition};
 use super::group_member::{BenchGroupMember, BenchLogBoundsRequest};
 use super::mailbox::BenchGroupMemberEvent;
 use super::plan::BenchGroupRead;
 use super::run_context::{BenchGroupMemberIndex, BenchRunContext, RETRY_BACKOFF};
-use super::thread_sample::BenchThreadSample;
 use super::thread_services::{BenchConnectionToken, BenchLoadThreadServices};
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk};
-use crate::consume::request::{self, BenchFetchSessionPosition};
 use crate::poller::ReadySocket;
 use crate::{BenchError, Result};
 
@@ -34,29 +34,8 @@ pub struct BenchWorkloadConsumer {
     /// Changes whenever a position may move back, after which responses to earlier requests are ignored.
     assignment_version: u64,
     leaders: Vec<BenchLeaderFetcher>,
-    member: Sender<BenchLogBoundsRequest>,
-}
-
-/// The partitions of a consumer, and what reading them needs.
-struct BenchAssignedPartitions {
-    by_index: BTreeMap<usize, BenchAssignedPartition>,
-    /// When the partitions that had an error are fetched again.
-    retry_at: Nanos,
-    /// Whether a partition has left the state `Fetching` since they were divided among the leaders.
-    must_divide: bool,
-    awaits_log_bounds: bool,
-}
-
-struct BenchAssignedPartition {
-    position: i64,
-    state: BenchPartitionFetchState,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum BenchPartitionFetchState {
-    Fetching,
-    BackingOff,
-    OutOfRange,
+    /// `None` in a strict run.
+    member: Option<Sender<BenchLogBoundsRequest>>,
 }
 
 struct BenchLeaderFetcher {
@@ -68,6 +47,8 @@ struct BenchLeaderFetcher {
     must_send_all: bool,
     /// The partitions whose positions differ from the session's.
     moved: Vec<usize>,
+    /// Those that have reached their ends.
+    forgotten: Vec<i32>,
     /// The partition with which the next full request begins, so that a size limit starves none.
     rotation: usize,
     not_before: Nanos,
@@ -80,7 +61,7 @@ impl BenchWorkloadConsumer {
         is_member_running: Sender<()>,
         services: &BenchLoadThreadServices,
     ) -> Result<Self> {
-        Ok(Self {
+        let mut consumer = Self {
             client,
             index,
             is_paused: services.run.plan.groups[index.group].read == BenchGroupRead::CatchUp,
@@ -92,8 +73,39 @@ impl BenchWorkloadConsumer {
             },
             assignment_version: 0,
             leaders: Vec::new(),
-            member: BenchGroupMember::start(index, client, is_member_running, services)?,
-        })
+            member: None,
+        };
+        match services.run.plan.strict {
+            Some(_) => consumer.assign_share(services),
+            None => {
+                consumer.member = Some(BenchGroupMember::start(
+                    index,
+                    client,
+                    is_member_running,
+                    services,
+                )?)
+            }
+        }
+        Ok(consumer)
+    }
+
+    /// In a strict run: takes its share of the partitions, and begins them anew.
+    pub fn assign_share(&mut self, services: &BenchLoadThreadServices) {
+        let (topic, plan) = (
+            &services.run.topics[self.index.topic],
+            &services.run.plan.groups[self.index.group],
+        );
+        let partition = |index: usize| match plan.read {
+            BenchGroupRead::Tail => {
+                BenchAssignedPartition::new(topic.first_offsets[index], i64::MAX)
+            }
+            BenchGroupRead::CatchUp => {
+                BenchAssignedPartition::new(topic.start_offsets[index], topic.first_offsets[index])
+            }
+        };
+        let own = (self.index.member..topic.partitions()).step_by(plan.members);
+        self.partitions.by_index = own.map(|index| (index, partition(index))).collect();
+        self.on_assignment(services);
     }
 
     pub fn resume(&mut self) {
@@ -105,7 +117,7 @@ impl BenchWorkloadConsumer {
         self.partitions.must_divide = false;
         let mut by_broker: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
         for (index, partition) in &self.partitions.by_index {
-            if partition.state == BenchPartitionFetchState::Fetching
+            if partition.is_fetched()
                 && let Some(broker) = services.leaders.leader(self.index.topic, *index)
             {
                 by_broker.entry(broker).or_default().push(*index);
@@ -149,9 +161,8 @@ impl BenchWorkloadConsumer {
                 generation,
                 positions,
             } => {
-                let state = BenchPartitionFetchState::Fetching;
                 let partition =
-                    |(index, position)| (index, BenchAssignedPartition { position, state });
+                    |(index, position)| (index, BenchAssignedPartition::new(position, i64::MAX));
                 self.partitions.by_index = positions.into_iter().map(partition).collect();
                 own_generation.store(generation, Ordering::Relaxed);
             }
@@ -164,6 +175,10 @@ impl BenchWorkloadConsumer {
                 self.partitions.reset(&bounds, self.index, &services.run);
             }
         }
+        self.on_assignment(services);
+    }
+
+    fn on_assignment(&mut self, services: &BenchLoadThreadServices) {
         self.assignment_version += 1;
         (self.leaders.iter_mut()).for_each(|leader| leader.must_send_all = true);
         self.follow_leaders(services);
@@ -171,8 +186,10 @@ impl BenchWorkloadConsumer {
 
     /// Does what is due, and returns when to call again unless an event comes earlier.
     pub fn poll(&mut self, now: Nanos, services: &mut BenchLoadThreadServices) -> Nanos {
-        if now >= self.partitions.retry_at {
-            self.partitions.end_backoff(&self.member);
+        if now >= self.partitions.retry_at
+            && let Some(member) = &self.member
+        {
+            self.partitions.end_backoff(member);
         }
         if self.partitions.must_divide {
             self.follow_leaders(services);
@@ -193,9 +210,15 @@ impl BenchWorkloadConsumer {
     /// Whether the consumer has its partitions and connections. The first member speaks for the whole group.
     pub fn is_ready(&self, run: &BenchRunContext) -> bool {
         let group = run.group(self.index);
-        group.generations[self.index.member].load(Ordering::Relaxed) >= 0
-            && (self.index.member > 0 || group.is_stable())
+        let is_assigned = group.generations[self.index.member].load(Ordering::Relaxed) >= 0
+            && (self.index.member > 0 || group.is_stable());
+        (is_assigned || self.member.is_none())
             && self.leaders.iter().all(|leader| leader.link.is_ready())
+    }
+
+    /// Whether a strict read has reached its ends or its limit.
+    pub fn is_finished(&self, run: &BenchRunContext) -> bool {
+        run.has_fetched_enough() || self.leaders.iter().all(|leader| !leader.link.is_needed)
     }
 
     fn fetch(
@@ -207,25 +230,34 @@ impl BenchWorkloadConsumer {
         let leader = &mut self.leaders[at];
         leader.link.maintain(now, services)?;
         let is_wanted = !self.is_paused && leader.link.is_needed && now >= leader.not_before;
-        if !is_wanted || !leader.link.has_room(now, 1) {
+        if !is_wanted || services.run.has_fetched_enough() || !leader.link.has_room(now, 1) {
             return Ok(());
         }
         if std::mem::take(&mut leader.must_send_all) || leader.session.epoch == 0 {
             leader.session.epoch = 0;
+            leader.forgotten.clear();
             leader.rotation = (leader.rotation + 1) % leader.partitions.len();
             leader.moved.clone_from(&leader.partitions);
             leader.moved.rotate_left(leader.rotation);
         }
-        let (wire, session) = (&services.run.group(self.index).fetch, leader.session);
+        let session = match services.run.plan.strict {
+            Some(strict) if !strict.has_sessions => BenchFetchSessionPosition::WITHOUT_SESSION,
+            _ => leader.session,
+        };
+        let (wire, forgotten) = (
+            &services.run.group(self.index).fetch,
+            std::mem::take(&mut leader.forgotten),
+        );
         let position = |index: usize| Some((index, self.partitions.by_index.get(&index)?.position));
         let named = leader.moved.drain(..).filter_map(position);
         (leader.link).queue(
             self.assignment_version,
             now,
             |connection, _, correlation| {
-                let frame = request::encode(wire, session, named, Vec::new(), correlation)?;
+                let frame = fetch_request::encode(wire, session, named, forgotten, correlation)?;
+                let bytes = frame.bytes.len();
                 connection.queue(BenchSendChunk::Owned(frame.bytes));
-                Ok(())
+                Ok(bytes)
             },
         )?;
         leader.link.flush(services)
@@ -251,16 +283,18 @@ impl BenchWorkloadConsumer {
         }
         leader.session.advance(response.session_id);
         if let Err(error) = BenchError::rejected(|| "fetching".to_owned(), response.error_code) {
-            if !error.is_retriable() && !is_about_the_session(&error) {
+            if run.plan.strict.is_some() || !(error.is_retriable() || is_about_the_session(&error))
+            {
                 return Err(error);
             }
             run.errors.count(error);
             (leader.must_send_all, leader.not_before) = (true, now.plus(RETRY_BACKOFF));
             return Ok(());
         }
-        if sent.content != self.assignment_version {
+        if sent.content != self.assignment_version || run.has_fetched_enough() {
             return Ok(());
         }
+        let records_before = services.sample.fetches.records;
         for data in response.responses.iter().flat_map(|it| &it.partitions) {
             let index = data.partition_index as usize;
             let Some(partition) = self.partitions.by_index.get_mut(&index) else {
@@ -270,6 +304,7 @@ impl BenchWorkloadConsumer {
             };
             if let Err(error) = BenchError::rejected(|| "fetching".to_owned(), data.error_code) {
                 partition.state = match error.code() {
+                    _ if run.plan.strict.is_some() => return Err(error),
                     Some(ErrorCode::OffsetOutOfRange) => BenchPartitionFetchState::OutOfRange,
                     _ if error.is_retriable() => BenchPartitionFetchState::BackingOff,
                     _ => return Err(error),
@@ -283,113 +318,25 @@ impl BenchWorkloadConsumer {
             let read = partition.read(data, self.index, now, run, &mut services.sample);
             let name = &run.topics[self.index.topic].name;
             read.map_err(|error| BenchError::Broken(format!("{name}-{index}: {error}")))?;
-            // Also if they were all known: a former leader's last response may have brought them.
-            if matches!(&data.records, Some(Records::Bytes(bytes)) if !bytes.is_empty()) {
+            if !partition.is_fetched() {
+                leader.forgotten.push(data.partition_index);
+            } else if matches!(&data.records, Some(Records::Bytes(bytes)) if !bytes.is_empty()) {
+                // Also if they were all known: a former leader's last response may have brought them.
                 leader.moved.push(index);
             }
         }
-        Ok(())
-    }
-}
-
-impl BenchAssignedPartitions {
-    fn end_backoff(&mut self, member: &Sender<BenchLogBoundsRequest>) {
-        (self.retry_at, self.must_divide) = (Nanos::NEVER, true);
-        for partition in self.by_index.values_mut() {
-            match partition.state {
-                BenchPartitionFetchState::BackingOff => {
-                    partition.state = BenchPartitionFetchState::Fetching;
-                }
-                BenchPartitionFetchState::OutOfRange if !self.awaits_log_bounds => {
-                    self.awaits_log_bounds = member.send(BenchLogBoundsRequest).is_ok();
-                }
-                BenchPartitionFetchState::OutOfRange | BenchPartitionFetchState::Fetching => {}
-            }
+        if !leader.forgotten.is_empty() {
+            leader
+                .partitions
+                .retain(|index| self.partitions.by_index[index].is_fetched());
+            leader.link.is_needed = !leader.partitions.is_empty();
         }
-    }
-
-    /// Moves positions that are out of range to the nearer end of their logs.
-    fn reset(
-        &mut self,
-        bounds: &[(i64, i64)],
-        member: BenchGroupMemberIndex,
-        run: &BenchRunContext,
-    ) {
-        self.awaits_log_bounds = false;
-        for (index, partition) in &mut self.by_index {
-            if partition.state != BenchPartitionFetchState::OutOfRange {
-                continue;
-            }
-            partition.state = BenchPartitionFetchState::Fetching;
-            if let Some(&(start, end)) = bounds.get(*index) {
-                partition.position = partition.position.min(end).max(start);
-                let mut ledger = run.topics[member.topic].ledger(*index);
-                ledger.skip_to(member.group, partition.position);
-            }
-        }
-    }
-}
-
-impl BenchAssignedPartition {
-    /// Reads the batches of a response that arrived at `now`.
-    fn read(
-        &mut self,
-        data: &PartitionData<'_>,
-        member: BenchGroupMemberIndex,
-        now: Nanos,
-        run: &BenchRunContext,
-        sample: &mut BenchThreadSample,
-    ) -> Result<(), BatchError> {
-        let plan = &run.plan.groups[member.group];
-        let bytes: &[u8] = match &data.records {
-            Some(Records::Bytes(bytes)) => bytes,
-            _ => &[],
-        };
-        let aborted = data.aborted_transactions.clone();
-        let aborted = aborted.filter(|_| plan.is_read_committed);
-        let mut filter = AbortedTransactionFilter::new(aborted.unwrap_or_default());
-        let mut ledger = run.topics[member.topic].ledger(data.partition_index as usize);
-        let mut records = 0;
-        for batch in BatchIter::new(bytes) {
-            let batch = match batch {
-                // The size limits of a fetch may cut its last batch.
-                Err(BatchError::Truncated { .. }) => break,
-                batch => batch?,
-            };
-            if plan.checks_crcs {
-                batch.validate_relaxed()?;
-            }
-            let header = &batch.header;
-            let offsets = header.base_offset.0.max(self.position)..header.next_offset().0;
-            let is_skipped = filter.skips(&batch);
-            if offsets.is_empty() {
-                continue;
-            }
-            self.position = offsets.end;
-            if is_skipped {
-                ledger.skip_to(member.group, offsets.end);
-            } else {
-                records += offsets.end.abs_diff(offsets.start);
-                ledger.receive(member.group, offsets, now, &mut sample.end_to_end_latency);
-            }
-        }
-        sample.accounting.consumed += records;
-        let total = match plan.read {
-            BenchGroupRead::Tail => &mut sample.consumed,
-            BenchGroupRead::CatchUp if run.caught_up_at.get().is_none() => &mut sample.caught_up,
-            BenchGroupRead::CatchUp => return Ok(()),
-        };
-        total.records += records;
-        total.bytes += (records as f64 * run.batches.mean_payload_bytes()).round() as u64;
-        let log_end = match plan.is_read_committed {
-            true => data.last_stable_offset,
-            false => data.high_watermark,
-        };
-        if plan.read == BenchGroupRead::CatchUp
-            && self.position >= log_end
-            && ledger.catch_up(member.group)
-        {
-            run.partition_caught_up(now);
+        let totals = &mut services.sample.fetches;
+        totals.requests += 1;
+        if totals.records > records_before {
+            totals.add_latency(sent.sent_at, now, 1);
+            run.fetched
+                .fetch_add(totals.records - records_before, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -403,6 +350,7 @@ impl BenchLeaderFetcher {
             session: BenchFetchSessionPosition::default(),
             must_send_all: true,
             moved: Vec::new(),
+            forgotten: Vec::new(),
             rotation: 0,
             not_before: Nanos(0),
         }
@@ -416,7 +364,7 @@ impl BenchLeaderFetcher {
 
     fn close_on_error(&mut self, result: Result<()>, services: &BenchLoadThreadServices) {
         if let Err(error) = result {
-            self.link.close(&error, Nanos::now(), services);
+            self.link.close(error, Nanos::now(), services);
             self.must_send_all = true;
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
+use crate::BenchError;
 use crate::results::BenchErrorCount;
 
 /// Further messages are counted together.
@@ -19,6 +20,7 @@ pub struct BenchErrorLog {
 struct BenchErrorCounts {
     by_message: BTreeMap<String, u64>,
     last: Option<String>,
+    cause: Option<BenchError>,
 }
 
 impl BenchErrorLog {
@@ -35,6 +37,23 @@ impl BenchErrorLog {
     /// Ends the run, unless an earlier error has done so.
     pub fn fail(&self, error: impl Display) {
         self.failure.get_or_init(|| error.to_string());
+    }
+
+    /// Like `fail`, and keeps the error for `check`.
+    pub fn fail_with(&self, error: BenchError) {
+        let mut counts = self.lock();
+        if self.failure.set(error.to_string()).is_ok() {
+            counts.cause = Some(error);
+        }
+    }
+
+    /// Returns the error that has ended the run.
+    pub fn check(&self) -> Result<(), BenchError> {
+        let Some(text) = self.failure() else {
+            return Ok(());
+        };
+        let cause = self.lock().cause.take();
+        Err(cause.unwrap_or_else(|| BenchError::Unusable(text.clone())))
     }
 
     /// Ends the run because of a timeout, whose cause is usually the last error.

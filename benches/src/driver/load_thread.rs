@@ -36,10 +36,11 @@ pub struct BenchLoadThread {
 enum BenchLoadThreadGoal {
     ClientsReady,
     ProducersFinished,
+    ConsumersFinished,
 }
 
 impl BenchLoadThread {
-    /// `reached` gets a message when all clients are ready, and one whenever the producers have finished an order.
+    /// `reached` gets a message when all clients are ready, and one whenever they have finished an order.
     pub fn new(services: BenchLoadThreadServices, reached: Sender<()>) -> Self {
         Self {
             services,
@@ -102,6 +103,9 @@ impl BenchLoadThread {
 
     /// Polls the clients that are due, and returns when the next one is.
     fn poll_clients(&mut self) -> Nanos {
+        if self.services.run.errors.failure().is_some() {
+            return Nanos::NEVER;
+        }
         let (mut now, mut earliest) = (Nanos::now(), Nanos::NEVER);
         for (client, wake_at) in self.clients.iter_mut().zip(&mut self.wake_at) {
             if *wake_at <= now {
@@ -118,13 +122,16 @@ impl BenchLoadThread {
 
     /// Reports the awaited goal if it is reached, and returns it otherwise.
     fn check_goal(&mut self) -> Option<BenchLoadThreadGoal> {
-        use BenchLoadThreadGoal::{ClientsReady, ProducersFinished};
+        use BenchLoadThreadGoal::{ClientsReady, ConsumersFinished, ProducersFinished};
         let goal = self.awaited?;
         let is_reached = self.clients.iter().all(|client| match (goal, client) {
             (ClientsReady, BenchWorkloadClient::Producer(it)) => it.is_ready(),
             (ClientsReady, BenchWorkloadClient::Consumer(it)) => it.is_ready(&self.services.run),
             (ProducersFinished, BenchWorkloadClient::Producer(it)) => it.is_finished(),
-            (ProducersFinished, BenchWorkloadClient::Consumer(_)) => true,
+            (ConsumersFinished, BenchWorkloadClient::Consumer(it)) => {
+                it.is_finished(&self.services.run)
+            }
+            (ProducersFinished | ConsumersFinished, _) => true,
         });
         if is_reached {
             self.awaited = None;
@@ -151,6 +158,15 @@ impl BenchLoadThread {
                     consumer.resume();
                 }
             }),
+            BenchLoadThreadMessage::Read => {
+                self.awaited = Some(BenchLoadThreadGoal::ConsumersFinished);
+                self.for_all_clients(|client, services| {
+                    if let Consumer(consumer) = client {
+                        consumer.assign_share(services);
+                        consumer.resume();
+                    }
+                });
+            }
             BenchLoadThreadMessage::LeadersChanged => {
                 self.services.leaders = self.services.run.leaders();
                 self.for_all_clients(|client, services| match client {

@@ -14,6 +14,8 @@ use crate::connection::BenchConnection;
 pub enum BenchLoadThreadMessage {
     Produce(BenchProduceOrder),
     BeginCatchUp,
+    /// The consumers of a strict run read the topic from its start.
+    Read,
     /// The thread sends its counters here, and begins new ones.
     TakeSample(Sender<BenchThreadSample>),
     LeadersChanged,

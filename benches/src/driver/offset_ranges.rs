@@ -16,6 +16,19 @@ pub enum BenchRecordTimes {
     Listed(Arc<[Nanos]>),
 }
 
+impl BenchRecordTimes {
+    /// The time of one of `records`.
+    pub fn of(&self, record: u64, records: u64) -> Nanos {
+        match self {
+            Self::Listed(times) => times[record as usize],
+            Self::Even(first, last) => {
+                let share = record as f64 / (records - 1).max(1) as f64;
+                first.plus(Nanos((last.since(*first).0 as f64 * share + 0.5) as u64))
+            }
+        }
+    }
+}
+
 /// Consecutive offsets, at least one, with their times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BenchTimedOffsetRange {
@@ -53,13 +66,7 @@ impl BenchTimedOffsetRange {
     }
 
     fn time_of(&self, record: u64) -> Nanos {
-        match &self.times {
-            BenchRecordTimes::Listed(times) => times[record as usize],
-            BenchRecordTimes::Even(first, last) => {
-                let share = record as f64 / (self.records() - 1).max(1) as f64;
-                first.plus(Nanos((last.since(*first).0 as f64 * share + 0.5) as u64))
-            }
-        }
+        self.times.of(record, self.records())
     }
 
     fn part(&self, offsets: Range<i64>) -> Self {

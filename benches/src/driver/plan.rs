@@ -52,6 +52,36 @@ pub struct BenchRunPlan {
     pub threads: usize,
     /// Brokers on this machine whose CPU time and memory are measured.
     pub broker_pids: Vec<u32>,
+    /// Set for `bench produce` and `bench consume`.
+    pub strict: Option<StrictPlan>,
+}
+
+/// A strict run ends at its first error, leaves out no record, and counts requests and checksums. Its consumers join
+/// no group; those that catch up read what the topic had before the run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StrictPlan {
+    /// The seed of random values.
+    pub seed: u64,
+    /// The number of different keys, which do not select the partition; 0 for none.
+    pub keys: u64,
+    /// What selects it instead.
+    pub partitioner: Partitioner,
+    /// Whether responses to Produce have only the correlation id.
+    pub is_bare_loop: bool,
+    /// Whether consumers have fetch sessions.
+    pub has_sessions: bool,
+    /// The number of records after which all consumers together stop.
+    pub fetched_max: Option<u64>,
+}
+
+/// The distribution of records over partitions in a strict run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Partitioner {
+    /// Each record goes to the next partition, as with keys.
+    RoundRobin,
+    /// All records of a batch go to one partition, and the next batch to the next partition.
+    #[default]
+    Sticky,
 }
 
 /// The values of records.
@@ -184,6 +214,7 @@ impl Default for BenchRunPlan {
             request_timeout: Nanos::from_seconds(30.0),
             threads: 1,
             broker_pids: Vec::new(),
+            strict: None,
         }
     }
 }

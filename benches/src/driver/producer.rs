@@ -5,10 +5,11 @@ use std::io;
 
 use protocol::error::ErrorCode;
 
-use super::broker_link::BenchBrokerLink;
+use super::broker_link::{BenchBrokerLink, BenchInFlightRequest};
 use super::mailbox::BenchTransactionResponse;
 use super::offset_ranges::BenchTimedOffsetRange;
 use super::partition_ledger::BenchBatchOutcome;
+use super::produce_request::{self, BenchProduceSettings, ProduceBenchPartitionResponse};
 use super::record_accumulator::{
     BenchPartitionAdmission, BenchPendingBatch, BenchRecordAccumulator,
 };
@@ -20,7 +21,6 @@ use crate::batch_template::BenchBatchProducerFields;
 use crate::clock::Nanos;
 use crate::connection::BenchConnection;
 use crate::poller::ReadySocket;
-use crate::produce::request::{self, BenchProduceSettings, ProduceBenchPartitionResponse};
 use crate::{BenchError, Result};
 
 const DELIVERY_CHECK_INTERVAL: Nanos = Nanos(500_000_000);
@@ -65,8 +65,7 @@ impl BenchWorkloadProducer {
                 acks: plan.producers.acks,
                 timeout_ms: plan.request_timeout.millis() as i32,
                 api: run.produce_api,
-                is_bare_loop: false,
-                stamps_send_time: false,
+                is_bare_loop: plan.strict.is_some_and(|it| it.is_bare_loop),
             },
             identity: run.producer_ids.get(number).copied(),
             source: BenchProducerRecordSource::new(plan, number, partitions),
@@ -195,6 +194,7 @@ impl BenchWorkloadProducer {
         let link = &mut self.links[at];
         link.maintain(now, services)?;
         let (plan, factory) = (&services.run.plan.producers, &services.run.batches);
+        let is_stamped = services.run.plan.strict.is_some() && !services.run.plan.groups.is_empty();
         let mut has_queued = false;
         while link.has_room(now, plan.in_flight) {
             let mut batches = (self.accumulator).drain(at, now, plan.request_bytes as u64, factory);
@@ -203,6 +203,7 @@ impl BenchWorkloadProducer {
             }
             for batch in batches.iter_mut().filter(|it| it.sent_at.is_none()) {
                 batch.sent_at = Some(now);
+                self.source.add_keys(&mut batch.content);
                 services.sample.accounting.sent += u64::from(batch.content.records);
             }
             let build = |batch: &BenchPendingBatch| {
@@ -213,11 +214,19 @@ impl BenchWorkloadProducer {
                     is_transactional: self.transactions.is_some(),
                 });
                 let fields = fields.unwrap_or(BenchBatchProducerFields::NONE);
-                (batch.partition, factory.build(&batch.content, fields))
+                let Some(template) = factory.template().filter(|_| is_stamped) else {
+                    return (batch.partition, factory.build(&batch.content, fields));
+                };
+                let (records, times) = (batch.content.records, batch.times());
+                let stamp = |record| times.of(record, records.into());
+                (
+                    batch.partition,
+                    template.stamped_batch(records, fields, stamp),
+                )
             };
             link.queue(batches, now, |connection, batches, correlation| {
                 let built: Vec<_> = batches.iter().map(build).collect();
-                request::queue_batches(connection, &self.wire, &built, correlation).map(drop)
+                produce_request::queue_batches(connection, &self.wire, &built, correlation)
             })?;
             has_queued = true;
         }
@@ -225,10 +234,11 @@ impl BenchWorkloadProducer {
             link.flush(services)?;
         }
         while self.wire.acks == 0
-            && let Some(batches) = self.links[at].take_written()
+            && let Some(sent) = self.links[at].take_written()
         {
             let now = Nanos::now();
-            (batches.into_iter()).for_each(|batch| self.acknowledge(batch, 0, now, services));
+            count_request(&sent, now, services);
+            (sent.content.into_iter()).for_each(|batch| self.acknowledge(batch, 0, now, services));
         }
         Ok(())
     }
@@ -243,11 +253,18 @@ impl BenchWorkloadProducer {
         let now = Nanos::now();
         while let Some((sent, frame)) = self.links[link].next_response()? {
             let responses = &mut self.responses;
-            if request::read_response(frame, &self.wire, sent.correlation, responses)? > Nanos(0) {
+            if produce_request::read_response(frame, &self.wire, sent.correlation, responses)?
+                > Nanos(0)
+            {
                 services.run.errors.count("producing: throttled by a quota");
             }
             responses.sort_unstable_by_key(|it| it.partition);
+            count_request(&sent, now, services);
             for batch in sent.content {
+                if self.wire.is_bare_loop {
+                    self.acknowledge(batch, 0, now, services);
+                    continue;
+                }
                 let found =
                     (self.responses).binary_search_by_key(&batch.partition, |it| it.partition);
                 let Ok(found) = found else {
@@ -268,6 +285,12 @@ impl BenchWorkloadProducer {
         services: &mut BenchLoadThreadServices,
     ) -> Result<()> {
         let code = response.error_code;
+        if !services.run.retries() {
+            BenchError::rejected(
+                || format!("producing to partition {}", batch.partition),
+                code,
+            )?;
+        }
         let Err(error) = BenchError::rejected(|| "producing".to_owned(), code) else {
             if !(0..i64::MAX / 2).contains(&response.base_offset) {
                 let text = format!("a batch got the offset {}", response.base_offset);
@@ -303,7 +326,7 @@ impl BenchWorkloadProducer {
         sample.produced.bytes += factory.payload_bytes(batch.content.first_value, records);
         let batch = BenchTimedOffsetRange {
             offsets: base_offset..base_offset + i64::from(records),
-            times: batch.into_times(),
+            times: batch.times(),
         };
         batch.record_latencies(now, &mut sample.publish_latency);
         match &mut self.transactions {
@@ -338,7 +361,7 @@ impl BenchWorkloadProducer {
             return;
         };
         let now = Nanos::now();
-        let requests = self.links[link].close(&error, now, services);
+        let requests = self.links[link].close(error, now, services);
         for batch in requests.into_iter().flatten() {
             self.accumulator.retry(batch, now.plus(RETRY_BACKOFF));
         }
@@ -360,5 +383,24 @@ impl BenchWorkloadProducer {
         }
         self.delivery_check_at = now.plus(DELIVERY_CHECK_INTERVAL);
         self.delivery_check_at
+    }
+}
+
+fn count_request(
+    sent: &BenchInFlightRequest<Vec<BenchPendingBatch>>,
+    now: Nanos,
+    services: &mut BenchLoadThreadServices,
+) {
+    let (Some(_), Some(template)) = (services.run.plan.strict, services.run.batches.template())
+    else {
+        return;
+    };
+    let totals = &mut services.sample.produces;
+    totals.requests += 1;
+    totals.bytes += sent.wire_bytes as u64;
+    for batch in &sent.content {
+        let records = batch.content.records;
+        totals.add_produced(batch.partition, records, template.payload_crc(records));
+        totals.add_latency(sent.sent_at, now, records.into());
     }
 }

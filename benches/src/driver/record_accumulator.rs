@@ -44,14 +44,16 @@ pub enum BenchIntendedSendTimes {
 
 impl BenchPendingBatch {
     /// The times at which the latencies of the records start. The batch must have been sent.
-    pub fn into_times(self) -> BenchRecordTimes {
+    pub fn times(&self) -> BenchRecordTimes {
         let sent_at = self.sent_at.unwrap_or(self.created_at);
         match self.intended {
             None => BenchRecordTimes::Even(sent_at, sent_at),
             Some(BenchIntendedSendTimes::Consecutive { first, last, .. }) => {
                 BenchRecordTimes::Even(first, last)
             }
-            Some(BenchIntendedSendTimes::Listed(times)) => BenchRecordTimes::Listed(times.into()),
+            Some(BenchIntendedSendTimes::Listed(ref times)) => {
+                BenchRecordTimes::Listed(times[..].into())
+            }
         }
     }
 
@@ -191,18 +193,19 @@ impl BenchRecordAccumulator {
         records
     }
 
-    /// Adds a record with a key.
-    pub fn append_keyed(
+    /// Adds one record.
+    pub fn append_one(
         &mut self,
         partition: usize,
-        (key, intended): (u64, Option<Nanos>),
+        key: Option<u64>,
+        intended: Option<Nanos>,
         factory: &BenchBatchFactory,
         now: Nanos,
     ) {
         use BenchIntendedSendTimes::Listed;
         let batch = self.open_batch(partition, |_| true, factory, now);
         batch.content.records += 1;
-        batch.content.keys.push(key);
+        batch.content.keys.extend(key);
         match (&mut batch.intended, intended) {
             (Some(Listed(times)), Some(time)) => times.push(time),
             (times, time) => *times = time.map(|time| Listed(vec![time])),
@@ -303,6 +306,13 @@ impl BenchRecordAccumulator {
 
     pub fn partitions(&self) -> usize {
         self.partitions.len()
+    }
+
+    pub fn has_open_batch(&self, partition: usize) -> bool {
+        self.partitions[partition]
+            .batches
+            .back()
+            .is_some_and(|it| it.room() > 0)
     }
 
     pub fn has_leader(&self, partition: usize) -> bool {
@@ -480,7 +490,7 @@ mod tests {
         let batch = it.only(0, 100);
         it.0.acknowledge(&batch);
         let times = BenchRecordTimes::Even(Nanos(0), Nanos(4));
-        assert_eq!(batch.into_times(), times);
+        assert_eq!(batch.times(), times);
         (0..3).for_each(|partition| it.append(partition, 200, FULL));
         assert_eq!([0; 3].map(|_| it.drain(0, 220).len()), [2, 1, 0]);
     }

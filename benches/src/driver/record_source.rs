@@ -1,7 +1,7 @@
 //! Decides when a producer has records, and to which partitions they go.
 
-use super::batch_factory::BenchBatchFactory;
-use super::plan::{BenchProducerRate, BenchRecordKeys, BenchRunPlan};
+use super::batch_factory::{BenchBatchContent, BenchBatchFactory};
+use super::plan::{BenchProducerRate, BenchRecordKeys, BenchRunPlan, Partitioner, StrictPlan};
 use super::record_accumulator::BenchRecordAccumulator;
 use super::thread_sample::BenchThreadSample;
 use crate::clock::Nanos;
@@ -37,6 +37,8 @@ pub struct BenchProducerRecordSource {
     /// The number of this producer, and of all.
     place: (u64, u64),
     keys: BenchRecordKeys,
+    strict: Option<StrictPlan>,
+    partitions: usize,
     key_next: u64,
     rng: PayloadRng,
     sticky_partition: usize,
@@ -58,9 +60,14 @@ impl BenchProducerRecordSource {
         Self {
             place: (number as u64, (per_topic * plan.topics.len()) as u64),
             keys: plan.keys,
-            key_next: rng.next() >> 1,
+            strict: plan.strict,
+            partitions,
+            key_next: plan.strict.map_or(rng.next() >> 1, |_| 0),
             rng,
-            sticky_partition: number / plan.topics.len() * partitions / per_topic,
+            sticky_partition: match plan.strict {
+                Some(_) => number + partitions - 1,
+                None => number / plan.topics.len() * partitions / per_topic,
+            } % partitions,
             sticky_left: 0,
             schedule: None,
             records: 0,
@@ -81,6 +88,13 @@ impl BenchProducerRecordSource {
         (self.appended, self.stop_at) = (0, order.stop_at);
         (self.schedule, self.records) = (None, share_of(order.records, number, producers));
         self.buffered_max = factory.records_in(plan.producers.buffer_bytes);
+        if self.strict.is_some() {
+            // Whole batches, and enough of them to fill every connection.
+            let batches = (plan.producers.in_flight + 1).saturating_mul(self.partitions) as u64;
+            self.buffered_max = self
+                .buffered_max
+                .max(batches.saturating_mul(factory.records_max(0).into()));
+        }
         self.linger = plan.producers.linger;
         match order.rate {
             BenchProducerRate::Fixed(rate) => {
@@ -117,7 +131,7 @@ impl BenchProducerRecordSource {
             }
             self.appended += self.append(accumulator, factory, end - self.appended, now);
         }
-        if let Some(schedule) = self.schedule {
+        if let (Some(schedule), None) = (self.schedule, self.strict) {
             record_lateness(schedule, first..self.appended, (planned_at, now), sample);
             if now >= self.stop_at && accumulator.buffered() >= self.buffered_max {
                 sample.accounting.unsent += self.records - self.appended;
@@ -132,6 +146,19 @@ impl BenchProducerRecordSource {
         });
     }
 
+    /// Gives a batch of a strict run its keys, in a scattered order.
+    pub fn add_keys(&mut self, batch: &mut BenchBatchContent) {
+        const STEP: u64 = 2_654_435_761;
+        if let Some(StrictPlan {
+            keys: keys @ 1.., ..
+        }) = self.strict
+        {
+            let numbers = self.key_next..self.key_next + u64::from(batch.records);
+            self.key_next = numbers.end;
+            batch.keys = numbers.map(|it| it.wrapping_mul(STEP) % keys).collect();
+        }
+    }
+
     pub fn is_finished(&self) -> bool {
         self.appended >= self.records
     }
@@ -141,6 +168,7 @@ impl BenchProducerRecordSource {
         let is_waiting = self.is_finished() || accumulator.buffered() >= self.buffered_max;
         match self.schedule {
             Some(_) if self.is_finished() => Nanos::NEVER,
+            Some(_) if is_waiting && self.strict.is_some() => Nanos::NEVER,
             _ if is_waiting => self.stop_at,
             None => Nanos(0),
             Some(schedule) if can_send => {
@@ -162,6 +190,24 @@ impl BenchProducerRecordSource {
     ) -> u64 {
         let (schedule, partitions) = (self.schedule, accumulator.partitions());
         let intended = |index| schedule.map(|it| it.intended(index));
+        match self.strict.map(|it| it.partitioner) {
+            Some(Partitioner::RoundRobin) => {
+                self.sticky_partition = (self.sticky_partition + 1) % partitions;
+                accumulator.append_one(
+                    self.sticky_partition,
+                    None,
+                    intended(self.appended),
+                    factory,
+                    now,
+                );
+                self.sticky_left = factory.records_max(0).into();
+                return 1;
+            }
+            Some(Partitioner::Sticky) if !accumulator.has_open_batch(self.sticky_partition) => {
+                self.sticky_left = 0
+            }
+            _ => {}
+        }
         // With keys too: no batch that begins now is full before this number of records.
         if self.sticky_left == 0 {
             self.sticky_left = u64::from(factory.records_max(self.appended));
@@ -173,7 +219,7 @@ impl BenchProducerRecordSource {
         let records = match self.next_key() {
             Some(key) => {
                 let partition = client::partitioner::of_key(&key.to_be_bytes(), partitions);
-                accumulator.append_keyed(partition, (key, intended(self.appended)), factory, now);
+                accumulator.append_one(partition, Some(key), intended(self.appended), factory, now);
                 1
             }
             None => {

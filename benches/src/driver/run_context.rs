@@ -1,6 +1,6 @@
 //! What all threads of a run share, and how it is read from the cluster before the run.
 
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use security::connector::ClientSecurityConnector;
 
 use super::batch_factory::BenchBatchFactory;
 use super::error_log::BenchErrorLog;
+use super::fetch_request::BenchFetchSettings;
 use super::partition_ledger::BenchPartitionLedger;
 use super::plan::{BenchGroupPlan, BenchGroupRead, BenchRunPlan};
 use crate::admin_client::{
     BenchAdminClient, BenchLeaderMap, BenchOffsetSpec, BenchTopicWithLeaders,
 };
 use crate::clock::Nanos;
-use crate::consume::request::BenchFetchSettings;
 use crate::frames::VersionedApi;
 use crate::{BenchError, Result};
 
@@ -37,6 +37,8 @@ pub struct BenchRunContext {
     pub is_over: AtomicBool,
     /// When the last catch-up group reached the end of its last partition.
     pub caught_up_at: OnceLock<Nanos>,
+    /// The records that the consumers of a strict run have received.
+    pub fetched: AtomicU64,
     partitions_behind: AtomicUsize,
     leaders: Mutex<Arc<BenchLeaderMap>>,
     broker_next: AtomicUsize,
@@ -48,6 +50,8 @@ pub struct BenchRunTopic {
     pub name: String,
     /// The end offsets before the run.
     pub first_offsets: Vec<i64>,
+    /// The start offsets, in a strict run that reads from there.
+    pub start_offsets: Vec<i64>,
     pub groups: Vec<BenchRunGroup>,
     ledgers: Vec<Mutex<BenchPartitionLedger>>,
 }
@@ -91,6 +95,7 @@ impl BenchRunContext {
             has_begun: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
             caught_up_at: OnceLock::new(),
+            fetched: AtomicU64::new(0),
             partitions_behind: AtomicUsize::new(partitions * plan.catch_up_groups()),
             leaders: Mutex::new(Arc::new(admin.leader_map(&plan.topics)?)),
             broker_next: AtomicUsize::new(0),
@@ -103,6 +108,17 @@ impl BenchRunContext {
 
     pub fn is_over(&self) -> bool {
         self.is_over.load(Ordering::Relaxed)
+    }
+
+    /// Whether clients go on after a retriable error. Before the load begins, the cause is usually the set-up: an
+    /// address, a login, the limit of open files.
+    pub fn retries(&self) -> bool {
+        self.plan.strict.is_none() && self.has_begun.load(Ordering::Relaxed)
+    }
+
+    pub fn has_fetched_enough(&self) -> bool {
+        let limit = self.plan.strict.and_then(|it| it.fetched_max);
+        limit.is_some_and(|limit| self.fetched.load(Ordering::Relaxed) >= limit)
     }
 
     pub fn request_timeout(&self) -> Duration {
@@ -187,12 +203,15 @@ impl BenchRunTopic {
         if topic.leaders.is_empty() {
             return Err(BenchError::Broken(format!("{name} has no partition")));
         }
-        let ledger = |first: &i64| {
-            Mutex::new(BenchPartitionLedger::new(
-                *first,
-                &plan.groups,
-                plan.producers.acks,
-            ))
+        let (groups, acks) = match plan.strict {
+            Some(strict) if strict.is_bare_loop => (&[][..], 0),
+            Some(_) => (&[][..], plan.producers.acks),
+            None => (&plan.groups[..], plan.producers.acks),
+        };
+        let ledger = |first: &i64| Mutex::new(BenchPartitionLedger::new(*first, groups, acks));
+        let start_offsets = match plan.strict.is_some() && plan.catch_up_groups() > 0 {
+            true => BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest)?,
+            false => Vec::new(),
         };
         let group = |group| BenchRunGroup::new(group, &topic, admin);
         Ok(Self {
@@ -200,6 +219,7 @@ impl BenchRunTopic {
             groups: plan.groups.iter().map(group).collect::<Result<_>>()?,
             ledgers: first_offsets.iter().map(ledger).collect(),
             first_offsets,
+            start_offsets,
         })
     }
 
@@ -228,7 +248,6 @@ impl BenchRunGroup {
                 partition_max_bytes: plan.partition_max_bytes,
                 max_wait_ms: plan.fetch_max_wait.millis() as i32,
                 min_bytes: plan.fetch_min_bytes,
-                check_crc: plan.checks_crcs,
                 is_read_committed: plan.is_read_committed,
             },
             generations: (0..plan.members).map(|_| AtomicI32::new(-1)).collect(),

@@ -69,6 +69,13 @@ impl BenchRunningLoad {
         self.send(|| BenchLoadThreadMessage::Produce(order));
     }
 
+    /// Begins a strict read. The next goal is that the consumers have finished it.
+    pub fn read(&mut self) {
+        self.run.fetched.store(0, Ordering::Relaxed);
+        self.awaited = self.mailboxes.len();
+        self.send(|| BenchLoadThreadMessage::Read);
+    }
+
     /// Waits up to `timeout`, and less if a thread reaches its goal.
     pub fn wait(&mut self, timeout: Nanos) {
         if self.reached.recv_timeout(timeout.into()).is_ok() {
@@ -133,18 +140,22 @@ impl Drop for BenchRunningLoad {
     }
 }
 
-/// Gives the threads the producers in turn, and then the consumers.
+/// Gives the threads the producers in turn, and then the consumers. In a strict run these share no thread.
 fn add_clients(
     run: &BenchRunContext,
     threads: &mut [BenchLoadThread],
     is_member_running: &Sender<()>,
 ) -> Result<()> {
+    let reserved = run.plan.strict.map_or(0, |_| run.plan.groups.len());
     let mut number = 0;
     while number < run.plan.producers.per_topic * run.topics.len() {
-        let thread = &mut threads[number % threads.len()];
+        let thread = &mut threads[number % (threads.len() - reserved)];
         let producer = BenchWorkloadProducer::new(number, thread.clients.len(), &thread.services)?;
         (thread.clients).push(BenchWorkloadClient::Producer(Box::new(producer)));
         number += 1;
+    }
+    if reserved > 0 {
+        number = threads.len() - reserved;
     }
     for topic in 0..run.topics.len() {
         for (group, plan) in run.plan.groups.iter().enumerate() {

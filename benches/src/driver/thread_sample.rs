@@ -1,5 +1,6 @@
 //! What one thread of the load counts between two samples.
 
+use super::request_totals::RequestTotals;
 use crate::clock::Nanos;
 use crate::latency::LatencyHistogram;
 use crate::results::{BenchRecordAccounting, BenchRecordsAndBytes};
@@ -15,6 +16,8 @@ pub struct BenchThreadSample {
     pub lateness: LatencyHistogram,
     /// Without what only the partitions' ledgers know.
     pub accounting: BenchRecordAccounting,
+    pub produces: RequestTotals,
+    pub fetches: RequestTotals,
     pub cpu: Nanos,
     /// The time in which the thread did not wait for events, whether or not it had a core.
     pub busy: Nanos,
@@ -33,6 +36,8 @@ impl BenchThreadSample {
         self.publish_latency.merge(&other.publish_latency);
         self.end_to_end_latency.merge(&other.end_to_end_latency);
         self.lateness.merge(&other.lateness);
+        self.produces.add(&other.produces);
+        self.fetches.add(&other.fetches);
         self.cpu = self.cpu.plus(other.cpu);
     }
 

@@ -23,7 +23,7 @@ use rustix::io::Errno;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{SendFlags, send};
 
-use crate::batch_template::{BenchProducerSequenceState, BenchRecordBatchTemplate};
+use crate::batch_template::{BenchBatchProducerFields, BenchRecordBatchTemplate};
 use crate::connection::BenchConnection;
 use crate::floor::handshake::{self, MinimalBenchServerClusterMetadata, RequestHeaderPrefix};
 use crate::floor::listener::MinimalBenchServerListener;
@@ -49,11 +49,7 @@ pub fn prepare(
         let mut out = BufWriter::new(File::create(&path).context(doing())?);
         for at in 0..batches {
             let records = template.records_max();
-            let mut batch = template.batch(
-                records,
-                &mut BenchProducerSequenceState::default(),
-                partition,
-            );
+            let mut batch = template.batch_of(records, BenchBatchProducerFields::NONE);
             let base_offset = (at * u64::from(records)) as i64;
             batch.header[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
             out.write_all(&batch.header).context(doing())?;

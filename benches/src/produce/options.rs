@@ -6,7 +6,10 @@ use clap::{Args, Parser};
 use protocol::batch::Compression;
 
 use crate::clock::Nanos;
-use crate::produce::feed::ProduceBenchPartitioner;
+use crate::driver::{
+    BenchGroupPlan, BenchProducerRate, BenchProducersPlan, BenchRecordValues, BenchRunPlan,
+    Partitioner, StrictPlan,
+};
 use crate::workload::units::parse_seconds;
 use crate::{BenchError, Result};
 
@@ -88,7 +91,7 @@ pub struct ProduceBenchOptions {
     pub warmup: f64,
     /// Distribution of records over partitions; only with --rate.
     #[arg(long, value_enum, default_value = "round-robin")]
-    pub partitioner: ProduceBenchPartitioner,
+    pub partitioner: Partitioner,
     /// Use idempotent producers.
     #[arg(long)]
     pub idempotent: bool,
@@ -172,9 +175,47 @@ impl ProduceBenchOptions {
         }
     }
 
-    /// A limit, which `--one-record-in-flight` lowers to 1.
-    pub(super) fn unless_one_record(&self, limit: usize) -> usize {
-        if self.one_record_in_flight { 1 } else { limit }
+    pub(super) fn plan(&self) -> Result<BenchRunPlan> {
+        // A batch and a request always have room for one record.
+        let limit = |limit| if self.one_record_in_flight { 1 } else { limit };
+        let default = BenchProducersPlan::default();
+        let groups = Vec::from_iter(self.end_to_end.then(BenchGroupPlan::default));
+        Ok(BenchRunPlan {
+            topics: vec![self.topic.clone()],
+            values: BenchRecordValues::Random {
+                bytes: self.record_size,
+                random_ratio: self.random_ratio,
+            },
+            producers: BenchProducersPlan {
+                per_topic: self.connections,
+                rate: self
+                    .rate
+                    .map_or(BenchProducerRate::Highest, BenchProducerRate::Fixed),
+                records: self.records,
+                acks: self.acks()?,
+                batch_bytes: limit(self.batch_bytes),
+                request_bytes: limit(self.request_bytes),
+                buffer_bytes: self.rate.map_or(0, |_| default.buffer_bytes),
+                linger: Nanos::from_millis(self.linger_ms),
+                in_flight: limit(self.in_flight),
+                compression: self.compression()?,
+                is_idempotent: self.idempotent,
+                delivery_timeout: Nanos::NEVER,
+                ..default
+            },
+            request_timeout: Nanos::from_seconds(self.timeout),
+            threads: self.threads.min(self.connections) + groups.len(),
+            groups,
+            strict: Some(StrictPlan {
+                seed: self.seed,
+                keys: self.keys,
+                partitioner: self.rate.map_or(Partitioner::Sticky, |_| self.partitioner),
+                is_bare_loop: self.raw_target,
+                has_sessions: true,
+                fetched_max: None,
+            }),
+            ..BenchRunPlan::default()
+        })
     }
 
     /// The compression type.

@@ -4,12 +4,11 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::admin_client::BenchTopicWithLeaders;
-use crate::latency::{LatencyHistogram, LatencyPercentiles};
+use crate::driver::strict::BenchThreadSample;
+use crate::latency::LatencyPercentiles;
 use crate::measurement_window::BenchBrokerAndClientUsage;
 use crate::process_cost::BenchCpuAndMemoryCost;
 use crate::produce::ProduceBenchOptions;
-use crate::produce::load::ProduceBenchThreadStats;
 
 /// The results of a run, without the warm-up.
 #[derive(Clone, Debug, Serialize)]
@@ -57,15 +56,15 @@ pub struct ProduceBenchReport {
 impl ProduceBenchReport {
     pub(super) fn new(
         options: &ProduceBenchOptions,
-        topic: &BenchTopicWithLeaders,
-        tally: &ProduceBenchThreadStats,
+        partitions: usize,
+        sample: &BenchThreadSample,
         costs: BenchBrokerAndClientUsage,
-        end_to_end: Option<&LatencyHistogram>,
     ) -> Self {
+        let tally = &sample.produces;
         let payload_bytes = tally.records * options.record_size as u64;
         Self {
-            topic: topic.name.clone(),
-            partitions: topic.leaders.len(),
+            topic: options.topic.clone(),
+            partitions,
             connections: options.connections,
             record_size: options.record_size,
             seconds: costs.seconds,
@@ -75,10 +74,12 @@ impl ProduceBenchReport {
             mb_per_second: payload_bytes as f64 / 1e6 / costs.seconds,
             requests: tally.requests,
             batches: tally.batches,
-            wire_bytes: tally.wire_bytes,
-            latency_from_intended: options.rate.map(|_| tally.from_intended.summary()),
+            wire_bytes: tally.bytes,
+            latency_from_intended: options.rate.map(|_| sample.publish_latency.summary()),
             latency_from_sent: tally.from_sent.summary(),
-            latency_end_to_end: end_to_end.map(LatencyHistogram::summary),
+            latency_end_to_end: options
+                .end_to_end
+                .then(|| sample.end_to_end_latency.summary()),
             broker: costs.broker,
             generator: costs.generator,
             checksum: format!("{:016x}", tally.checksum),

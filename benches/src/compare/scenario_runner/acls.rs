@@ -113,7 +113,7 @@ fn acl(number: usize) -> BenchTopicAcl {
 /// Checks that the authorizer decides on the requests of the measured connections: a new ACL must stop them.
 fn require_denial(
     server: &BenchServerUnderTest,
-    producer: &mut PausableProduceBenchRun<'_>,
+    producer: &mut PausableProduceBenchRun,
 ) -> Result<()> {
     server.admin()?.create_acls(&[BenchTopicAcl {
         user: USER.to_owned(),

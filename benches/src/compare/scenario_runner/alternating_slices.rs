@@ -52,31 +52,29 @@ pub fn alternate(
     without: (&BenchServerUnderTest, ProduceBenchOptions),
     with: (&BenchServerUnderTest, ProduceBenchOptions),
     seconds: f64,
-    check: impl FnOnce(&mut PausableProduceBenchRun<'_>) -> Result<()>,
+    check: impl FnOnce(&mut PausableProduceBenchRun) -> Result<()>,
 ) -> Result<BenchFeatureOverheadResult> {
     let is_exchanged = !run.is_multiple_of(2);
     let ((a, load_a), (b, load_b)) = match is_exchanged {
         true => (with, without),
         false => (without, with),
     };
-    PausableProduceBenchRun::with(load_a, |to_a| {
-        PausableProduceBenchRun::with(load_b, |to_b| {
-            let mut costs = run_blocks((a, to_a), (b, to_b), seconds)?;
-            if is_exchanged {
-                std::mem::swap(&mut costs.without, &mut costs.with);
-                check(to_a)?;
-            } else {
-                check(to_b)?;
-            }
-            Ok(costs)
-        })
-    })
+    let to_a = &mut PausableProduceBenchRun::start(load_a)?;
+    let to_b = &mut PausableProduceBenchRun::start(load_b)?;
+    let mut costs = run_blocks((a, to_a), (b, to_b), seconds)?;
+    if is_exchanged {
+        std::mem::swap(&mut costs.without, &mut costs.with);
+        check(to_a)?;
+    } else {
+        check(to_b)?;
+    }
+    Ok(costs)
 }
 
 /// In the result, A is the broker without the feature.
 fn run_blocks(
-    (a, to_a): (&BenchServerUnderTest, &mut PausableProduceBenchRun<'_>),
-    (b, to_b): (&BenchServerUnderTest, &mut PausableProduceBenchRun<'_>),
+    (a, to_a): (&BenchServerUnderTest, &mut PausableProduceBenchRun),
+    (b, to_b): (&BenchServerUnderTest, &mut PausableProduceBenchRun),
     seconds: f64,
 ) -> Result<BenchFeatureOverheadResult> {
     to_a.run_for(SETTLE)?;
@@ -148,7 +146,7 @@ impl BenchBrokerCpuMeter {
 
     fn run_slice(
         &mut self,
-        producer: &mut PausableProduceBenchRun<'_>,
+        producer: &mut PausableProduceBenchRun,
     ) -> Result<BenchRecordsAndCpuTime> {
         let begun = Nanos::now();
         let slice = BenchRecordsAndCpuTime {

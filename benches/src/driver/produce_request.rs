@@ -10,8 +10,6 @@ use crate::batch_template::BenchOutgoingRecordBatch;
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk};
 use crate::frames::VersionedApi;
-use crate::produce::feed::ProduceBenchPlannedBatch;
-use crate::produce::load::{BenchProducer, ProduceBenchSharedState};
 
 /// Records of smaller batches are copied to the frame, because this is cheaper than an additional
 /// piece.
@@ -27,8 +25,6 @@ pub struct BenchProduceSettings {
     pub api: VersionedApi,
     /// Whether responses have only the correlation id.
     pub is_bare_loop: bool,
-    /// Whether values begin with their intended send time.
-    pub stamps_send_time: bool,
 }
 
 /// The response for one partition.
@@ -39,31 +35,6 @@ pub struct ProduceBenchPartitionResponse {
     pub error_code: i16,
     /// The offset of the first record.
     pub base_offset: i64,
-}
-
-/// Builds the batches of a request, queues it on a connection, and returns its size on the wire.
-pub(super) fn queue(
-    connection: &mut BenchConnection,
-    plan: &ProduceBenchSharedState,
-    producer: &mut BenchProducer,
-    specs: &[ProduceBenchPlannedBatch],
-    correlation: i32,
-) -> Result<usize> {
-    let ProduceBenchSharedState { wire, template, .. } = plan;
-    let BenchProducer { feed, sender } = producer;
-    let mut batches = Vec::with_capacity(specs.len());
-    for spec in specs {
-        let (records, partition) = (spec.records, spec.partition);
-        let batch = match wire.stamps_send_time {
-            false => template.batch(records, sender, partition),
-            true => template.stamped_batch(records, sender, partition, |record| {
-                let local = spec.first_local + record * spec.stride;
-                feed.intended(local).unwrap_or_default()
-            }),
-        };
-        batches.push((partition, batch));
-    }
-    queue_batches(connection, wire, &batches, correlation)
 }
 
 /// Queues a request with these batches and their partitions, and returns its size on the wire.
