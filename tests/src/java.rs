@@ -107,7 +107,7 @@ impl Tool {
             Tool::MetadataQuorum => "org.apache.kafka.tools.MetadataQuorumCommand",
             Tool::ReassignPartitions => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
             Tool::ReplicaVerification => "org.apache.kafka.tools.ReplicaVerificationTool",
-            Tool::Storage => "kafka.tools.StorageTool",
+            Tool::Storage => launch::STORAGE_TOOL,
             Tool::Transactions => "org.apache.kafka.tools.TransactionsCommand",
         }
     }

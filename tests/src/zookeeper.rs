@@ -4,13 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use tempfile::TempDir;
 
@@ -104,10 +102,7 @@ impl ZooKeeper {
     fn start_by(settings: &str, command: impl FnOnce(&Path) -> String) -> ZooKeeper {
         let directory = TempDir::new().expect("a temporary directory can be made");
         let port = free_port();
-        let configuration = format!(
-            "clientPort={port}\ndataDir={}\ntickTime={TICK_MS}\n{settings}",
-            directory.path().display()
-        );
+        let configuration = launch::zookeeper(port, directory.path(), TICK_MS) + settings;
         fs::write(configuration_file(directory.path()), configuration).expect("it can be written");
         let command = command(directory.path());
         let zookeeper = ZooKeeper {
@@ -224,11 +219,9 @@ impl ZooKeeper {
         });
     }
 
-    /// On a busy machine that is seconds after it listens. Until then it may never respond on a connection.
     fn wait_until_it_serves(&self) {
         reach_in_steps(SOON / 1000, "ZooKeeper serves requests", 3 * SOON, || {
-            let sessions = sessions(self.port(), SOON / 30);
-            sessions.ok().filter(|it| it.contains("Ephemerals"))
+            launch::ephemeral_znodes(self.port(), SOON / 30)
         });
     }
 
@@ -251,10 +244,9 @@ fn configuration_file(directory: &Path) -> PathBuf {
 }
 
 fn java_command(directory: &Path, options: &str) -> String {
-    let class = "org.apache.zookeeper.server.ZooKeeperServerMain";
+    let class = launch::ZOOKEEPER;
     format!(
-        "{} -Dzookeeper.admin.enableServer=false -Dzookeeper.4lw.commands.whitelist=dump \
-         {options} {class} {}",
+        "{} {options} {class} {}",
         java("-Xmx256m"),
         configuration_file(directory).display()
     )
@@ -282,22 +274,8 @@ pub(crate) fn wait_for_ephemeral(port: u16, path: &str, exists: bool) {
 }
 
 fn has_ephemeral(port: u16, path: &str) -> bool {
-    let sessions = sessions(port, SOON).expect("ZooKeeper lists its sessions");
-    assert!(
-        sessions.contains("Ephemerals"),
-        "ZooKeeper lists its sessions, not: {sessions}"
-    );
-    sessions.lines().any(|line| line.trim() == path)
-}
-
-/// Returns all sessions with the paths of their ephemeral znodes: ZooKeeper's command `dump`.
-fn sessions(port: u16, within: Duration) -> std::io::Result<String> {
-    let mut connection = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    connection.set_read_timeout(Some(within))?;
-    connection.write_all(b"dump")?;
-    let mut response = String::new();
-    connection.read_to_string(&mut response)?;
-    Ok(response)
+    let znodes = launch::ephemeral_znodes(port, SOON).expect("ZooKeeper lists its sessions");
+    znodes.iter().any(|it| it == path)
 }
 
 impl Drop for ServerProcess {

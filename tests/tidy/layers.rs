@@ -71,10 +71,13 @@ const LAYERS: &[(&str, &[&str])] = &[
         "server/web",
         &["security", "ring", "metrics", "config", "server", "console"],
     ),
+    ("benches/launch", &[]),
     // The load harness uses the protocol; micro-benchmarks measure single layers.
     (
         "benches",
-        &["text", "protocol", "security", "ring", "engine", "client"],
+        &[
+            "text", "protocol", "security", "ring", "engine", "client", "launch",
+        ],
     ),
     (
         "tools",
@@ -95,7 +98,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     // End-to-end tests must not share code with the node.
-    ("tests", &[]),
+    ("tests", &["launch"]),
     // These tests call the load generator directly.
     (
         "tests/load_generator",
@@ -114,7 +117,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     // Kafka's znodes are compared with what this code writes.
     ("tests/znodes", &["protocol", "controller", "tests"]),
     // Only its tests do.
-    ("tools/xtask", &["tests"]),
+    ("tools/xtask", &["launch", "tests"]),
 ];
 
 /// Folders with a crate that only their tests may use: `bench-compare` is given the command and Kafka's jars,

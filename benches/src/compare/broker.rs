@@ -13,7 +13,7 @@ use benches::clock::Nanos;
 use benches::{BenchError, IoErrorContextExt, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};
-use crate::kafka_process::{BenchKRaftController, KafkaReleaseJars, format_storage_with};
+use crate::kafka_process::{CONTROLLER_ID, KafkaReleaseJars, format_storage_with};
 
 /// The timeout for the start of a broker.
 const START_WITHIN: Nanos = Nanos(300_000_000_000);
@@ -291,22 +291,17 @@ fn listeners(address: SocketAddr, additions: &BenchBrokerExtraConfig) -> String 
 fn member_settings(member: &BenchClusterMemberConfig, listeners: &str) -> String {
     let id = member.id;
     match member.metadata {
-        BenchMetadataAddress::ZooKeeper(server) => {
-            format!("broker.id={id}\nzookeeper.connect={server}\nlisteners={listeners}\n")
+        BenchMetadataAddress::ZooKeeper(server) => launch::zookeeper_broker(id, listeners, server),
+        BenchMetadataAddress::KRaftController(server) => {
+            launch::kraft_node(id, listeners, &launch::voters([(CONTROLLER_ID, server)]))
+                + KRAFT_LISTENERS
         }
-        BenchMetadataAddress::KRaftController(server) => format!(
-            "process.roles=broker\nnode.id={id}\nlisteners={listeners}\n{}{KRAFT_LISTENERS}",
-            BenchKRaftController::quorum_settings(server)
-        ),
-        BenchMetadataAddress::Voters(all @ [first, second, third], own) => format!(
-            "process.roles=broker,controller\n\
-             node.id={id}\n\
-             controller.quorum.voters=1@{first},2@{second},3@{third}\n\
-             controller.listener.names=CONTROLLER\n\
-             listeners={listeners},CONTROLLER://{own}\n\
-             advertised.listeners={listeners},CONTROLLER://{}\n{KRAFT_LISTENERS}",
-            all[id as usize - 1]
-        ),
+        BenchMetadataAddress::Voters(all, own) => {
+            let [bound, advertised] =
+                [own, all[id as usize - 1]].map(|it| format!("{listeners},CONTROLLER://{it}"));
+            let node = launch::kraft_node(id, &bound, &launch::voters((1..).zip(all)));
+            format!("{node}advertised.listeners={advertised}\n{KRAFT_LISTENERS}")
+        }
     }
 }
 
@@ -350,13 +345,8 @@ fn kafka(
         Some(member) => member_settings(member, &listeners),
         None => {
             let controller = free_address()?;
-            format!(
-                "process.roles=broker,controller\n\
-                 node.id=1\n\
-                 controller.quorum.voters=1@{controller}\n\
-                 controller.listener.names=CONTROLLER\n\
-                 listeners={listeners},CONTROLLER://{controller}\n{KRAFT_LISTENERS}"
-            )
+            let listeners = format!("{listeners},CONTROLLER://{controller}");
+            launch::kraft_node(1, &listeners, &launch::voters([(1, controller)])) + KRAFT_LISTENERS
         }
     };
     let settings = settings

@@ -10,10 +10,8 @@ use benches::{BenchError, IoErrorContextExt, Result};
 use crate::broker::{free_address, write_settings};
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 
-/// Any cluster id in base64url.
-const CLUSTER_ID: &str = "Y2hpcGxvZy1iZW5jaGVzMQ";
 /// The id of a cluster's controller, which no broker has.
-const CONTROLLER_ID: i32 = 100;
+pub const CONTROLLER_ID: i32 = 100;
 /// The start of the name of the broker's jar, such as kafka_2.13-4.3.1.jar.
 const BROKER_JAR: &str = "kafka_2.";
 
@@ -124,7 +122,7 @@ impl KafkaReleaseJars {
             .arg("-Dcom.sun.management.jmxremote=true")
             .arg("-Dcom.sun.management.jmxremote.authenticate=false")
             .arg("-Dcom.sun.management.jmxremote.ssl=false")
-            .arg("kafka.Kafka")
+            .arg(launch::KAFKA)
             .arg(config);
         Ok(command)
     }
@@ -133,13 +131,13 @@ impl KafkaReleaseJars {
     pub fn format_storage(&self, dir: &Path, config: &Path) -> Result<()> {
         let mut command = self.java(dir, "WARN")?;
         command.args(["-Xmx256M", "-XX:TieredStopAtLevel=1"]);
-        format_storage_with(command.arg("kafka.tools.StorageTool"), config)
+        format_storage_with(command.arg(launch::STORAGE_TOOL), config)
     }
 }
 
 /// Formats the directories of a server with Kafka's or chiplog's storage tool.
 pub fn format_storage_with(tool: &mut Command, config: &Path) -> Result<()> {
-    tool.args(["format", "--cluster-id", CLUSTER_ID, "--config"]);
+    tool.args(launch::FORMAT);
     let doing = format!("running {}", tool.get_program().display());
     let output = tool.arg(config).output().context(doing)?;
     if !output.status.success() {
@@ -158,12 +156,12 @@ impl BenchKRaftController {
     pub fn start(jars: &KafkaReleaseJars, dir: &Path, settings: &str) -> Result<Self> {
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let address = free_address()?;
-        let own = format!(
-            "process.roles=controller\nnode.id={CONTROLLER_ID}\n\
-             listeners=CONTROLLER://{address}\nlog.dirs={}\n",
-            dir.join("data").display()
-        );
-        let config = write_settings(dir, own + &Self::quorum_settings(address) + settings)?;
+        let quorum = launch::voters([(CONTROLLER_ID, address)]);
+        let own = launch::kraft_node(CONTROLLER_ID, &format!("CONTROLLER://{address}"), &quorum);
+        let config = write_settings(
+            dir,
+            format!("{own}log.dirs={}/data\n{settings}", dir.display()),
+        )?;
         jars.format_storage(dir, &config)?;
         let (mut command, output) = (jars.server(dir, &config)?, dir.join("output.log"));
         let name = "Kafka's controller";
@@ -173,13 +171,5 @@ impl BenchKRaftController {
             _process: process,
             address,
         })
-    }
-
-    /// The settings with which a server finds the controller at `address`.
-    pub fn quorum_settings(address: SocketAddr) -> String {
-        format!(
-            "controller.quorum.voters={CONTROLLER_ID}@{address}\n\
-             controller.listener.names=CONTROLLER\n"
-        )
     }
 }

@@ -13,7 +13,6 @@ use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 use crate::kafka_process::KafkaReleaseJars;
 
-/// Sessions expire at multiples of this time.
 const TICK_MS: u32 = 100;
 /// The timeout of a watch's own session, which sends no pings. It is longer than that of any broker.
 const WATCH_TIMEOUT_MS: u32 = 120_000;
@@ -33,24 +32,17 @@ impl BenchZooKeeper {
     pub fn start(jars: &KafkaReleaseJars, dir: &Path) -> Result<Self> {
         fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let address = free_address()?;
-        let settings = format!(
-            "clientPortAddress={}\nclientPort={}\ndataDir={}\n\
-             tickTime={TICK_MS}\nmaxSessionTimeout={WATCH_TIMEOUT_MS}\n",
-            address.ip(),
-            address.port(),
-            dir.display()
-        );
+        let settings = launch::zookeeper(address.port(), dir, TICK_MS)
+            + &format!("clientPortAddress=127.0.0.1\nmaxSessionTimeout={WATCH_TIMEOUT_MS}\n");
         let config = dir.join("zoo.cfg");
         fs::write(&config, settings).context("writing ZooKeeper's settings")?;
         let mut command = jars.java(dir, "INFO")?;
-        command
-            .args(["-Xmx512M", "-Dzookeeper.admin.enableServer=false"])
-            .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
-            .arg(config);
+        command.args(["-Xmx512M", launch::ZOOKEEPER]).arg(config);
         let output = dir.join("output.log");
         let mut process =
             BenchChildProcess::start("ZooKeeper", &mut command, &output, CpuAffinity::Free)?;
-        process.wait_until(|| is_serving(address).unwrap_or(false))?;
+        process
+            .wait_until(|| launch::ephemeral_znodes(address.port(), STATUS_TIMEOUT).is_some())?;
         Ok(Self {
             _process: process,
             address,
@@ -62,15 +54,6 @@ impl BenchZooKeeper {
         let path = format!("/brokers/ids/{broker}");
         ZkBrokerRegistrationWatch::set(self.address, &path).context(format!("watching {path}"))
     }
-}
-
-/// A server accepts connections before it has loaded its data. Only then does its status have a mode.
-fn is_serving(address: SocketAddr) -> io::Result<bool> {
-    let (mut stream, mut status) = (TcpStream::connect(address)?, String::new());
-    stream.set_read_timeout(Some(STATUS_TIMEOUT))?;
-    stream.write_all(b"srvr")?;
-    stream.read_to_string(&mut status)?;
-    Ok(status.contains("Mode: "))
 }
 
 impl ZkBrokerRegistrationWatch {

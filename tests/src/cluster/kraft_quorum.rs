@@ -373,19 +373,15 @@ impl KraftQuorum {
 
     fn setup(&self, id: i32, inherited: &str) -> Setup {
         let (options, address) = (&self.options, &self.addresses[&id]);
-        let (key, addresses) = self.address_setting();
+        let listener = format!("CONTROLLER://{}:{{port}}", address.host);
+        let node = launch::kraft_node(id, &listener, &self.address_setting());
         let properties = format!(
-            "process.roles=controller\n\
-             node.id={id}\n\
-             {key}={addresses}\n\
-             controller.listener.names=CONTROLLER\n\
-             listeners=CONTROLLER://{}:{{port}}\n\
-             advertised.listeners=CONTROLLER://{}\n\
+            "{node}advertised.listeners=CONTROLLER://{}\n\
              log.dirs={{directory}}/data\n\
              num.io.threads=2\n\
              num.network.threads=2\n\
              {inherited}{}\n",
-            address.host, address.advertised, options.properties
+            address.advertised, options.properties
         );
         let mut kinds = self.addresses.keys().zip(options.kinds.iter().cycle());
         let (_, kind) = kinds.find(|(it, _)| **it == id).expect("it has a kind");

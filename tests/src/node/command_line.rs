@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use launch::{KAFKA, STORAGE_TOOL};
+
 use super::{Disk, Setup};
 use crate::paths::{chiplog_command, free_port, kafka_4_class_path, kafka_class_path};
 
@@ -180,7 +182,7 @@ pub(super) fn chiplog_words(place: &NodeLocation<'_>, setup: &Setup) -> Vec<Stri
 fn server_words(release: KafkaRelease, place: &NodeLocation<'_>) -> Vec<String> {
     let properties = kafka_properties(place.directory).display().to_string();
     let java = release.java("-Xmx1g");
-    let start = format!("exec {java} $KAFKA_OPTS kafka.Kafka {properties}");
+    let start = format!("exec {java} $KAFKA_OPTS {KAFKA} {properties}");
     vec!["sh".into(), "-c".into(), start]
 }
 
@@ -191,8 +193,8 @@ fn kafka_words(place: &NodeLocation<'_>) -> Vec<String> {
     let properties = kafka_properties(place.directory).display().to_string();
     let identity = log_directory(place.directory).join("meta.properties");
     let format = format!(
-        "{{ test -e {} || {java} kafka.tools.StorageTool format --cluster-id \
-         {KAFKA_CLUSTER_ID} --config {properties}; }} && exec {java} $KAFKA_OPTS kafka.Kafka {properties}",
+        "{{ test -e {} || {java} {STORAGE_TOOL} format --cluster-id \
+         {KAFKA_CLUSTER_ID} --config {properties}; }} && exec {java} $KAFKA_OPTS {KAFKA} {properties}",
         identity.display()
     );
     vec!["sh".into(), "-c".into(), format]
@@ -222,14 +224,9 @@ pub fn registration_path(directory: &Path) -> String {
 /// The properties of a node that is its own controller.
 fn controller_properties(place: &NodeLocation<'_>) -> String {
     let broker = place.port;
-    let controller = free_port();
-    format!(
-        "process.roles=broker,controller\n\
-         node.id=1\n\
-         controller.quorum.voters=1@127.0.0.1:{controller}\n\
-         controller.listener.names=CONTROLLER\n\
-         listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}\n"
-    )
+    let controller = format!("127.0.0.1:{}", free_port());
+    let listeners = format!("PLAINTEXT://127.0.0.1:{broker},CONTROLLER://{controller}");
+    launch::kraft_node(1, &listeners, &launch::voters([(1, controller)]))
 }
 
 fn write_kafka_properties(place: &NodeLocation<'_>, setup: &Setup, of_its_kind: &str) {

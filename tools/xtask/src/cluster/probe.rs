@@ -11,12 +11,7 @@ const METADATA_REQUEST: [u8; 18] = [0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0
 
 /// The paths of the ephemeral znodes, if ZooKeeper serves requests.
 pub fn ephemeral_znodes(port: u16) -> Option<Vec<String>> {
-    let mut response = String::new();
-    send(port, b"dump")?.read_to_string(&mut response).ok()?;
-    let (_, sessions) = response.split_once("Ephemerals")?;
-    let paths = sessions.lines().map(str::trim);
-    let paths = paths.filter(|it| it.starts_with('/'));
-    Some(paths.map(str::to_owned).collect())
+    launch::ephemeral_znodes(port, RESPONSE_TIMEOUT)
 }
 
 /// Whether a server accepts connections.

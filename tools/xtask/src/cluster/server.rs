@@ -23,10 +23,8 @@ const PROCESS: &str = "process";
 /// A link to the command with which the cluster was created.
 const CHIPLOG: &str = "chiplog";
 
-/// Any cluster id in base64url.
-const CLUSTER_ID: &str = "Y2hpcGxvZy1sb2NhbC0wMQ";
 /// No broker has this id.
-const CONTROLLER_ID: u16 = 100;
+const CONTROLLER_ID: i32 = 100;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(50);
@@ -98,36 +96,31 @@ impl LocalClusterServer {
             symlink(command, self.directory.join(CHIPLOG)).map_err(failed())?;
         }
         let LocalClusterServer { name, port, .. } = self;
+        let (clients, quorum) = (format!("PLAINTEXT://127.0.0.1:{port}"), quorum(layout));
+        let controller = |port| format!("CONTROLLER://127.0.0.1:{port}");
+        let shared = cluster_settings(layout);
         let text = match self.program {
-            LocalClusterServerKind::ZooKeeper => format!(
-                "clientPortAddress=127.0.0.1\n\
-                 clientPort={port}\n\
-                 dataDir=./data\n\
-                 tickTime=1000\n\
-                 admin.enableServer=false\n\
-                 4lw.commands.whitelist=dump\n"
-            ),
-            LocalClusterServerKind::KraftController => format!(
-                "process.roles=controller\n\
-                 node.id={CONTROLLER_ID}\n\
-                 listeners=CONTROLLER://127.0.0.1:{port}\n{}",
-                cluster_settings(layout)
-            ),
-            LocalClusterServerKind::CombinedNode { controller_port } => format!(
-                "process.roles=broker,controller\n\
-                 node.id={name}\n\
-                 listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n\
-                 chiplog.standalone=false\n{}",
-                cluster_settings(layout)
-            ),
-            LocalClusterServerKind::Chiplog | LocalClusterServerKind::Kafka => {
-                let id_key = match layout.has_zookeeper() {
-                    true => "broker.id",
-                    false => "process.roles=broker\nnode.id",
-                };
-                let shared = cluster_settings(layout);
-                format!("{id_key}={name}\nlisteners=PLAINTEXT://127.0.0.1:{port}\n{shared}")
+            LocalClusterServerKind::ZooKeeper => {
+                launch::zookeeper(*port, Path::new("./data"), 1000)
+                    + "clientPortAddress=127.0.0.1\n"
             }
+            LocalClusterServerKind::KraftController => {
+                launch::kraft_node(CONTROLLER_ID, &controller(*port), &quorum) + &shared
+            }
+            LocalClusterServerKind::CombinedNode { controller_port } => {
+                let listeners = format!("{clients},{}", controller(controller_port));
+                launch::kraft_node(name, &listeners, &quorum)
+                    + "chiplog.standalone=false\n"
+                    + &shared
+            }
+            _ if layout.has_zookeeper() => {
+                launch::zookeeper_broker(
+                    name,
+                    &clients,
+                    format!("127.0.0.1:{}", layout.metadata_port),
+                ) + &shared
+            }
+            _ => launch::kraft_node(name, &clients, &quorum) + &shared,
         };
         fs::write(self.directory.join(CONFIGURATION), text).map_err(failed())?;
         match layout.has_zookeeper() {
@@ -140,11 +133,9 @@ impl LocalClusterServer {
     pub fn spawn(&self) -> Result<(), XtaskError> {
         self.require_free_port()?;
         let mut command = match self.program {
-            LocalClusterServerKind::ZooKeeper => {
-                java("org.apache.zookeeper.server.ZooKeeperServerMain")?
-            }
+            LocalClusterServerKind::ZooKeeper => java(launch::ZOOKEEPER)?,
             LocalClusterServerKind::KraftController | LocalClusterServerKind::Kafka => {
-                java("kafka.Kafka")?
+                java(launch::KAFKA)?
             }
             LocalClusterServerKind::Chiplog | LocalClusterServerKind::CombinedNode { .. } => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
@@ -269,18 +260,13 @@ impl LocalClusterServer {
                 command.arg("storage");
                 command
             }
-            false => java("kafka.tools.StorageTool")?,
+            false => java(launch::STORAGE_TOOL)?,
         };
         let path = self.directory.join(OUTPUT);
         let output = || File::options().create(true).append(true).open(&path);
         let status = command
-            .args([
-                "format",
-                "--cluster-id",
-                CLUSTER_ID,
-                "--config",
-                CONFIGURATION,
-            ])
+            .args(launch::FORMAT)
+            .arg(CONFIGURATION)
             .current_dir(&self.directory)
             .stdout(output().map_err(XtaskError::at(&path))?)
             .stderr(output().map_err(XtaskError::at(&path))?)
@@ -339,33 +325,30 @@ impl fmt::Display for LocalClusterServer {
     }
 }
 
+fn quorum(layout: LocalClusterOptions) -> launch::Quorum {
+    let voter = |id: u16| {
+        Some((
+            id.into(),
+            format!("127.0.0.1:{}", layout.controller_port_of(id)?),
+        ))
+    };
+    match layout.combined_nodes() {
+        0 => launch::voters([(CONTROLLER_ID, format!("127.0.0.1:{}", layout.metadata_port))]),
+        nodes => launch::voters((1..=nodes).filter_map(voter)),
+    }
+}
+
 /// The settings of brokers, and of controllers, which decide on topics and sessions.
 fn cluster_settings(layout: LocalClusterOptions) -> String {
     let replicas = layout.brokers.min(3);
     let in_sync = (replicas - 1).max(1);
-    let port = layout.metadata_port;
-    let voter = |id| Some(format!("{id}@127.0.0.1:{}", layout.controller_port_of(id)?));
-    let voters = match layout.combined_nodes() {
-        0 => format!("{CONTROLLER_ID}@127.0.0.1:{port}"),
-        nodes => Vec::from_iter((1..=nodes).filter_map(voter)).join(","),
-    };
-    let (metadata_server, session_key) = match layout.has_zookeeper() {
-        true => (
-            format!("zookeeper.connect=127.0.0.1:{port}"),
-            "zookeeper.session.timeout.ms",
-        ),
-        false => (
-            format!(
-                "controller.quorum.voters={voters}\n\
-                 controller.listener.names=CONTROLLER\n\
-                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"
-            ),
-            "broker.session.timeout.ms",
-        ),
+    let session_key = match layout.has_zookeeper() {
+        true => "zookeeper.session.timeout.ms",
+        false => "broker.session.timeout.ms",
     };
     format!(
         "log.dirs=data\n\
-         {metadata_server}\n\
+         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n\
          default.replication.factor={replicas}\n\
          min.insync.replicas={in_sync}\n\
          offsets.topic.replication.factor={replicas}\n\
