@@ -432,14 +432,15 @@ impl LogWriteBuilder<'_> {
             .map(|b| self.timestamp_of(b, append.origin));
         let timestamp = timestamps.max().expect("an append has a batch");
         let active = &self.log.segments.active;
-        target.end.0 as usize + append.bytes.len() > config.segment_bytes_max as usize
+        let end = u64::from(target.end.0) + append.bytes.len() as u64;
+        end > config.segment_bytes_max.into()
             || target.age.waited_ms(self.in_flight.now, timestamp)
                 > config
                     .segment_age_ms_max
                     .saturating_sub(target.age.jitter_ms)
             || target.offset_entries >= active.offset_index.entries_max()
             || target.time_entries + 1 >= active.time_index.entries_max()
-            || (self.in_flight.rolls_to.is_none() && self.log.is_early_roll_due())
+            || (self.in_flight.rolls_to.is_none() && self.log.rolls_early_before(end))
     }
 
     fn last_offset(&self, append: &QueuedAppend) -> Offset {

@@ -8,6 +8,7 @@
 
 use crate::append::reserve_blocks;
 use crate::append::write_rate::WINDOW_MS;
+use crate::directory::METADATA_TOPIC;
 use crate::disk;
 use crate::log::Log;
 use crate::segment::file_name::{self, SegmentFileKind};
@@ -22,6 +23,8 @@ use std::sync::{Arc, OnceLock};
 
 /// The bytes that are reserved for each that was written lately (`write_rate`): enough for 5 to 10 minutes.
 pub(crate) const RESERVED_PER_RECENT_BYTE: i64 = 64;
+/// The same in its first seconds, which may be only a burst.
+const RESERVED_PER_BURST_BYTE: i64 = 16;
 /// A log rolls early only if it has this many recent bytes, and its active segment as many.
 pub(crate) const EARLY_ROLL_BYTES_MIN: u64 = 16 << 20;
 const LOAD_INTERVAL_MS_MIN: i64 = 20;
@@ -34,8 +37,9 @@ pub(crate) struct NextSegment {
     /// Shared with the helper's call that is in progress.
     files: Arc<OnceLock<UnnamedFiles>>,
     loaded_at: TimestampMs,
-    /// The log rolls as soon as the files are ready.
-    is_early: bool,
+    prepared_at: TimestampMs,
+    /// The size at which the active segment is closed early for this one.
+    early_end: Option<u64>,
 }
 
 /// The empty files of a segment.
@@ -45,6 +49,7 @@ pub(crate) struct UnnamedFiles {
     offset_index: File,
     time_index: File,
     snapshot: File,
+    /// 0 if the disk had none to spare.
     pub(crate) reserved_bytes: u64,
     _permit: PreparedSegmentPermit,
 }
@@ -52,78 +57,90 @@ pub(crate) struct UnnamedFiles {
 impl Log {
     /// Begins to prepare the next segment if it is needed within seconds after a write of `bytes`.
     pub(super) fn prepare_next_segment(&mut self, bytes: u64, recent_bytes: u64, now: TimestampMs) {
-        if recent_bytes == 0 {
+        // Nothing would take the space back from the metadata log.
+        if recent_bytes == 0 || &*self.topic_partition.topic == METADATA_TOPIC {
             return;
         }
+        self.next_segment.take_if(|next| next.is_retry_due(now));
         let (active, config) = (&self.segments.active, &self.config);
-        let (end, end_max) = (
-            u64::from(active.file.end().0) + bytes,
-            u64::from(config.segment_bytes_max),
-        );
-        let full_in_ms = WINDOW_MS * end_max.saturating_sub(end) as i64 / recent_bytes as i64;
+        let end = u64::from(active.file.end().0) + bytes;
+        let ms_until =
+            |size: u64| WINDOW_MS * size.saturating_sub(end) as i64 / recent_bytes as i64;
         let age_ms = active.age.waited_ms(now, active.rule.max_timestamp().0);
-        let old_in_ms = config
-            .segment_age_ms_max
-            .saturating_sub(age_ms.saturating_add(active.age.jitter_ms));
-        let roll_in_ms = full_in_ms.min(old_in_ms);
-        let is_early = roll_in_ms >= WINDOW_MS;
-        if is_early && !self.needs_early_roll(end, recent_bytes) {
-            return;
-        }
+        let old_in_ms = (config.segment_age_ms_max - active.age.jitter_ms).saturating_sub(age_ms);
+        let regular_in_ms = old_in_ms.min(ms_until(config.segment_bytes_max.into()));
+        let roll_in_ms =
+            |early_end: Option<u64>| early_end.map_or(i64::MAX, ms_until).min(regular_in_ms);
         let (on, directory) = (active.file.shared().disk(), &self.directory);
-        let windows = (config.segment_age_ms_max / WINDOW_MS + 1).min(RESERVED_PER_RECENT_BYTE);
-        let reserved_bytes = end_max.min(recent_bytes * windows as u64);
-        let prepare = || NextSegment::prepare(on, directory.clone(), reserved_bytes, is_early);
-        self.next_segment
-            .get_or_insert_with(prepare)
-            .keep_loaded(on, directory, now, roll_in_ms);
-    }
-
-    fn needs_early_roll(&self, end: u64, recent_bytes: u64) -> bool {
-        let file = &self.segments.active.file;
-        // A log that is written in bursts must not get a small segment for each.
-        let is_large_enough =
-            !file.was_prepared() || end >= u64::from(self.config.segment_bytes_max) / 4;
-        end.min(recent_bytes) >= EARLY_ROLL_BYTES_MIN
-            && is_large_enough
-            && !file.has_reserved_blocks()
+        let early_end = self.early_end(recent_bytes);
+        if let Some(next) = &mut self.next_segment {
+            next.keep_loaded(on, directory, now, roll_in_ms(next.early_end()));
+        } else if roll_in_ms(early_end) < WINDOW_MS {
+            let files = UnnamedFiles::prepare(
+                on,
+                directory.clone(),
+                self.bytes_to_reserve(recent_bytes, now),
+            );
+            self.next_segment = Some(NextSegment {
+                files,
+                loaded_at: now,
+                prepared_at: now,
+                early_end,
+            });
+        }
     }
 
     /// Whether an early roll is being prepared, or the log's rate is not known yet.
     pub(super) fn may_roll_early(&self, now: TimestampMs) -> bool {
         match &self.next_segment {
-            Some(next) => next.is_early && next.is_running(),
+            Some(next) => next.early_end.is_some() && next.ready().is_none() && next.is_running(),
             None => self.write_rate.is_newly_busy(now),
         }
     }
 
-    pub(super) fn is_early_roll_due(&self) -> bool {
-        self.next_segment
-            .as_ref()
-            .is_some_and(|next| next.is_early && next.ready().is_some())
+    /// Whether the active segment is closed early instead of growing to `end`.
+    pub(super) fn rolls_early_before(&self, end: u64) -> bool {
+        let early_end = self.next_segment.as_ref().and_then(NextSegment::early_end);
+        early_end.is_some_and(|early_end| end > early_end)
+    }
+
+    /// Where a fast log should leave its active segment: at the end of its reserved blocks.
+    fn early_end(&self, recent_bytes: u64) -> Option<u64> {
+        let file = &self.segments.active.file;
+        // A log that is written in bursts must not get a small segment for each.
+        let size_min = match file.was_prepared() {
+            true => u64::from(self.config.segment_bytes_max) / 4,
+            false => 0,
+        };
+        let reserved_end = u64::from(file.end().0) + file.unused_bytes();
+        (recent_bytes >= EARLY_ROLL_BYTES_MIN && !file.gets_zeroes())
+            .then_some(reserved_end.max(size_min).max(EARLY_ROLL_BYTES_MIN))
+    }
+
+    fn bytes_to_reserve(&self, recent_bytes: u64, now: TimestampMs) -> u64 {
+        let windows = match self.write_rate.is_newly_busy(now) {
+            // Cutting the zeroes off would free the blocks while an append waits.
+            _ if self.segments.active.file.gets_zeroes() => 0,
+            true => RESERVED_PER_BURST_BYTE,
+            false => RESERVED_PER_RECENT_BYTE,
+        };
+        let windows = windows.min(self.config.segment_age_ms_max / WINDOW_MS + 1);
+        (recent_bytes * windows as u64).min(self.config.segment_bytes_max.into())
     }
 }
 
 impl NextSegment {
-    fn prepare(
-        on: MountedFileSystem,
-        directory: Arc<Path>,
-        reserved_bytes: u64,
-        is_early: bool,
-    ) -> Self {
-        let next = Self {
-            files: Arc::default(),
-            loaded_at: TimestampMs::NONE,
-            is_early,
-        };
-        let files = next.files.clone();
-        let create = move || match UnnamedFiles::create(&directory, reserved_bytes) {
-            Ok(created) => drop(files.set(created)),
-            Err(error) => tracing::debug!(%error, "the next segment is not prepared"),
-        };
-        // It runs without being awaited.
-        drop(disk::offload(on, DiskCallKind::Sync, create));
-        next
+    /// An early roll is of use only into reserved blocks.
+    fn early_end(&self) -> Option<u64> {
+        self.early_end.filter(|_| self.has_blocks())
+    }
+
+    fn has_blocks(&self) -> bool {
+        self.ready().is_some_and(|files| files.reserved_bytes > 0)
+    }
+
+    fn is_retry_due(&self, now: TimestampMs) -> bool {
+        !self.is_running() && !self.has_blocks() && (now.0 - self.prepared_at.0).abs() >= WINDOW_MS
     }
 
     /// Keeps the directory in memory, so that the roll can add names without reading the device. When memory is
@@ -160,13 +177,35 @@ impl NextSegment {
 }
 
 impl UnnamedFiles {
-    fn create(directory: &Path, reserved_bytes: u64) -> io::Result<Self> {
+    fn prepare(
+        on: MountedFileSystem,
+        directory: Arc<Path>,
+        reserved_bytes: u64,
+    ) -> Arc<OnceLock<Self>> {
+        let files = Arc::new(OnceLock::new());
+        let shared = files.clone();
+        let create = move || match Self::create(&directory, reserved_bytes) {
+            Ok(created) => drop(shared.set(created)),
+            Err(error) => tracing::debug!(%error, "the next segment is not prepared"),
+        };
+        // It runs without being awaited.
+        drop(disk::offload(on, DiskCallKind::Sync, create));
+        files
+    }
+
+    fn create(directory: &Path, mut reserved_bytes: u64) -> io::Result<Self> {
         let permit = open_files::of_process().reserve_prepared();
         let permit =
             permit.ok_or_else(|| io::Error::other("the limit on open files is too low"))?;
         let create = || disk::create_unnamed(directory).map(File::from_std);
-        let log = create()?;
-        reserve_blocks::reserve(&log, reserved_bytes, directory)?;
+        let mut log = create()?;
+        if reserved_bytes > 0
+            && let Err(error) = reserve_blocks::reserve(&log, reserved_bytes, directory)
+        {
+            tracing::debug!(%error, "the next segment has no reserved blocks");
+            // A call that fails may have reserved a part.
+            (log, reserved_bytes) = (create()?, 0);
+        }
         disk::load_directory(directory, LOADED_NAMES_MAX)?;
         Ok(Self {
             log,

@@ -252,11 +252,10 @@ impl PlannedSegmentRoll {
     fn create_segment_files(&mut self) -> io::Result<File> {
         if let Some(files) = self.next.take().as_ref().and_then(NextSegment::ready) {
             remove_segment(&self.directory, self.to)?;
+            // Also if the link fails, so that the log does not roll early again at once.
+            self.reserved_bytes = files.reserved_bytes;
             match files.link(&self.directory, self.to, self.snapshot.as_deref()) {
-                Ok(file) => {
-                    self.reserved_bytes = files.reserved_bytes;
-                    return Ok(file);
-                }
+                Ok(file) => return Ok(file),
                 Err(error) => tracing::debug!(%error, "the prepared segment is not used"),
             }
         }

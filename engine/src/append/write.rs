@@ -102,7 +102,10 @@ impl PlannedLogWrite {
             .or(stale)
             .filter(|_| !pieces.is_empty())
             .map(<[_]>::to_vec);
-        let recent_bytes = log.write_rate.add(in_flight.bytes().into(), in_flight.now);
+        let unused_bytes = log.segments.active.file.unused_bytes();
+        let recent_bytes =
+            log.write_rate
+                .add(in_flight.bytes().into(), unused_bytes, in_flight.now);
         let (write, entries) = match roll {
             Some(_) => (
                 FileWrite::new(

@@ -5,6 +5,8 @@ use protocol::ids::TimestampMs;
 pub(crate) const WINDOW_MS: i64 = 5_000;
 /// A log is busy while its last two windows have this much.
 pub(crate) const BUSY_BYTES_MIN: u64 = 1 << 20;
+/// It also counts as not busy if its reserved blocks would last for this many windows: more than 20 minutes.
+const UNUSED_PER_RECENT_BYTE_MAX: u64 = 256;
 /// A log that was not busy for this time gives its reserved space back.
 pub(crate) const QUIET_MS: i64 = 30_000;
 
@@ -20,7 +22,7 @@ pub(crate) struct WriteRate {
 
 impl WriteRate {
     /// Counts a write. Returns the bytes of the last 5 to 10 seconds, or 0 unless the log is busy.
-    pub(crate) fn add(&mut self, bytes: u64, now: TimestampMs) -> u64 {
+    pub(crate) fn add(&mut self, bytes: u64, unused_bytes: u64, now: TimestampMs) -> u64 {
         let windows = (now.0 - self.window_start).abs() / WINDOW_MS;
         if windows > 0 {
             self.previous = if windows == 1 { self.current } else { 0 };
@@ -28,7 +30,7 @@ impl WriteRate {
         }
         self.current += bytes;
         let recent = self.previous + self.current;
-        if recent < BUSY_BYTES_MIN {
+        if recent < BUSY_BYTES_MIN.max(unused_bytes / UNUSED_PER_RECENT_BYTE_MAX) {
             return 0;
         }
         if self.is_quiet(now) {
@@ -56,14 +58,25 @@ mod tests {
     fn only_recent_bytes_count() {
         let mut rate = WriteRate::default();
         for second in 0..100 {
-            assert_eq!(rate.add(100_000, TimestampMs(second * 1000)), 0);
+            assert_eq!(rate.add(100_000, 0, TimestampMs(second * 1000)), 0);
         }
         assert!(rate.is_quiet(TimestampMs(100_000)));
-        assert_eq!(rate.add(2_000_000, TimestampMs(100_000)), 2_500_000);
+        assert_eq!(rate.add(2_000_000, 0, TimestampMs(100_000)), 2_500_000);
         assert!(
             rate.is_newly_busy(TimestampMs(104_999)) && !rate.is_newly_busy(TimestampMs(105_000))
         );
         assert!(!rate.is_quiet(TimestampMs(110_000)));
-        assert_eq!(rate.add(1, TimestampMs(110_000)), 0);
+        assert_eq!(rate.add(1, 0, TimestampMs(110_000)), 0);
+    }
+
+    #[test]
+    fn a_log_that_slows_down_keeps_no_large_reservation() {
+        for (unused_bytes, is_quiet) in [(100 << 20, false), (1 << 30, true)] {
+            let mut rate = WriteRate::default();
+            for second in 0..60 {
+                rate.add(300_000, unused_bytes, TimestampMs(second * 1000));
+            }
+            assert_eq!(rate.is_quiet(TimestampMs(60_000)), is_quiet);
+        }
     }
 }

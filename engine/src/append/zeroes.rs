@@ -39,7 +39,7 @@ impl ZeroesAhead {
     /// The range to fill now that the segment ends at `end`; `None` if enough is left. `end_max` is where the segment
     /// will be closed. The range counts as filled even if that fails: writes succeed without it.
     pub(crate) fn due(&mut self, end: u64, end_max: u64) -> Option<Range<u64>> {
-        if self.flush_bytes? > SMALL_FLUSH_BYTES_MAX {
+        if !self.are_wanted() {
             return None;
         }
         let ahead = ((end - self.opened_at) / 4).min(ZEROES_AHEAD_MAX);
@@ -50,6 +50,10 @@ impl ZeroesAhead {
         }
         self.zeroed_to = to;
         Some(from..to)
+    }
+
+    pub(crate) fn are_wanted(&self) -> bool {
+        matches!(self.flush_bytes, Some(..=SMALL_FLUSH_BYTES_MAX))
     }
 
     /// A flush of `bytes` is starting.

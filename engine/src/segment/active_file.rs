@@ -135,7 +135,19 @@ impl ActiveFile {
     }
 
     pub(crate) fn has_reserved_blocks(&self) -> bool {
-        !self.is_cut && self.reserved_bytes > self.readable.0.into()
+        self.unused_bytes() > 0
+    }
+
+    /// The size of the reserved blocks after the end.
+    pub(crate) fn unused_bytes(&self) -> u64 {
+        match self.is_cut {
+            true => 0,
+            false => self.reserved_bytes.saturating_sub(self.readable.0.into()),
+        }
+    }
+
+    pub(crate) fn gets_zeroes(&self) -> bool {
+        self.zeroes.are_wanted()
     }
 
     /// Whether it has ever had reserved blocks.

@@ -98,8 +98,8 @@ fn a_fast_log_rolls_early_but_not_for_each_burst() {
     assert_eq!(base_after(&mut log, 1), 21);
     assert!(log.segments.active.file.has_reserved_blocks());
     release(&mut log);
-    assert_eq!(base_after(&mut log, 41), 21);
-    assert_eq!(base_after(&mut log, 1), 63);
+    assert_eq!(base_after(&mut log, 40), 21);
+    assert_eq!(base_after(&mut log, 1), 62);
     world.close(log).unwrap();
     fault::unwatch();
     verify_indexes(&world.path("fast"));
