@@ -57,9 +57,11 @@ pub fn beside<T>(
     let (measured, read) = thread::scope(|scope| -> Result<_> {
         let producer = scope.spawn(|| client.run(&compacted, &[]));
         let consumer = scope.spawn(|| -> Result<u64> {
-            let mut read = 0;
+            // The last pass ends after the measurement.
+            let (mut read, mut last_pass) = (0, 0);
             while !producer.is_finished() {
-                read += client.run(&reader, &[])?.0.records;
+                read += last_pass;
+                last_pass = client.run(&reader, &[])?.0.records;
                 broker.evict(&reader.topic)?;
             }
             producer.join().expect("it does not panic")?;

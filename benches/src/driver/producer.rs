@@ -82,7 +82,8 @@ impl BenchWorkloadProducer {
 
     pub fn begin(&mut self, order: BenchProduceOrder, services: &BenchLoadThreadServices) {
         let run = &services.run;
-        self.source.begin(order, &run.plan, &run.batches);
+        self.source
+            .begin(order, &run.plan, &run.batches, self.links.len());
         self.planned_at = order.begin;
     }
 

@@ -83,6 +83,7 @@ impl BenchProducerRecordSource {
         order: BenchProduceOrder,
         plan: &BenchRunPlan,
         factory: &BenchBatchFactory,
+        leaders: usize,
     ) {
         let (number, producers) = self.place;
         (self.appended, self.stop_at) = (0, order.stop_at);
@@ -90,7 +91,11 @@ impl BenchProducerRecordSource {
         self.buffered_max = factory.records_in(plan.producers.buffer_bytes);
         if self.strict.is_some() {
             // Whole batches, and enough of them to fill every connection.
-            let batches = (plan.producers.in_flight + 1).saturating_mul(self.partitions) as u64;
+            let batch_bytes = factory.batch_bytes(0, factory.records_max(0)) as usize;
+            let of_requests =
+                (plan.producers.request_bytes / batch_bytes + 1).saturating_mul(leaders);
+            let batches = (plan.producers.in_flight + 1)
+                .saturating_mul(of_requests.min(self.partitions)) as u64;
             self.buffered_max = self
                 .buffered_max
                 .max(batches.saturating_mul(factory.records_max(0).into()));
@@ -286,7 +291,7 @@ mod tests {
             begin: Nanos(0),
             stop_at: Nanos(SECOND),
         };
-        source.begin(order, &plan, &factory);
+        source.begin(order, &plan, &factory, 1);
         let mut sample = BenchThreadSample::default();
         for (planned_at, now) in turns {
             let times = (Nanos(*planned_at), Nanos(*now));

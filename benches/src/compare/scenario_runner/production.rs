@@ -188,6 +188,7 @@ impl BenchScenarioRunner<'_> {
             let deleted = offset_sum(&topic, BenchOffsetSpec::Earliest)? as u64 * load.record_bytes;
             let [_, p99_9, max] = report.latencies_ms;
             figures.extend([
+                ("records/s", report.records as f64 / report.seconds),
                 ("p99.9, ms", p99_9),
                 ("longest, ms", max),
                 ("GB that retention deleted", deleted as f64 / 1e9),
