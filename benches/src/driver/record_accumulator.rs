@@ -193,11 +193,11 @@ impl BenchRecordAccumulator {
         records
     }
 
-    /// Adds one record.
-    pub fn append_one(
+    /// Adds a record with a key.
+    pub fn append_keyed(
         &mut self,
         partition: usize,
-        key: Option<u64>,
+        key: u64,
         intended: Option<Nanos>,
         factory: &BenchBatchFactory,
         now: Nanos,
@@ -205,7 +205,7 @@ impl BenchRecordAccumulator {
         use BenchIntendedSendTimes::Listed;
         let batch = self.open_batch(partition, |_| true, factory, now);
         batch.content.records += 1;
-        batch.content.keys.extend(key);
+        batch.content.keys.push(key);
         match (&mut batch.intended, intended) {
             (Some(Listed(times)), Some(time)) => times.push(time),
             (times, time) => *times = time.map(|time| Listed(vec![time])),

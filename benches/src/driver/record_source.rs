@@ -197,16 +197,8 @@ impl BenchProducerRecordSource {
         let intended = |index| schedule.map(|it| it.intended(index));
         match self.strict.map(|it| it.partitioner) {
             Some(Partitioner::RoundRobin) => {
-                self.sticky_partition = (self.sticky_partition + 1) % partitions;
-                accumulator.append_one(
-                    self.sticky_partition,
-                    None,
-                    intended(self.appended),
-                    factory,
-                    now,
-                );
-                self.sticky_left = factory.records_max(0).into();
-                return 1;
+                self.append_in_turn(accumulator, factory, wanted, now);
+                return wanted;
             }
             Some(Partitioner::Sticky) if !accumulator.has_open_batch(self.sticky_partition) => {
                 self.sticky_left = 0
@@ -224,7 +216,7 @@ impl BenchProducerRecordSource {
         let records = match self.next_key() {
             Some(key) => {
                 let partition = client::partitioner::of_key(&key.to_be_bytes(), partitions);
-                accumulator.append_one(partition, Some(key), intended(self.appended), factory, now);
+                accumulator.append_keyed(partition, key, intended(self.appended), factory, now);
                 1
             }
             None => {
@@ -234,6 +226,36 @@ impl BenchProducerRecordSource {
         };
         self.sticky_left -= records;
         records
+    }
+
+    /// Appends each record to the next partition, with one step for each batch.
+    fn append_in_turn(
+        &mut self,
+        accumulator: &mut BenchRecordAccumulator,
+        factory: &BenchBatchFactory,
+        records: u64,
+        now: Nanos,
+    ) {
+        let (partitions, end) = (self.partitions as u64, self.appended + records);
+        for first in self.appended..end.min(self.appended + partitions) {
+            let (mut turn, place) = (first / partitions, first % partitions);
+            let partition = ((self.place.0 + place) % partitions) as usize;
+            let intended = |turn| {
+                self.schedule
+                    .map(|it| it.intended(turn * partitions + place))
+            };
+            let turns = share_of(end, place, partitions);
+            while turn < turns {
+                turn += accumulator.append_many(
+                    partition,
+                    (turn, turns - turn),
+                    intended,
+                    factory,
+                    now,
+                );
+            }
+        }
+        self.sticky_left = factory.records_max(0).into();
     }
 
     fn next_key(&mut self) -> Option<u64> {
