@@ -72,13 +72,12 @@ fn consumers_that_do_not_read_use_no_memory() -> io::Result<()> {
         clients.push((client, sent));
     }
     assert_not_under_pressure(&node, before, 64 * MIB)?;
-    // One client reads its responses, each of up to 55 MiB, which is `fetch.max.bytes` of the
-    // broker.
+    // One client reads its responses, which end with the first segment. A fast log may close that at 16 MiB.
     let (mut client, sent) = clients.swap_remove(17);
     for correlation in sent {
         let response = client.receive_response(correlation)?;
         assert!(
-            response.rest().len() > 50 * MIB as usize,
+            response.rest().len() > 15 * MIB as usize,
             "a whole response"
         );
     }

@@ -56,7 +56,7 @@ pub(crate) struct UnnamedFiles {
 
 impl Log {
     /// Begins to prepare the next segment if it is needed within seconds after a write of `bytes`.
-    pub(super) fn prepare_next_segment(&mut self, bytes: u64, recent_bytes: u64, now: TimestampMs) {
+    pub(crate) fn prepare_next_segment(&mut self, bytes: u64, recent_bytes: u64, now: TimestampMs) {
         // Nothing would take the space back from the metadata log.
         if recent_bytes == 0 || &*self.topic_partition.topic == METADATA_TOPIC {
             return;

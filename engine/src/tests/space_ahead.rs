@@ -30,6 +30,8 @@ pub(super) fn roll_and_release(world: &mut World) -> Result<(), Stop> {
     let mut log = world.create("busy")?;
     for _ in 0..7 {
         world.append(&mut log, &large_batch())?;
+        // A later write loads the directory again.
+        log.prepare_next_segment(0, 1 << 20, TimestampMs(NOW.0 + 4000));
         run(ring::yield_now());
     }
     world.flush(&mut log, LogFlushScope::WholeLog)?;
