@@ -186,7 +186,7 @@ impl UnnamedFiles {
         let shared = files.clone();
         let create = move || match Self::create(&directory, reserved_bytes) {
             Ok(created) => drop(shared.set(created)),
-            Err(error) => tracing::debug!(%error, "the next segment is not prepared"),
+            Err(error) => warn_unprepared(&error),
         };
         // It runs without being awaited.
         drop(disk::offload(on, DiskCallKind::Sync, create));
@@ -202,7 +202,7 @@ impl UnnamedFiles {
         if reserved_bytes > 0
             && let Err(error) = reserve_blocks::reserve(&log, reserved_bytes, directory)
         {
-            tracing::debug!(%error, "the next segment has no reserved blocks");
+            warn_unprepared(&error);
             // A call that fails may have reserved a part.
             (log, reserved_bytes) = (create()?, 0);
         }
@@ -238,4 +238,10 @@ impl UnnamedFiles {
             &path(SegmentFileKind::Log),
         )
     }
+}
+
+/// Leaves the path out, so that the lines of all logs are identical and the node suppresses the repeated ones.
+fn warn_unprepared(error: &io::Error) {
+    let cause = disk::error::errno(error).map_or_else(|| error.to_string(), |it| it.to_string());
+    tracing::warn!(%cause, "cannot reserve space for a busy log's next segment, so its appends may pause");
 }

@@ -65,7 +65,7 @@ pub(super) fn reserve(file: &File, bytes: u64, directory: &Path) -> io::Result<(
     let reserved = DiskSpace::of(directory).and_then(|space| {
         match pending <= space.usable_bytes.saturating_sub(space.kept_free()) / 2 {
             true => disk::reserve(file, 0..bytes),
-            false => Err(io::ErrorKind::StorageFull.into()),
+            false => Err(io::Error::other("the disk has too little space to spare")),
         }
     });
     PENDING_BYTES.fetch_sub(bytes, Ordering::SeqCst);
