@@ -15,17 +15,28 @@ use chiplog_tests::state::{SOON, reach};
 const MIB: u64 = 1024 * 1024;
 const TOPIC: &str = "pressed";
 
-/// The size of the records that [`fill`] writes.
+/// The size of the segment that [`fill`] writes, at least.
 const FILLED_BYTES: i32 = 64 * 1024 * 1024;
 
-/// Writes 64 MiB to partition 0.
-fn fill(node: &Node) -> io::Result<()> {
+/// Writes to partition 0, and returns the base offset of its largest segment. The log may roll early once, and a
+/// response ends with its segment.
+fn fill(node: &Node) -> io::Result<i64> {
     let mut client = node.connect();
     let half_mib = batch(&[&vec![b'x'; 512 * 1024]]);
-    for offset in 0..128 {
+    for offset in 0..256 {
         assert_eq!(produce_to(&mut client, TOPIC, &half_mib)?, (0, offset));
     }
-    Ok(())
+    let files = std::fs::read_dir(node.log_directory().join(format!("{TOPIC}-0")))?;
+    let segments = files.flatten().filter_map(|file| {
+        let base_offset: i64 = file
+            .file_name()
+            .to_str()?
+            .strip_suffix(".log")?
+            .parse()
+            .ok()?;
+        Some((file.metadata().ok()?.len(), base_offset))
+    });
+    Ok(segments.max().expect("a log has a segment").1)
 }
 
 /// Checks that other clients are served, and that the memory of the node has grown by at most
@@ -53,7 +64,7 @@ fn assert_not_under_pressure(node: &Node, before: u64, bytes: u64) -> io::Result
 fn consumers_that_do_not_read_use_no_memory() -> io::Result<()> {
     let node = Node::start();
     node.create_topic(TOPIC, 1);
-    fill(&node)?;
+    let base_offset = fill(&node)?;
     let before = node.resident_bytes();
     let head = Body::new().i32(-1).i32(0).i32(0).i32(FILLED_BYTES).i8(0);
     let fetch = head
@@ -61,7 +72,7 @@ fn consumers_that_do_not_read_use_no_memory() -> io::Result<()> {
         .string(TOPIC)
         .i32(1)
         .i32(0)
-        .i64(0)
+        .i64(base_offset)
         .i32(FILLED_BYTES);
     let mut clients = Vec::new();
     for _ in 0..50 {
@@ -72,12 +83,13 @@ fn consumers_that_do_not_read_use_no_memory() -> io::Result<()> {
         clients.push((client, sent));
     }
     assert_not_under_pressure(&node, before, 64 * MIB)?;
-    // One client reads its responses, which end with the first segment. A fast log may close that at 16 MiB.
+    // One client reads its responses, each of up to 55 MiB, which is `fetch.max.bytes` of the
+    // broker.
     let (mut client, sent) = clients.swap_remove(17);
     for correlation in sent {
         let response = client.receive_response(correlation)?;
         assert!(
-            response.rest().len() > 15 * MIB as usize,
+            response.rest().len() > 50 * MIB as usize,
             "a whole response"
         );
     }
