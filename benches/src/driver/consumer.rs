@@ -89,7 +89,7 @@ impl BenchWorkloadConsumer {
         Ok(consumer)
     }
 
-    /// In a strict run: takes its share of the partitions, and begins them anew.
+    /// In a strict run: takes its share of the partitions, each at its first offset.
     pub fn assign_share(&mut self, services: &BenchLoadThreadServices) {
         let (topic, plan) = (
             &services.run.topics[self.index.topic],
