@@ -10,6 +10,7 @@ use crate::append::reserve_blocks;
 use crate::append::write_rate::WINDOW_MS;
 use crate::directory::METADATA_TOPIC;
 use crate::disk;
+use crate::disk::error::errno;
 use crate::log::Log;
 use crate::segment::file_name::{self, SegmentFileKind};
 use crate::segment::open_files::{self, PreparedSegmentPermit};
@@ -242,6 +243,6 @@ impl UnnamedFiles {
 
 /// Leaves the path out, so that the lines of all logs are identical and the node suppresses the repeated ones.
 fn warn_unprepared(error: &io::Error) {
-    let cause = disk::error::errno(error).map_or_else(|| error.to_string(), |it| it.to_string());
+    let cause = errno(error).map_or_else(|| error.to_string(), |it| it.to_string());
     tracing::warn!(%cause, "cannot reserve space for a busy log's next segment, so its appends may pause");
 }
