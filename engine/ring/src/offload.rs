@@ -5,8 +5,7 @@
 //! Calls for one file system use the threads of its [`MountedFileSystem`](crate::Disk); the threads here are for
 //! calls that concern several or none. Lookups of host names, which wait for other machines, and
 //! computations have their own threads. A thread is started when a call finds none idle, and is
-//! never pinned. Long blocking background work uses its own [`LowPriorityThreadPool`], which only gets CPU time
-//! that other threads leave.
+//! never pinned. Long blocking background work uses its own [`LowPriorityThreadPool`].
 
 use crate::affinity;
 use crate::priority;
@@ -39,7 +38,7 @@ static COMPUTING: LazyLock<BlockingCallThreadPool> = LazyLock::new(|| {
     BlockingCallThreadPool::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
 });
 
-/// Threads of the lowest priority for one kind of background work. They end when this is dropped
+/// Threads of low priority for one kind of background work. They end when this is dropped
 /// and their calls are finished.
 #[derive(Debug)]
 pub struct LowPriorityThreadPool {
@@ -116,7 +115,7 @@ impl LowPriorityThreadPool {
     pub fn start(name: &str, threads: usize) -> Self {
         let mut helpers = BlockingCallThreadPool::new(name, threads);
         // If this fails, the thread keeps its normal priority.
-        helpers.prepare = || drop(priority::set_idle_policy());
+        helpers.prepare = || drop(priority::set_background_policy());
         helpers.queue.lock().threads = threads;
         for _ in 0..threads {
             helpers.add_thread().expect("cannot start a thread");

@@ -1,7 +1,7 @@
 //! Runs one move. The copy is filled until it is close to the end of the log, the metadata records the new
 //! directory, and while writers wait the copy gets the rest and replaces the log.
 //!
-//! Data is copied in steps on a thread of the lowest priority; the shard only plans them. A failed
+//! Data is copied in steps on a thread of low priority; the shard only plans them. A failed
 //! step is retried, as a follower's fetch is. If the destination fails the move ends, if the source
 //! fails it waits.
 

@@ -18,7 +18,7 @@ use crate::metrics_page::MetricsPage;
 pub const KRAFT_SERIES_HEADING: &str = "KRaft broker";
 /// The table whose series only a KRaft controller has.
 pub const KRAFT_CONTROLLER_SERIES_HEADING: &str = "KRaft controller";
-/// The cleaner uses only idle time, so on a busy machine it may never have run.
+/// The cleaner has a low priority, so on a busy machine it may never have run.
 const OF_CLEANER: &str = "chiplog_cleaner_last_success_timestamp_seconds";
 
 #[test]

@@ -79,7 +79,7 @@ fn delete_key(cluster: &Cluster, topic: &str) {
     let mut polls = 0_u32;
     reach_in_steps(POLL, "the tombstone expires", 2 * SOON, || {
         polls += 1;
-        // Each record begins a segment. They get rarer, so that a cleaner with little idle time catches up.
+        // Each record begins a segment. They get rarer, so that a cleaner with little CPU time catches up.
         if polls.isqrt().pow(2) == polls {
             put(cluster, topic, b"filler", Some(&[0; 600]));
         }
