@@ -16,7 +16,7 @@ use test_support::SKIPPED;
 use crate::step::{TEST_THREADS, XtaskError, target_directory};
 
 /// The number of test programs at a time, each with one test for each core. Most tests wait for
-/// servers. With more at a time, sessions expire, and cleaners, which use only idle time, starve.
+/// servers. With more at a time, sessions expire.
 const PROGRAMS_AT_A_TIME: usize = 2;
 
 /// A tenth of the usual share of a CPU.
@@ -44,6 +44,7 @@ pub struct Schedule {
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
     pub queued: Vec<Job>,
     /// These run one by one beside the queued jobs with a low priority, mostly while those wait for servers.
+    /// Those that are left after the queued jobs run like them, since a busy machine has no time to spare.
     pub background: Vec<Job>,
 }
 
@@ -72,13 +73,19 @@ fn run_in(outputs: &Path, schedule: Schedule) -> Result<Vec<String>, XtaskError>
     };
     schedule.exclusive.into_iter().for_each(run_job);
     let queue = Mutex::new(schedule.queued.into_iter());
-    let next = || queue.lock().expect("lock poisoned").next();
+    let background = Mutex::new(schedule.background.into_iter());
+    let next_background = || background.lock().expect("lock poisoned").next();
+    let next_queued = || queue.lock().expect("lock poisoned").next();
+    let next = || next_queued().or_else(next_background);
+    let first_background = next_background().into_iter();
     thread::scope(|scope| {
         scope.spawn(|| {
             // On Linux the priority belongs to this thread, and the processes that it starts inherit it.
             // If it cannot be lowered, the jobs only compete with the others.
             let _ = nice(BACKGROUND_NICENESS);
-            schedule.background.into_iter().for_each(run_job);
+            first_background
+                .chain(std::iter::from_fn(next_background))
+                .for_each(run_job);
         });
         for _ in 0..PROGRAMS_AT_A_TIME {
             scope.spawn(|| std::iter::from_fn(next).for_each(run_job));

@@ -15,7 +15,7 @@ const MIXED: &str = "tests/cluster:mixed";
 const CHAOS: &str = "tests/chaos:chaos";
 const CLIENTS: &str = "tests/clients:clients";
 
-/// The tests that wait for a node's cleaner, which uses only idle time. They run before all others.
+/// The tests that wait for a node's cleaner, which has a low priority. They run before all others.
 const WITH_CLEANER: &[(&str, &str)] = &[(MIXED, "stale_logs::"), (END_TO_END, "compaction")];
 
 /// The programs that take long. They start first, so that none of them runs alone at the end.
