@@ -112,10 +112,10 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
 }
 
 #[test]
-fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
+fn reserved_blocks_are_given_back_well_before_the_disk_is_full() -> io::Result<()> {
     let setup = Setup::new().set("log.segment.bytes", &(8 * MIB).to_string());
     let node = Node::start_with(setup.on(Disk::Small {
-        bytes: 128 * MIB as u64,
+        bytes: 2176 * MIB as u64,
     }));
     if node.target() == Target::Kafka {
         // Kafka reserves nothing.
@@ -139,8 +139,9 @@ fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
         produce();
     }
 
-    let ballast = fs::write(node.log_directory().join("ballast"), vec![0; 128 * MIB]);
-    assert_eq!(ballast.unwrap_err().kind(), io::ErrorKind::StorageFull);
+    // Fast producers could fill the rest in a second.
+    let ballast = fs::File::create(node.log_directory().join("ballast"))?;
+    fallocate(&ballast, FallocateFlags::empty(), 0, 1200 * MIB as u64)?;
     // A log that is only quiet keeps its blocks for 30 s.
     reach("the blocks are free", Duration::from_secs(20), || {
         (!has_reserved_blocks()).then_some(())

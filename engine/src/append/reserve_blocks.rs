@@ -18,6 +18,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Reservations leave a tenth of a disk free, or this much of a large one.
 const KEPT_FREE_BYTES_MAX: u64 = 16 << 30;
+/// Half of it lasts for the second that may pass until the logs give their space back.
+const KEPT_FREE_BYTES_MIN: u64 = 2 << 30;
 
 impl DiskSpace {
     /// Whether all logs on the disk must give their reserved space back.
@@ -27,7 +29,7 @@ impl DiskSpace {
     }
 
     fn kept_free(&self) -> u64 {
-        (self.total_bytes / 10).min(KEPT_FREE_BYTES_MAX)
+        (self.total_bytes / 10).clamp(KEPT_FREE_BYTES_MIN, KEPT_FREE_BYTES_MAX)
     }
 }
 
