@@ -136,7 +136,7 @@ impl NextSegment {
         self.early_end.filter(|_| self.has_blocks())
     }
 
-    fn has_blocks(&self) -> bool {
+    pub(super) fn has_blocks(&self) -> bool {
         self.ready().is_some_and(|files| files.reserved_bytes > 0)
     }
 

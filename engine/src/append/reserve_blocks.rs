@@ -4,6 +4,7 @@
 //! that may have to read the device. Reserved blocks do not count for a file's length, so readers and recovery do not
 //! see them. They are only an optimisation: no error here fails a write.
 
+use crate::append::next_segment::NextSegment;
 use crate::append::write::PlannedLogWrite;
 use crate::directory::space::DiskSpace;
 use crate::disk;
@@ -37,6 +38,12 @@ impl Log {
     /// Whether it may have blocks beyond its end, or a prepared segment.
     pub fn has_reserved_space(&self) -> bool {
         self.segments.active.file.has_reserved_blocks() || self.next_segment.is_some()
+    }
+
+    /// Whether giving that back would free blocks.
+    pub fn has_reserved_blocks(&self) -> bool {
+        let next = self.next_segment.as_ref();
+        self.segments.active.file.has_reserved_blocks() || next.is_some_and(NextSegment::has_blocks)
     }
 
     /// Whether it has been written too little lately to keep reserved space.

@@ -60,6 +60,7 @@ fn space_is_reserved_only_while_a_log_is_busy() {
         world.append(&mut log, &large_batch()).unwrap();
     }
     assert_eq!(names(), names_before, "prepared files have no names");
+    assert!(log.has_reserved_blocks());
     world.append(&mut log, &large_batch()).unwrap();
     assert!(unused(3) + 800_100 >= config("busy").segment_bytes_max.into());
     assert!(

@@ -108,7 +108,11 @@ pub(super) fn keyed(key: u8, timestamp: i64) -> AppendRequest {
 
 /// A directory in memory if possible, since these tests do not depend on real syncs.
 fn in_memory() -> tempfile::TempDir {
-    tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
+    // Nothing would be reserved in a small one.
+    let is_large =
+        rustix::fs::statvfs("/dev/shm").is_ok_and(|it| it.f_bavail * it.f_frsize > 3 << 30);
+    let in_memory = tempfile::tempdir_in("/dev/shm").ok().filter(|_| is_large);
+    in_memory.unwrap_or_else(|| tempfile::tempdir().unwrap())
 }
 
 impl World {

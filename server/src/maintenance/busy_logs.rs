@@ -7,6 +7,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use engine::DiskSpace;
+use engine::log::Log;
 use ring::{DiskCallKind, MountedFileSystem};
 
 use super::retention::by_disk;
@@ -54,11 +55,9 @@ async fn release_space(disk: MountedFileSystem, partitions: Vec<Rc<Partition>>) 
     let space = disk.offload(DiskCallKind::Read, move || DiskSpace::of(&directory));
     let is_short = space.await.is_ok_and(|space| space.is_short());
     for partition in partitions {
-        if is_short
-            || partition
-                .log()
-                .is_ok_and(|log| log.is_quiet(clock::now_ms()))
-        {
+        let is_due =
+            |log: &Log| (is_short && log.has_reserved_blocks()) || log.is_quiet(clock::now_ms());
+        if partition.log().is_ok_and(|log| is_due(&log)) {
             partition.release_space();
         }
     }
