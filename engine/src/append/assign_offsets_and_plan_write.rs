@@ -242,9 +242,10 @@ impl LogWriteBuilder<'_> {
         if !append.origin.is_client() || !header.has_producer() {
             return None;
         }
-        let sequences = (header.base_sequence, header.last_sequence());
+        let (first, last) = (header.base_sequence, header.last_sequence());
         let producers = &self.log.producers;
-        let known = producers.duplicate_of(header.producer_id, header.producer_epoch, sequences)?;
+        let known =
+            producers.duplicate_of(header.producer_id, header.producer_epoch, first, last)?;
         Some(LogAppendInfo {
             first_offset: known.first_offset(),
             last_offset: known.last_offset,

@@ -198,7 +198,8 @@ impl ProducerStateTable {
         &self,
         producer: ProducerId,
         epoch: ProducerEpoch,
-        (first_sequence, last_sequence): (i32, i32),
+        first_sequence: i32,
+        last_sequence: i32,
     ) -> Option<ProducerBatchMetadata> {
         let staged = self.staged.entries.get(&producer);
         let entry = staged.or_else(|| self.producers.get(&producer))?;
@@ -350,7 +351,7 @@ mod tests {
                 ProducerEpochSequenceCheckMode::Client,
             )
             .unwrap();
-        let repeated = table.duplicate_of(ProducerId(2), ProducerEpoch(0), (9, 9));
+        let repeated = table.duplicate_of(ProducerId(2), ProducerEpoch(0), 9, 9);
         assert_eq!(
             repeated.map(|b| b.last_offset),
             Some(Offset(2)),
@@ -358,7 +359,7 @@ mod tests {
         );
         table.drop_staged();
         assert_eq!(
-            table.duplicate_of(ProducerId(2), ProducerEpoch(0), (9, 9)),
+            table.duplicate_of(ProducerId(2), ProducerEpoch(0), 9, 9),
             None
         );
         assert_eq!(table.first_unstable(Offset(0)), None);

@@ -25,7 +25,8 @@ use crate::shard::Shard;
 pub async fn send_request(
     shard: &Rc<Shard>,
     coordinator: BrokerId,
-    (transactional_id, producer): (&str, ProducerIdAndEpoch),
+    transactional_id: &str,
+    producer: ProducerIdAndEpoch,
     partitions: &BTreeSet<TxnTopicPartition>,
 ) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
     let request = request(transactional_id, producer, partitions);

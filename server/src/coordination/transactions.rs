@@ -117,7 +117,7 @@ pub async fn verify(
     let coordinator = leader_of(shard, TRANSACTION_STATE, key.partition);
     let coordinator = coordinator.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
     if coordinator != shard.node.broker_id {
-        return remote_verification::send_request(shard, coordinator, (id, producer), &partitions)
+        return remote_verification::send_request(shard, coordinator, id, producer, &partitions)
             .await;
     }
     let request = TxnCoordinatorRequest::VerifyPartitions {

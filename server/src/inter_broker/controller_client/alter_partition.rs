@@ -217,11 +217,17 @@ fn request(
     version: i16,
 ) -> AlterPartitionRequest<'static> {
     let image = shard.image();
-    let own = (shard.node.broker_id, shard.node.broker_epoch(&image));
+    let (me, own_epoch) = (shard.node.broker_id, shard.node.broker_epoch(&image));
     let mut topics: BTreeMap<Uuid, Vec<RequestPartitionData>> = BTreeMap::new();
     for (key, PendingIsrChange { change, .. }) in changes {
         let partitions = topics.entry(key.topic_id).or_default();
-        partitions.push(partition_data(key.partition, change, own, version));
+        partitions.push(partition_data(
+            key.partition,
+            change,
+            me,
+            own_epoch,
+            version,
+        ));
     }
     let topics = topics.into_iter().map(|(topic_id, partitions)| {
         let named = match version {
@@ -235,8 +241,8 @@ fn request(
         }
     });
     AlterPartitionRequest {
-        broker_id: own.0.0,
-        broker_epoch: own.1.0,
+        broker_id: me.0,
+        broker_epoch: own_epoch.0,
         topics: topics.collect(),
     }
 }
@@ -244,7 +250,8 @@ fn request(
 fn partition_data(
     partition: PartitionIndex,
     change: &IsrProposal,
-    (me, own_epoch): (BrokerId, BrokerEpoch),
+    me: BrokerId,
+    own_epoch: BrokerEpoch,
     version: i16,
 ) -> RequestPartitionData {
     let mut data = RequestPartitionData {
