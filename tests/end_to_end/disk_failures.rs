@@ -113,6 +113,23 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
 
 #[test]
 fn reserved_blocks_are_given_back_well_before_the_disk_is_full() -> io::Result<()> {
+    // Fast producers could fill the rest in a second.
+    reserved_blocks_are_given_back_after(|ballast| {
+        fallocate(ballast, FallocateFlags::empty(), 0, 1200 * MIB as u64).expect("it fits");
+    })
+}
+
+#[test]
+fn reserved_blocks_are_given_back_when_the_disk_gets_full() -> io::Result<()> {
+    reserved_blocks_are_given_back_after(|ballast| {
+        let most = 2048 * MIB as u64;
+        fallocate(&ballast, FallocateFlags::empty(), 0, most).expect("it fits");
+        let rest = ballast.write_all_at(&vec![0; 128 * MIB], most);
+        assert_eq!(rest.unwrap_err().kind(), io::ErrorKind::StorageFull);
+    })
+}
+
+fn reserved_blocks_are_given_back_after(fill: fn(fs::File)) -> io::Result<()> {
     let setup = Setup::new().set("log.segment.bytes", &(8 * MIB).to_string());
     let node = Node::start_with(setup.on(Disk::Small {
         bytes: 2176 * MIB as u64,
@@ -139,9 +156,7 @@ fn reserved_blocks_are_given_back_well_before_the_disk_is_full() -> io::Result<(
         produce();
     }
 
-    // Fast producers could fill the rest in a second.
-    let ballast = fs::File::create(node.log_directory().join("ballast"))?;
-    fallocate(&ballast, FallocateFlags::empty(), 0, 1200 * MIB as u64)?;
+    fill(fs::File::create(node.log_directory().join("ballast"))?);
     // A log that is only quiet keeps its blocks for 30 s.
     reach("the blocks are free", Duration::from_secs(20), || {
         (!has_reserved_blocks()).then_some(())
