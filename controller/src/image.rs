@@ -182,11 +182,11 @@ impl MetadataImage {
         overrides.cloned().unwrap_or_default()
     }
 
-    /// The partitions that have eligible replicas, without a walk over all others.
-    pub fn partitions_with_eligible(
+    /// The partitions that have eligible replicas or await log ends, without a walk over all others.
+    pub fn degraded_partitions(
         &self,
     ) -> impl Iterator<Item = (&TopicImage, PartitionIndex, &PartitionImage)> {
-        self.topics.with_eligible.keys().filter_map(|(id, index)| {
+        self.topics.degraded.keys().filter_map(|(id, index)| {
             let topic = self.topic_by_id(*id)?;
             Some((&**topic, *index, topic.partition(*index)?))
         })

@@ -12,7 +12,7 @@ pub mod registration;
 mod sessions;
 #[cfg(test)]
 mod tests;
-pub mod unclean_starts;
+pub mod leaderless;
 
 use std::time::Instant;
 

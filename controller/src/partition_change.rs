@@ -9,13 +9,13 @@ pub(crate) mod candidates_in_image;
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use self::candidates_in_image::{candidates, is_held_back, min_insync_replicas};
+use self::candidates_in_image::{log_state, min_insync_replicas, replica, reports_log_ends};
 use crate::image::{
-    ConfigResourceType, LeaderRecoveryState, METADATA_VERSION, MetadataImage, PartitionImage,
+    ConfigResourceType, DIRECTORY_UNASSIGNED, LeaderRecoveryState, METADATA_VERSION, MetadataImage, PartitionImage,
 };
 use crate::partition_invariants::assert_valid;
-use crate::partition_rules::ReplicaLogEnd;
-use crate::partition_rules::candidates::RecordLoss;
+use crate::partition_rules::candidates::{RecordLoss, min_insync};
+use crate::partition_rules::compare_logs::{self, LogState, Replica, Report, Wait};
 use crate::partition_rules::leader_election::{
     ElectionCandidates, ElectionStrategy, choose, isr_without,
 };
@@ -48,7 +48,7 @@ pub(crate) struct TargetReplicasLeaderAndIsr {
     pub adding: Vec<BrokerId>,
     pub leader: Option<BrokerId>,
     pub recovery: LeaderRecoveryState,
-    /// In-sync replicas that may have lost records.
+    /// Candidates that may have lost records.
     pub unclean: Vec<BrokerId>,
     /// Whether this change is an unclean election, after which no replica is eligible.
     pub gives_up_records: bool,
@@ -118,7 +118,7 @@ impl TargetReplicasLeaderAndIsr {
     ) -> Option<BrokerId> {
         let (mut online, mut isr) = (self.replicas.clone(), self.isr.clone());
         online.retain(|id| is_available(image, now, *id));
-        isr.retain(|id| !is_held_back(image, now, &self.replicas, *id));
+        isr.retain(|id| self.replicas.len() == 1 || log_state(image, now, *id) == LogState::Intact);
         let among = ElectionCandidates {
             replicas: &self.replicas,
             removing: &self.removing,
@@ -129,7 +129,8 @@ impl TargetReplicasLeaderAndIsr {
         choose(election, among).map(|elected| elected.leader)
     }
 
-    /// Like [`Self::elect`], with an unclean election as the last resort if the topic allows it.
+    /// Like [`Self::elect`], with an unclean election as the last resort if the topic allows it. If logs can
+/// be compared for that, it is left to the heartbeats that report them.
     pub fn elect_as_configured(
         &mut self,
         image: &MetadataImage,
@@ -138,35 +139,25 @@ impl TargetReplicasLeaderAndIsr {
         allows_unclean_by_default: bool,
     ) {
         self.elect(image, now);
-        if self.leader.is_none() && allows_unclean(image, topic, allows_unclean_by_default) {
-            self.elect_unclean(image, now, topic, |_| None);
+        let compares = |id: &BrokerId| image.broker(*id).is_some_and(|it| it.compares_logs);
+        let can_compare = self.replicas.len() > 1 && !self.isr.is_empty() && self.replicas.iter().any(compares);
+        if self.leader.is_none() && !can_compare && allows_unclean(image, topic, allows_unclean_by_default) {
+            // After an error it stays without a leader.
+            let _ = self.compare_logs(image, now, topic, RecordLoss::Accepted, |it| it.report);
         }
     }
 
-    /// Elects the best available replica, if there is one, and gives up the records that it lacks. That is the longest
-    /// log of the candidates, or without their ends an in-sync or eligible replica, or else the first one.
-    pub fn elect_unclean(
-        &mut self,
-        image: &MetadataImage,
-        now: &PartitionImage,
-        topic: &str,
-        end_of: impl Fn(BrokerId) -> Option<ReplicaLogEnd>,
-    ) {
-        let candidates = candidates(image, now, topic, &self.replicas);
-        let compared = candidates.compared(RecordLoss::Accepted);
-        let leader = (candidates.longest_log(&compared, end_of))
-            .or_else(|| {
-                compared
-                    .iter()
-                    .copied()
-                    .min_by_key(|id| !self.isr.contains(id))
-            })
-            .or_else(|| self.choose(ElectionStrategy::Offline { unclean: true }, image, now));
-        let Some(leader) = leader else { return };
-        if !self.isr.contains(&leader) {
+    /// Elects by [`compare_logs::elect`]. `report` adds what the brokers' sessions show.
+    pub fn compare_logs(&mut self, image: &MetadataImage, now: &PartitionImage, topic: &str, loss: RecordLoss, report: impl Fn(&Replica) -> Report) -> Result<(), Wait> {
+        let replicas = self.replicas.iter().map(|id| replica(image, now, *id));
+        let replicas = Vec::from_iter(replicas.map(|it| Replica { report: report(&it), ..it }));
+        let setting = min_insync_replicas(image, topic, &self.replicas);
+        let elected = compare_logs::elect(&replicas, min_insync(setting, &self.replicas), loss)?;
+        if !elected.is_clean {
             (self.recovery, self.gives_up_records) = (LeaderRecoveryState::Recovering, true);
         }
-        (self.leader, self.isr) = (Some(leader), vec![leader]);
+        (self.leader, self.isr) = (Some(elected.leader), vec![elected.leader]);
+        Ok(())
     }
 
     /// The record of the change; `None` if nothing changes.
@@ -183,7 +174,7 @@ impl TargetReplicasLeaderAndIsr {
         }
         let eligible = self.eligible(image, topic_id, now);
         self.unclean
-            .retain(|id| self.leader.is_none() && self.isr.contains(id) && !eligible.is_empty());
+            .retain(|id| eligible.contains(id) || (self.leader.is_none() && self.isr.contains(id)));
         if self == before && eligible == now.eligible_leaders {
             return None;
         }
@@ -197,9 +188,9 @@ impl TargetReplicasLeaderAndIsr {
         let raises_epoch = self.leader != now.leader
             || removes_replica
             || (shrinks && level < SHRINK_KEEPS_EPOCH_LEVEL_MIN);
-        let directories =
-            (self.replicas != now.replicas).then(|| directories(image, &self.replicas, now));
-        let mut record = PartitionChangeRecord {
+        let directories = Some(self.directories(image, now)).filter(|it| self.replicas != now.replicas || *it != now.directories);
+let lists = [&eligible, &self.unclean, &now.eligible_leaders, &now.unclean];
+let mut record = PartitionChangeRecord {
             partition_id: index.0,
             topic_id,
             isr: changed(&self.isr, &now.isr),
@@ -207,7 +198,7 @@ impl TargetReplicasLeaderAndIsr {
             removing_replicas: changed(&self.removing, &now.removing),
             adding_replicas: changed(&self.adding, &now.adding),
             directories,
-            chiplog_eligible: (!eligible.is_empty() || !now.eligible_leaders.is_empty())
+            chiplog_eligible: lists.iter().any(|it| !it.is_empty())
                 .then(|| raw_ids(&eligible)),
             chiplog_unclean: raw_ids(&self.unclean),
             ..PartitionChangeRecord::default()
@@ -221,8 +212,8 @@ impl TargetReplicasLeaderAndIsr {
         Some(MetadataRecord::PartitionChange(record))
     }
 
-    /// The eligible replicas after the change.
-    pub fn eligible(
+    /// The eligible replicas after the change. Nothing is committed without a leader, or with too small an ISR.
+fn eligible(
         &self,
         image: &MetadataImage,
         topic_id: Uuid,
@@ -232,10 +223,32 @@ impl TargetReplicasLeaderAndIsr {
         let Some(topic) = image.topic_by_id(topic_id).filter(|_| may_have_any) else {
             return Vec::new();
         };
-        let mut eligible = candidates(image, now, &topic.name, &self.replicas)
-            .eligible_with(&self.isr, &self.replicas);
-        eligible.retain(|id| candidates_in_image::reports_log_ends(image, *id));
-        eligible
+        let setting = min_insync_replicas(image, &topic.name, &self.replicas);
+        if self.leader.is_some() && self.isr.len() >= min_insync(setting, &self.replicas) {
+            return Vec::new();
+        }
+        let was_lowered = now.leader.is_some() && now.isr.len() >= min_insync(setting, &now.replicas);
+        let is_eligible = |id: &BrokerId| {
+            let was_candidate = now.isr.contains(id) || (now.eligible_leaders.contains(id) && !was_lowered);
+            // Until the election, a lost log counts as one of those that have answered.
+            let is_lost = matches!(log_state(image, now, *id), LogState::Incomplete | LogState::Missing);
+            was_candidate && !self.isr.contains(id) && reports_log_ends(image, *id) && (self.leader.is_none() || !is_lost)
+        };
+        self.replicas.iter().copied().filter(is_eligible).collect()
+    }
+
+    /// The directories of all replicas. New replicas get their broker's default, and an incomplete log that is elected
+    /// loses its mark.
+    fn directories(&self, image: &MetadataImage, now: &PartitionImage) -> Vec<Uuid> {
+        let directory = |id: &BrokerId| {
+            if now.leader.is_none() && self.leader == Some(*id) && log_state(image, now, *id) == LogState::Incomplete {
+                return DIRECTORY_UNASSIGNED;
+            }
+            let mut before = now.replicas.iter().zip(&now.directories);
+            let known = before.find(|(replica, _)| *replica == id);
+            known.map_or_else(|| image.default_directory(*id), |(_, known)| *known)
+        };
+        self.replicas.iter().map(directory).collect()
     }
 }
 
@@ -263,81 +276,3 @@ pub(crate) fn allows_unclean(image: &MetadataImage, topic: &str, by_default: boo
     given.map_or(by_default, |it| it.trim().eq_ignore_ascii_case("true"))
 }
 
-/// The directories of all replicas; new replicas get their broker's default.
-fn directories(image: &MetadataImage, replicas: &[BrokerId], now: &PartitionImage) -> Vec<Uuid> {
-    let directory = |id: &BrokerId| {
-        let mut before = now.replicas.iter().zip(&now.directories);
-        let known = before.find(|(replica, _)| *replica == id);
-        known.map_or_else(|| image.default_directory(*id), |(_, known)| *known)
-    };
-    replicas.iter().map(directory).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::elect_leaders::{ElectLeadersType, elect};
-    use crate::reassignments::reassign;
-    use crate::record::{PartitionRecord, TopicRecord};
-    use crate::testing::{apply, image_with};
-    use crate::unregister_broker::unregister;
-
-    /// Broker 9 is not registered.
-    const LISTS: [&[i32]; 7] = [&[], &[0], &[1], &[9], &[0, 1], &[1, 0], &[9, 0]];
-
-    fn image_of(partition: PartitionRecord) -> MetadataImage {
-        let mut image = image_with(2);
-        let (name, topic_id) = ("t".into(), partition.topic_id);
-        let topic = MetadataRecord::Topic(TopicRecord { name, topic_id });
-        apply(&mut image, &[topic, MetadataRecord::Partition(partition)]);
-        image
-    }
-
-    fn decide_everything(image: &MetadataImage) {
-        for election in [ElectLeadersType::Preferred, ElectLeadersType::Unclean] {
-            assert!(elect(image, election, &None).is_ok());
-        }
-        assert!(unregister(image, BrokerId(0)).is_ok());
-        let targets = LISTS.map(|ids| Some(ids.iter().copied().map(BrokerId).collect()));
-        let requests = targets.into_iter().chain([None]).map(|target| (0, target));
-        assert!(reassign(image, &[("t".into(), requests.collect())]).is_ok());
-    }
-
-    #[test]
-    fn no_stored_state_fails_the_assertion() {
-        for replicas in LISTS {
-            for isr in LISTS {
-                for adding in LISTS {
-                    for leader in [-1, 0, 1, 9] {
-                        decide_everything(&image_of(PartitionRecord {
-                            partition_id: 0,
-                            topic_id: Uuid([3; 16]),
-                            replicas: replicas.to_vec(),
-                            isr: isr.to_vec(),
-                            adding_replicas: adding.to_vec(),
-                            leader,
-                            directories: vec![crate::image::DIRECTORY_LOST; replicas.len()],
-                            ..Default::default()
-                        }));
-                    }
-                }
-            }
-        }
-    }
-
-    #[test]
-    #[should_panic(expected = "the elected leader is not an in-sync replica")]
-    fn a_leader_outside_the_isr_is_not_recorded() {
-        let (topic, index) = (Uuid([3; 16]), PartitionIndex(0));
-        let image = image_of(PartitionRecord {
-            partition_id: 0,
-            topic_id: topic,
-            replicas: vec![0, 1],
-            ..Default::default()
-        });
-        let now = image.topic("t").unwrap().partition(index).unwrap();
-        let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-        target.leader = Some(BrokerId(1));
-        target.record(&image, topic, index, now);
-    }
-}

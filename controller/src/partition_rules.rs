@@ -11,6 +11,7 @@
 //! | when a reassignment is complete | `reassignment` | the replicas that Kafka awaits in each mode |
 
 pub(crate) mod candidates;
+pub(crate) mod compare_logs;
 pub(crate) mod isr_proposal;
 pub(crate) mod leader_election;
 pub(crate) mod longest_log;

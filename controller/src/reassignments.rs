@@ -67,7 +67,8 @@ fn reassign_one(
 }
 
 /// The state during a reassignment. Replicas to remove come last and stay until the others are in
-/// sync. One that replaces another starts from the same original replicas, so that it can be cancelled.
+/// sync. One that replaces another starts from the same original replicas, so that it can be cancelled: a
+/// candidate that the first has added and the second removes is in both lists.
 fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderAndIsr {
     let without = |all: &[BrokerId], some: &[BrokerId]| {
         let mut rest = all.to_vec();
@@ -78,9 +79,10 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
     let original = without(&now.replicas, &now.adding);
     let not_caught_up = without(&without(&now.adding, &now.isr), &now.eligible_leaders);
     let removing = without(&without(&now.replicas, &not_caught_up), replicas);
-    let adding = without(replicas, &original);
+    let replicas = [replicas, &removing].concat();
+let adding = without(&replicas, &original);
     TargetReplicasLeaderAndIsr {
-        replicas: replicas.iter().chain(&removing).copied().collect(),
+        replicas,
         removing,
         adding,
         ..TargetReplicasLeaderAndIsr::unchanged(now)

@@ -3,7 +3,7 @@
 //!
 //! Paths are not known here. Neither leader nor epochs change with the directory.
 
-use protocol::ids::{BrokerId, Uuid};
+use protocol::ids::{BrokerId, Offset, Uuid};
 
 use crate::decision::MetadataRecordsAndResponse;
 use crate::image::{METADATA_VERSION, MetadataImage, PartitionImage};
@@ -19,6 +19,19 @@ pub fn directory_of(partition: &PartitionImage, broker: BrokerId) -> Option<Uuid
     let directory = *replicas.find(|(replica, _)| **replica == broker)?.1;
     (!is_reserved(directory)).then_some(directory)
 }
+
+const INCOMPLETE_PREFIX: &[u8] = b"chiplog<";
+
+/// A directory that no broker has, for a log that lacks committed records. The id contains the log's end, so that a
+/// later start can tell the same log from one that was put back, although no other replica is running.
+pub fn directory_of_incomplete_log(end: Offset) -> Uuid {
+    let mut id = [0; 16];
+    id[..8].copy_from_slice(INCOMPLETE_PREFIX);
+    id[8..].copy_from_slice(&end.0.to_be_bytes());
+    Uuid(id)
+}
+
+pub(crate) fn is_of_incomplete_log(directory: Uuid) -> bool { directory.0.starts_with(INCOMPLETE_PREFIX) }
 
 /// Low ids are reserved for directories that are unassigned, lost or not reported.
 pub(crate) fn is_reserved(directory: Uuid) -> bool {

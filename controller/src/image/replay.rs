@@ -162,7 +162,8 @@ impl MetadataImage {
             in_controlled_shutdown: record.in_controlled_shutdown,
             log_dirs: record.log_dirs.clone(),
             is_migrating_zk_broker: record.is_migrating_zk_broker,
-            min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
+            compares_logs: record.chiplog_compares_logs,
+min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
                 .ok()
                 .filter(|it| *it > 0),
         };
@@ -294,14 +295,14 @@ impl MetadataImage {
         partition: PartitionImage,
     ) -> Result<(), MetadataRecordReplayError> {
         let topics = Arc::make_mut(&mut self.topics);
-        let has_eligible = !partition.eligible_leaders.is_empty();
+        let is_degraded = partition.is_degraded();
         let topic = topics.by_id_mut(id);
         let topic = topic.ok_or(MetadataRecordReplayError::UnknownTopic(id))?;
         topic.partitions.insert(index, partition);
-        if has_eligible {
-            topics.with_eligible.insert((id, index), ());
-        } else if topics.with_eligible.contains_key(&(id, index)) {
-            topics.with_eligible.remove(&(id, index));
+        if is_degraded {
+            topics.degraded.insert((id, index), ());
+        } else if topics.degraded.contains_key(&(id, index)) {
+            topics.degraded.remove(&(id, index));
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ pub struct PartitionImage {
     pub partition_epoch: PartitionEpoch,
     /// Replicas outside the ISR that have all committed records (KIP-966).
     pub eligible_leaders: Vec<BrokerId>,
-    /// In-sync replicas that may have lost records, and lead only after a comparison with the eligible ones.
+    /// In-sync or eligible replicas that may have lost records, and lead only after a comparison of the logs.
     pub unclean: Vec<BrokerId>,
     /// The last known eligible leaders (KIP-966).
     pub last_eligible_leaders: Vec<BrokerId>,
@@ -65,10 +65,11 @@ impl PartitionImage {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
 
-    /// Whether the controller needs the ends of the replicas' logs to elect a leader.
+    /// Whether the controller may need the ends of the replicas' logs to elect a leader.
     pub fn awaits_log_ends(&self) -> bool {
-        self.leader.is_none() && !self.unclean.is_empty()
-    }
+        self.leader.is_none() && self.replicas.len() > 1 }
+
+pub(super) fn is_degraded(&self) -> bool { self.awaits_log_ends() || !self.eligible_leaders.is_empty() }
 
     /// The replicas whose log directory is lost.
     pub fn offline_replicas(&self) -> impl Iterator<Item = BrokerId> {
@@ -103,8 +104,8 @@ pub(super) struct TopicsImage {
     pub by_name: CopyOnWriteSortedMap<Arc<str>, Arc<TopicImage>>,
     pub names: CopyOnWriteSortedMap<Uuid, Arc<str>>,
     pub collisions: CopyOnWriteSortedMap<String, BTreeSet<Arc<str>>>,
-    /// The partitions that have eligible replicas, which are usually few.
-    pub with_eligible: CopyOnWriteSortedMap<(Uuid, PartitionIndex), ()>,
+    /// The partitions that have eligible replicas or await log ends, which are usually few.
+    pub degraded: CopyOnWriteSortedMap<(Uuid, PartitionIndex), ()>,
 }
 
 impl TopicsImage {
@@ -133,8 +134,8 @@ impl TopicsImage {
             }
         }
         for (index, partition) in &topic.partitions {
-            if !partition.eligible_leaders.is_empty() {
-                self.with_eligible.remove(&(id, *index));
+            if partition.is_degraded() {
+                self.degraded.remove(&(id, *index));
             }
         }
         Some(topic)

@@ -12,7 +12,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
 use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
-use super::{KraftBrokerSessions, KraftDecisionContext, registered, unclean_starts};
+use super::{KraftBrokerSessions, KraftDecisionContext, registered, leaderless};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::RegisteredBroker;
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
@@ -31,10 +31,10 @@ pub fn heartbeat(
     let broker = registered(context.image, id, epoch).map_err(ApiError::silent)?;
     let session = sessions.extended(broker, context.now);
     session.offset = Offset(request.current_metadata_offset);
-    session.log_ends = unclean_starts::reported_log_ends(context.image, request);
-    let mut records = Vec::from_iter(unclean_starts::amend_registration(broker, request));
-    records.extend(after_failed_directories(
-        context,
+    session.log_ends = leaderless::reported_log_ends(context.image, request);
+    let mut records = leaderless::amend_registration(context, broker, request);
+    let image = &context.image_after(&records);
+records.extend(after_failed_directories(&KraftDecisionContext { image, ..*context },
         broker,
         &request.offline_log_dirs,
     ));
@@ -59,12 +59,13 @@ pub fn heartbeat(
         (true, _) => (Vec::new(), true),
         (false, true) => shut_down(context, sessions, broker),
         (false, false) if wants_to_serve => (Vec::new(), false),
-        (false, false) => (fence(context, broker), true),
+        (false, false) => (fence(context, &[broker]), true),
     };
+if !is_fenced { sessions.on_serving(id); }
     let image = &context.image_after(&changes);
     let after = KraftDecisionContext { image, ..*context };
     records.extend(changes);
-    records.extend(unclean_starts::elect_longest_logs(&after, sessions));
+    records.extend(leaderless::elect_longest_logs(&after, sessions));
     let outcome = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced,
@@ -74,33 +75,18 @@ pub fn heartbeat(
     Ok(MetadataRecordsAndResponse { records, outcome })
 }
 
-/// Fences one broker whose session has ended, and returns it. The next one is decided on the result, so that the last
-/// of several stays in the ISRs.
-pub fn fence_expired(
-    context: &KraftDecisionContext<'_>,
-    sessions: &KraftBrokerSessions,
-) -> MetadataRecordsAndResponse<Option<BrokerId>> {
-    let expired = sessions
-        .next_expiry(context.image)
-        .filter(|(end, _)| *end <= context.now);
-    let broker = expired.and_then(|(_, id)| context.image.broker(id));
-    MetadataRecordsAndResponse {
-        records: broker.map_or(Vec::new(), |broker| fence(context, broker)),
-        outcome: broker.map(|broker| broker.id),
-    }
+/// Fences the brokers whose sessions have ended, and returns them.
+pub fn fence_expired(context: &KraftDecisionContext<'_>, sessions: &KraftBrokerSessions) -> MetadataRecordsAndResponse<Vec<BrokerId>> {
+    let expired = sessions.expired(context.image, context.now);
+    MetadataRecordsAndResponse { records: fence(context, &expired), outcome: expired.iter().map(|it| it.id).collect() }
 }
 
-/// The broker's own record is the last: if only some batches are committed, the next controller fences it again.
-pub(super) fn fence(
-    context: &KraftDecisionContext<'_>,
-    broker: &RegisteredBroker,
-) -> Vec<MetadataRecord> {
-    let fenced = [advance(
-        broker.id,
-        broker.epoch,
-        RegisteredBrokerState::Stopped,
-    )];
-    let mut records = after_loss_of(context, broker.id, &fenced);
+/// The brokers' own records are the last: if only some batches are committed, the next controller fences them again.
+pub(super) fn fence(context: &KraftDecisionContext<'_>, brokers: &[&RegisteredBroker]) -> Vec<MetadataRecord> {
+    if brokers.is_empty() { return Vec::new(); }
+    let fenced = brokers.iter().map(|it| (it.id, advance(it.id, it.epoch, RegisteredBrokerState::Stopped)));
+    let (ids, fenced): (Vec<_>, Vec<_>) = fenced.unzip();
+    let mut records = after_loss_of(context, &ids, &fenced);
     records.extend(fenced);
     records
 }
@@ -130,7 +116,7 @@ fn shut_down(
         let begun = (!broker.in_controlled_shutdown)
             .then(|| advance(id, broker.epoch, RegisteredBrokerState::ShuttingDown));
         let mut records = Vec::from_iter(begun);
-        records.extend(after_loss_of(context, id, &records));
+        records.extend(after_loss_of(context, &[id], &records));
         session.shutdown_offset = Some(context.next_offset + (records.len() as i64 - 1));
         return (records, false);
     }
@@ -141,7 +127,7 @@ fn shut_down(
     let mut active = context.image.brokers().filter(|it| it.is_active());
     let all_know = active.all(|it| sessions.of(it).is_some_and(|it| it.offset >= due));
     match all_know || !broker.in_controlled_shutdown {
-        true => (fence(context, broker), true),
+        true => (fence(context, &[broker]), true),
         false => (Vec::new(), false),
     }
 }
@@ -166,7 +152,7 @@ fn after_failed_directories(
             log_dirs,
         },
     )];
-    let mut records = after_loss_of(context, broker.id, &remaining);
+    let mut records = after_loss_of(context, &[broker.id], &remaining);
     records.extend(remaining);
     records
 }

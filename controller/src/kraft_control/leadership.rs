@@ -19,7 +19,7 @@ pub const PREFERRED_ELECTIONS_MAX: usize = 1000;
 pub fn elect_missing_leaders(context: &KraftDecisionContext<'_>) -> Vec<MetadataRecord> {
     let leaderless = partitions(context.image).filter(|(.., now)| now.leader.is_none());
     leaderless
-        .filter_map(|partition| change(context, partition, None))
+        .filter_map(|partition| change(context, partition, &[]))
         .collect()
 }
 
@@ -72,7 +72,7 @@ pub fn assign_directories(
             image: &image,
             ..*context
         };
-        if let Some(record) = change(&after, (topic, one.partition.index, now), Some(broker)) {
+        if let Some(record) = change(&after, (topic, one.partition.index, now), &[broker]) {
             image.apply(&record).expect("the partition exists");
             records.push(record);
         }
@@ -85,18 +85,17 @@ pub fn assign_directories(
     Ok(MetadataRecordsAndResponse { records, outcome })
 }
 
-/// The changes of partitions that follow from `records`, which make replicas of `broker` unavailable.
+/// The changes of partitions that follow from `records`, which make replicas of `brokers` unavailable.
 pub(super) fn after_loss_of(
     context: &KraftDecisionContext<'_>,
-    broker: BrokerId,
-    records: &[MetadataRecord],
+brokers: &[BrokerId], records: &[MetadataRecord],
 ) -> Vec<MetadataRecord> {
     let image = &context.image_after(records);
     let after = KraftDecisionContext { image, ..*context };
     let affected = partitions(image)
-        .filter(|(.., now)| now.isr.contains(&broker) || now.leader == Some(broker));
+        .filter(|(.., now)| now.isr.iter().chain(&now.leader).any(|id| brokers.contains(id)));
     affected
-        .filter_map(|partition| change(&after, partition, Some(broker)))
+        .filter_map(|partition| change(&after, partition, brokers))
         .collect()
 }
 
@@ -116,15 +115,19 @@ fn partitions(image: &MetadataImage) -> impl Iterator<Item = PartitionOfTopic<'_
     })
 }
 
-/// Takes `suspect` out of the ISR if its replica is not available, and elects a leader if one is needed.
+/// Takes `suspects` out of the ISR if their replicas are not available, and elects a leader if one is needed.
 fn change(
     context: &KraftDecisionContext<'_>,
     (topic, index, now): PartitionOfTopic<'_>,
-    suspect: Option<BrokerId>,
+    suspects: &[BrokerId],
 ) -> Option<MetadataRecord> {
     let image = context.image;
     let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-    if let Some(broker) = suspect.filter(|id| !is_available(image, now, *id)) {
+    let mut lost = suspects.to_vec();
+lost.retain(|id| !is_available(image, now, *id));
+// The last one stays, and the leader has the longest log.
+lost.sort_by_key(|id| now.leader == Some(*id));
+for broker in lost {
         target.remove_from_isr(broker);
     }
     target.elect_as_configured(image, now, &topic.name, context.allows_unclean_by_default);

@@ -9,7 +9,7 @@ use protocol::messages::controller_registration::ControllerRegistrationRequest;
 
 use super::heartbeat::fence;
 use super::leadership::after_loss_of;
-use super::{KraftBrokerSessions, KraftDecisionContext, unclean_starts};
+use super::{KraftBrokerSessions, KraftDecisionContext, leaderless};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::{METADATA_VERSION, MetadataImage, RegisteredBroker};
 use crate::record::{
@@ -25,7 +25,7 @@ pub const CONTROLLER_REGISTRATION_LEVEL_MIN: i16 = 15;
 /// A repeated request keeps both.
 pub fn register_broker(
     context: &KraftDecisionContext<'_>,
-    sessions: &KraftBrokerSessions,
+    sessions: &mut KraftBrokerSessions,
     request: &BrokerRegistrationRequest<'static>,
 ) -> Result<MetadataRecordsAndResponse<BrokerEpoch>, ApiError> {
     let (image, id) = (context.image, BrokerId(request.broker_id));
@@ -40,7 +40,9 @@ pub fn register_broker(
     let known = image.broker(id);
     let same = known.filter(|it| it.incarnation == request.incarnation_id);
     let former = known.filter(|_| same.is_none());
-    if former.is_some_and(|former| may_still_run(context, sessions, former, request)) {
+    if let Some(former) = former { sessions.on_restart(former, &request.log_dirs, context.now); }
+let expired = sessions.expired(image, context.now);
+if former.is_some_and(|former| !former.fenced && !expired.iter().any(|it| it.id == id)) {
         let text = "Another broker is registered with that broker id.";
         return Err(ApiError::new(ErrorCode::DuplicateBrokerRegistration, text));
     }
@@ -56,16 +58,11 @@ pub fn register_broker(
     // The former process leaves its ISRs, also if it was never fenced (KAFKA-18106). A standalone node is fenced
     // without leaving them.
     let mut records = match former {
-        Some(former) if former.fenced => after_loss_of(context, id, &[]),
-        Some(former) => fence(context, former),
+        Some(former) if former.fenced => after_loss_of(context, &[id], &[]),
+        Some(_) => fence(context, &expired),
         None => Vec::new(),
     };
-    if same.is_none() && unclean_starts::may_have_lost_records(former.map(|it| it.epoch), request) {
-        records.extend(unclean_starts::hold_back(
-            &context.image_after(&records),
-            id,
-        ));
-    }
+    if same.is_none() { records.extend(leaderless::after_start(&context.image_after(&records), request)); }
     let log_dirs = match same {
         // A directory that has failed since returns only with a new process.
         Some(same) if !same.log_dirs.is_empty() => same.log_dirs.clone(),
@@ -98,7 +95,7 @@ pub fn register_broker(
         fenced: same.is_none_or(|it| it.fenced),
         in_controlled_shutdown: same.is_some_and(|it| it.in_controlled_shutdown),
         log_dirs,
-        chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0),
+        chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0), chiplog_compares_logs: request.chiplog_compares_logs,
     }));
     Ok(MetadataRecordsAndResponse {
         records,
@@ -137,22 +134,6 @@ pub fn register_controller(
         records: vec![record],
         outcome: (),
     })
-}
-
-/// A process locks its directories. So if this controller has never heard of the former one, and the new one has its
-/// directories, that has ended with the former controller: a cluster that was killed need not wait for a session.
-fn may_still_run(
-    context: &KraftDecisionContext<'_>,
-    sessions: &KraftBrokerSessions,
-    former: &RegisteredBroker,
-    request: &BrokerRegistrationRequest<'_>,
-) -> bool {
-    let has_its_directories = former
-        .log_dirs
-        .iter()
-        .any(|id| request.log_dirs.contains(id));
-    let has_ended = has_its_directories && sessions.of(former).is_none();
-    !former.fenced && context.now < sessions.end_of(former) && !has_ended
 }
 
 fn check_identity(

@@ -8,6 +8,10 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, 
 use super::leadership::PartitionOfTopic;
 use crate::image::{MetadataImage, RegisteredBroker};
 use crate::partition_rules::ReplicaLogEnd;
+use crate::partition_rules::compare_logs::{Replica, Report};
+
+/// For this many session time-outs, elections wait for a broker that is starting. The first may pass before it is registered.
+const START_SESSIONS_MAX: u32 = 2;
 
 /// What the active controller has heard from the registered brokers.
 #[derive(Clone, Debug)]
@@ -17,6 +21,11 @@ pub struct KraftBrokerSessions {
     /// Every broker has a full session from then on.
     activated_at: Instant,
     heard: BTreeMap<BrokerId, KraftBrokerSession>,
+/// The registrations whose directories another process has.
+replaced: BTreeMap<BrokerId, BrokerEpoch>,
+/// When brokers that have not served since first tried to register. A restart does not prolong the wait for them.
+starts: BTreeMap<BrokerId, Instant>,
+last_heard_at: Instant,
 }
 
 #[derive(Clone, Debug)]
@@ -37,7 +46,7 @@ impl KraftBrokerSessions {
         Self {
             timeout,
             activated_at: now,
-            heard: BTreeMap::new(),
+            heard: BTreeMap::new(), replaced: BTreeMap::new(), starts: BTreeMap::new(), last_heard_at: now,
         }
     }
 
@@ -54,30 +63,61 @@ impl KraftBrokerSessions {
         if session.epoch != broker.epoch {
             *session = new();
         }
-        session.heard_at = session.heard_at.max(now);
+        session.heard_at = session.heard_at.max(now); self.last_heard_at = self.last_heard_at.max(now);
     }
 
-    /// The unfenced broker whose session ends first, with that time.
-    pub fn next_expiry(&self, image: &MetadataImage) -> Option<(Instant, BrokerId)> {
-        let unfenced = image.brokers().filter(|broker| !broker.fenced);
-        unfenced
-            .map(|broker| (self.end_of(broker), broker.id))
-            .min()
+    /// Another process asks to register in place of `former`.
+    ///
+    /// A process locks its directories. So if this controller has never heard of the former one, and the new one has its
+    /// directories, that has ended with the former controller: a cluster that was killed need not wait for a session.
+    pub(super) fn on_restart(&mut self, former: &RegisteredBroker, directories: &[Uuid], now: Instant) {
+        self.starts.entry(former.id).or_insert(now);
+        if former.log_dirs.iter().any(|id| directories.contains(id)) {
+            self.replaced.insert(former.id, former.epoch);
+        }
     }
 
-    /// Where a replica's log ends, if the registered process has reported that in the partition's leader epoch.
-    pub(crate) fn log_end(
-        &self,
-        image: &MetadataImage,
-        broker: BrokerId,
-        (topic, index, now): PartitionOfTopic<'_>,
-    ) -> Option<ReplicaLogEnd> {
-        let reported = &self.of(image.broker(broker)?)?.log_ends;
-        reported.get(&(topic.id, index, now.leader_epoch)).copied()
+    pub(super) fn on_serving(&mut self, broker: BrokerId) {
+        self.starts.remove(&broker);
     }
 
-    pub(super) fn end_of(&self, broker: &RegisteredBroker) -> Instant {
-        self.of(broker).map_or(self.activated_at, |it| it.heard_at) + self.timeout
+    /// When the next brokers are fenced, unless they are heard from.
+    ///
+    /// Brokers that fell silent together are fenced together. One that left an ISR before the others could lack what
+    /// those have committed without it, and would not be eligible. So the first waits for up to half a session.
+    pub fn next_expiry(&self, image: &MetadataImage) -> Option<Instant> {
+        let unfenced = || image.brokers().filter(|broker| !broker.fenced);
+        let first = unfenced().map(|it| self.end_of(it)).min()?;
+        let silent = unfenced().filter(|it| self.of(it).is_none() || self.end_of(it) < first + self.timeout / 2);
+        silent.map(|it| self.end_of(it)).max()
+    }
+
+    /// The brokers that are to be fenced now.
+    pub(super) fn expired<'a>(&self, image: &'a MetadataImage, now: Instant) -> Vec<&'a RegisteredBroker> {
+        let is_due = self.next_expiry(image).is_some_and(|at| at <= now);
+        let brokers = image.brokers().map(|it| &**it);
+        brokers.filter(|it| is_due && !it.fenced && self.end_of(it) <= now).collect()
+    }
+
+    /// What the sessions add to the report of a replica. An end counts if the registered process has reported it in the
+    /// partition's leader epoch.
+    pub(crate) fn report(&self, image: &MetadataImage, replica: &Replica, (topic, index, now): PartitionOfTopic<'_>) -> Option<Report> {
+        let broker = image.broker(replica.id)?;
+        if replica.report == Report::Absent {
+            let until = *self.starts.get(&broker.id)? + START_SESSIONS_MAX * self.timeout;
+            return (broker.fenced && broker.compares_logs && self.last_heard_at < until).then_some(Report::Starting);
+        }
+        let reported = &self.of(broker)?.log_ends;
+        let end = reported.get(&(topic.id, index, now.leader_epoch));
+        end.filter(|_| replica.report == Report::Pending).copied().map(Report::End)
+    }
+
+    fn end_of(&self, broker: &RegisteredBroker) -> Instant {
+        match self.of(broker) {
+            Some(session) => session.heard_at + self.timeout,
+            None if self.replaced.get(&broker.id) == Some(&broker.epoch) => self.activated_at,
+            None => self.activated_at + self.timeout,
+        }
     }
 
     /// `None` if this controller has not heard from this registration.

@@ -4,7 +4,7 @@ mod brokers;
 mod partitions;
 mod random_events;
 mod random_losses;
-mod unclean_starts;
+mod leaderless;
 
 use std::time::Duration;
 
@@ -112,11 +112,10 @@ impl TestController {
         &mut self,
         request: &BrokerRegistrationRequest<'static>,
     ) -> Result<BrokerEpoch, ErrorCode> {
-        self.finish(registration::register_broker(
-            &self.context(),
-            &self.sessions,
-            request,
-        ))
+        let mut sessions = self.sessions.clone();
+let decision = registration::register_broker(&self.context(), &mut sessions, request);
+self.sessions = sessions;
+self.finish(decision)
     }
 
     /// The heartbeat of a broker that has applied the whole log, with a change.
@@ -141,11 +140,8 @@ impl TestController {
     /// Lets time pass, and returns the brokers that are fenced then.
     fn pass(&mut self, time: Duration) -> Vec<i32> {
         self.now += time;
-        let fence_one = || {
-            let decision = heartbeat::fence_expired(&self.context(), &self.sessions);
-            self.finish(Ok(decision)).unwrap().map(|id| id.0)
-        };
-        std::iter::from_fn(fence_one).collect()
+        let decision = heartbeat::fence_expired(&self.context(), &self.sessions);
+raw_ids(&self.finish(Ok(decision)).unwrap())
     }
 
     fn alter(

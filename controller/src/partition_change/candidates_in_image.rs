@@ -1,62 +1,52 @@
-//! Reads from the image what `partition_rules::candidates` needs to know of a partition.
+//! Reads from the image what `partition_rules::compare_logs` needs to know of a partition.
 //!
 //! Only chiplog's brokers report where their logs end, so one of Kafka is neither eligible nor held back.
 
 use protocol::ids::BrokerId;
 
-use super::is_available;
 use crate::image::{ConfigResourceType, MetadataImage, PartitionImage};
-use crate::partition_rules::candidates::PartitionCandidates;
+use crate::partition_rules::compare_logs::{LogState, Replica, Report, Role};
+use crate::replica_directories::{directory_of, is_of_incomplete_log};
 
-/// The candidates among `replicas`. An unclean replica is back once its broker is unfenced. If its directory is not
-/// online then, the broker has lost the log, or has found that it lacks committed records.
-pub fn candidates<'a>(
-    image: &MetadataImage,
-    now: &'a PartitionImage,
-    topic: &str,
-    replicas: &'a [BrokerId],
-) -> PartitionCandidates<'a> {
-    let only = |ids: &[BrokerId], keep: &dyn Fn(BrokerId) -> bool| -> Vec<BrokerId> {
-        ids.iter()
-            .copied()
-            .filter(|id| reports_log_ends(image, *id) && keep(*id))
-            .collect()
+/// A replica as far as the image shows it: its report is at best pending.
+pub fn replica(image: &MetadataImage, now: &PartitionImage, id: BrokerId) -> Replica {
+    let role = match (now.isr.contains(&id), now.eligible_leaders.contains(&id)) {
+        (true, _) => Role::InSync,
+        (false, true) if reports_log_ends(image, id) => Role::Eligible,
+        _ => Role::Other,
     };
-    let unclean = only(&now.unclean, &|id| {
-        image.broker(id).is_some_and(|it| it.is_active())
-    });
-    PartitionCandidates {
-        replicas,
-        isr: &now.isr,
-        eligible: only(&now.eligible_leaders, &|_| true),
-        incomplete: only(&unclean, &|id| !is_available(image, now, id)),
-        unclean,
-        online: only(replicas, &|id| is_available(image, now, id)),
-        min_insync_replicas: min_insync_replicas(image, topic, replicas),
+    // Released brokers without `compares_logs` report in this state only.
+    let has_both_lists = !now.unclean.is_empty() && !now.eligible_leaders.is_empty();
+    let is_offline = now.offline_replicas().any(|it| it == id);
+    let report = match image.broker(id).filter(|it| it.is_active() && !is_offline) {
+        None => Report::Absent,
+        Some(_) if now.leader.is_some() => Report::Unsupported,
+        Some(it) if it.compares_logs || (has_both_lists && reports_log_ends(image, id)) => Report::Pending,
+        Some(_) => Report::Unsupported,
+    };
+    let log = match log_state(image, now, id) {
+        // Such a broker would withhold it again.
+        LogState::Incomplete if !image.broker(id).is_some_and(|it| it.compares_logs) => LogState::Missing,
+        log => log,
+    };
+    Replica { id, role, log, report }
+}
+
+pub fn log_state(image: &MetadataImage, now: &PartitionImage, id: BrokerId) -> LogState {
+    match directory_of(now, id).zip(image.broker(id)) {
+        Some((directory, _)) if is_of_incomplete_log(directory) => LogState::Incomplete,
+        Some((directory, broker)) if !broker.has_online_directory(directory) => LogState::Missing,
+        _ if now.unclean.contains(&id) && reports_log_ends(image, id) => LogState::Unclean,
+        _ => LogState::Intact,
     }
 }
 
-/// Whether an in-sync replica must not lead before its log was compared with that of an eligible one among `replicas`.
-pub fn is_held_back(
-    image: &MetadataImage,
-    now: &PartitionImage,
-    replicas: &[BrokerId],
-    id: BrokerId,
-) -> bool {
-    let can_be_compared = |id: &BrokerId| replicas.contains(id) && reports_log_ends(image, *id);
-    now.unclean.contains(&id)
-        && can_be_compared(&id)
-        && now.eligible_leaders.iter().any(can_be_compared)
-}
-
 pub fn reports_log_ends(image: &MetadataImage, id: BrokerId) -> bool {
-    image
-        .broker(id)
-        .is_some_and(|it| it.min_insync_replicas.is_some())
+    image.broker(id).is_some_and(|it| it.min_insync_replicas.is_some())
 }
 
 /// `min.insync.replicas` as a leader applies it, so a controller's file does not count. If brokers differ, it is the
-/// highest: that makes too many replicas eligible, but their logs are compared with that of the last in-sync one.
+/// lowest, with which one of them commits. Kafka's brokers do not report their files.
 pub fn min_insync_replicas(image: &MetadataImage, topic: &str, replicas: &[BrokerId]) -> usize {
     let set_for = |kind, name: &str| -> Option<usize> {
         image
@@ -69,9 +59,9 @@ pub fn min_insync_replicas(image: &MetadataImage, topic: &str, replicas: &[Broke
     let of_broker = |id: &BrokerId| {
         set_for(ConfigResourceType::Broker, &id.0.to_string())
             .or_else(|| set_for(ConfigResourceType::Broker, ""))
-            .or_else(|| image.broker(*id)?.min_insync_replicas)
+            .or_else(|| Some(image.broker(*id)?.min_insync_replicas.unwrap_or(1)))
     };
-    let default = || replicas.iter().filter_map(of_broker).max();
+    let default = || replicas.iter().filter_map(of_broker).min();
     set_for(ConfigResourceType::Topic, topic)
         .or_else(default)
         .unwrap_or(1)

@@ -92,6 +92,9 @@ impl InvariantChecker {
         }
     }
 
+/// The epoch of the last committed record.
+pub fn committed_epoch(&self) -> Option<LeaderEpoch> { self.committed.last().map(|it| it.epoch) }
+
     /// Whether a broker's log has all committed records.
     pub fn is_complete(&mut self, broker: &Broker) -> bool {
         let committed = Offset(self.committed.len() as i64);

@@ -7,7 +7,8 @@
 //! same image, and all replicas must be in sync.
 
 mod active_controller;
-mod cluster;
+mod backups;
+mod cluster; mod progress;
 mod lifecycle;
 mod metadata;
 mod network;

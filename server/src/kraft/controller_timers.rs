@@ -151,17 +151,15 @@ async fn fence_forever(shard: Rc<Shard>) {
             Ok(status.with_sessions(|it| heartbeat::fence_expired(context, it)))
         });
         let now = match fenced.await {
-            Ok(Some(broker)) => {
-                tracing::warn!(%broker, "fenced a broker that has sent no heartbeat for broker.session.timeout.ms");
-                continue;
-            }
-            Ok(None) => ring::timer::read_clock(),
+            Ok(brokers) => { for broker in brokers {
+                    tracing::warn!(%broker, "fenced a broker that has sent no heartbeat for broker.session.timeout.ms");
+} ring::timer::read_clock() }
             Err(_) => ring::timer::read_clock() + PAUSE_MIN,
         };
         let image = KraftVoterHandle::of(&shard).committed().image;
         let expiry = status
             .with_sessions(|it| it.next_expiry(&image))
-            .map(|(at, _)| at.max(now));
+            .map(|at| at.max(now));
         let due = expiry
             .into_iter()
             .fold(now + SESSION_CHECK_INTERVAL, std::cmp::min);

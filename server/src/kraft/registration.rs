@@ -40,8 +40,6 @@ pub struct KraftBrokerRegistration {
     pub log_dirs: Vec<Uuid>,
     /// The epoch with which all directories were closed cleanly, or [`BrokerEpoch::NONE`].
     pub previous_epoch: BrokerEpoch,
-    /// Whether the logs have all that the former process wrote, even if that was killed.
-    pub is_without_power_loss: bool,
     /// The setting in the file, from which chiplog's controller knows the eligible replicas; 0 during a migration.
     pub min_insync_replicas: i32,
     /// For a broker that migrates from ZooKeeper, the level of its `inter.broker.protocol.version`.
@@ -233,7 +231,7 @@ impl KraftBrokerRegistration {
             log_dirs,
             previous_broker_epoch: self.previous_epoch.0,
             chiplog_min_insync_replicas: self.min_insync_replicas,
-            chiplog_without_power_loss: self.is_without_power_loss,
+            chiplog_compares_logs: !self.is_migrating(),
         }
     }
 

@@ -1,5 +1,5 @@
-//! Has the broker's heartbeats report where its logs end, for the partitions whose election waits for that
-//! (`controller/kraft_control/unclean_starts`). No partition waits under Kafka's controllers.
+//! Has the broker's heartbeats report where its logs end, for the partitions without a leader
+//! (`controller/kraft_control/leaderless`). Kafka's controllers ignore that.
 //!
 //! A KRaft controller cannot ask: it has no connections to brokers, and no credentials for them.
 
@@ -19,7 +19,7 @@ use crate::shard_requests::offset_lookup::epoch_of_last_record;
 pub async fn report_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
     while !shard.is_stopping() {
         let (offset, image) = (status.installed_offset(), shard.image());
-        let awaited: Arc<[_]> = (image.partitions_with_eligible())
+        let awaited: Arc<[_]> = (image.degraded_partitions())
             .filter(|(.., state)| {
                 state.awaits_log_ends() && state.replicas.contains(&status.broker_id)
             })

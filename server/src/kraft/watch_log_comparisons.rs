@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::kraft_control::unclean_starts::{
-    LogComparisonWait, drop_outdated_eligible, waiting,
+use controller::kraft_control::leaderless::{
+    Wait, drop_outdated_eligible, waiting,
 };
 use controller::{MetadataImage, MetadataRecord, MetadataRecordsAndResponse};
 use protocol::ids::{BrokerId, PartitionIndex};
@@ -20,8 +20,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The number of partitions that a line names.
 const NAMED_MAX: usize = 50;
 
-/// The names of partitions, by their unclean replicas and what they wait for.
-type WaitingPartitionNames = BTreeMap<(Vec<BrokerId>, LogComparisonWait), Vec<String>>;
+/// The names of partitions, by what they wait for.
+type WaitingPartitionNames = BTreeMap<Wait, Vec<String>>;
 
 pub async fn watch_forever(shard: Rc<Shard>) {
     let voter = KraftVoterHandle::of(&shard);
@@ -43,15 +43,15 @@ pub async fn watch_forever(shard: Rc<Shard>) {
         let (image, mut found) = (voter.committed().image, WaitingPartitionNames::new());
         if status.led_epoch().is_some() {
             status.with_sessions(|sessions| {
-                for ((topic, index, now), wait) in waiting(&image, sessions) {
-                    let names = found.entry((now.unclean.clone(), wait)).or_default();
+                for ((topic, index, _), wait) in waiting(&image, sessions) {
+                    let names = found.entry(wait).or_default();
                     names.push(format!("{}-{}", topic.name, index.0));
                 }
             });
         }
-        for (key @ (unclean, wait), names) in &found {
-            if reported.get(key) != Some(names) {
-                report_wait(unclean, wait, names);
+        for (wait, names) in &found {
+            if reported.get(wait) != Some(names) {
+                report_wait(wait, names);
             }
         }
         reported = found;
@@ -66,7 +66,7 @@ pub fn elected_by(image: &MetadataImage, records: &[MetadataRecord]) -> BTreeMap
             && change.leader >= 0
             && let Some(topic) = image.topic_by_id(change.topic_id)
             && let Some(before) = topic.partition(PartitionIndex(change.partition_id))
-            && before.awaits_log_ends()
+            && before.awaits_log_ends() && (!before.unclean.is_empty() || !before.isr.contains(&BrokerId(change.leader)))
         {
             let names = elected.entry(change.leader).or_default();
             names.push(format!("{}-{}", topic.name, change.partition_id));
@@ -83,36 +83,27 @@ pub fn report_elected(elected: &BTreeMap<i32, Vec<String>>) {
             tracing::info!(
                 count = names.len(),
                 partitions = %first_of(names),
-                "elected broker {leader}, which has the longest available log after an unclean start{more}"
+                "elected broker {leader}, which has the longest available log{more}"
             );
         }
     }
 }
 
-fn report_wait(unclean: &[BrokerId], wait: &LogComparisonWait, names: &[String]) {
-    let listed =
-        |ids: &[BrokerId]| Vec::from_iter(ids.iter().map(|id| id.0.to_string())).join(", ");
-    let awaited = match wait {
-        LogComparisonWait::UncleanBroker => format!("broker {} to be unfenced", listed(unclean)),
-        LogComparisonWait::Candidates { needed, absent } if *needed < absent.len() => {
-            format!(
-                "{needed} of the brokers {} to compare the logs",
-                listed(absent)
-            )
-        }
-        LogComparisonWait::Candidates { absent, .. } => {
-            format!("broker {} to compare the logs", listed(absent))
-        }
-        LogComparisonWait::LogEnds(silent) => {
-            format!("broker {} to report the ends of the logs", listed(silent))
-        }
+fn report_wait(wait: &Wait, names: &[String]) {
+    let (brokers, awaited) = match wait {
+        Wait::Absent(ids) => (ids, "to return, since the running replicas may lack records"),
+        Wait::MissingLogs(ids) => (ids, "to get its newest logs back, which had all committed records"),
+        Wait::Reports(ids) => (ids, "to report the ends of its logs"),
     };
+    let brokers = Vec::from_iter(brokers.iter().map(|id| id.0.to_string())).join(", ");
+    let (count, partitions) = (names.len(), first_of(names));
+    if matches!(wait, Wait::Reports(_)) {
+        return tracing::info!(count, %partitions, "no leader: waiting for broker {brokers} {awaited}");
+    }
     tracing::warn!(
-        count = names.len(),
-        partitions = %first_of(names),
-        "no leader: waiting for {awaited}, since broker {} may have lost records. If a broker does not return, \
-         `chiplog leader-election --election-type unclean` ends the wait, and may lose records",
-        listed(unclean)
+        count, %partitions,
+        "no leader: waiting for broker {brokers} {awaited}. If that is not possible, \
+         `chiplog leader-election --election-type unclean` elects the longest running log, and may lose records"
     );
 }
 

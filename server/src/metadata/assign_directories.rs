@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use controller::image::{MetadataImage, PartitionImage};
-use controller::replica_directories::{self, AssignedDirectory, directory_of};
+use controller::replica_directories::{self, AssignedDirectory, directory_of, directory_of_incomplete_log};
 use engine::log::Log;
 use protocol::ids::{BrokerId, Offset, Uuid};
 use ring::event::LocalNotify;
@@ -30,14 +30,6 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// A directory that no broker has. Unlike `LOST`, which an empty log leaves as soon as it can be written, it tells
 /// later starts that the replica had records.
 const DIRECTORY_OF_DELETED_LOGS: Uuid = Uuid(*b"chiplog-lost-log");
-
-/// A directory that no broker has, for a log that lacks committed records. The id contains the log's end, so that a
-/// later start can tell the same log from one that was put back, although no other replica is running.
-pub fn directory_of_incomplete_log(end: Offset) -> Uuid {
-    let mut id = *b"chiplog<--------";
-    id[8..].copy_from_slice(&end.0.to_be_bytes());
-    Uuid(id)
-}
 
 /// The directories of replicas that a KRaft broker has yet to send to the controller: the newest for each
 /// replica. Owned by the metadata shard.
@@ -99,11 +91,18 @@ pub fn directory_due_for_controller(
     state: &PartitionImage,
 ) -> Option<AssignedDirectory> {
     let (me, key) = (node.broker_id, partition.key);
-    if state.isr != [me] || state.replicas.len() == 1 {
+    if let Some(end) = node.comparisons.incomplete_end(&key) {
+        let (recorded, mark) = (directory_of(state, me), directory_of_incomplete_log(end));
+        let is_settled = match state.leader {
+            // The controller has compared the logs, and removed the mark.
+            Some(leader) if leader == me => recorded.is_none(),
+            Some(_) => recorded == Some(mark),
+            None => false,
+        };
+        if is_candidate(me, state) && !is_settled {
+            return (recorded != Some(mark)).then(|| key.assigned_to(mark));
+        }
         node.comparisons.unmark_incomplete(&key);
-    } else if node.comparisons.is_incomplete(&key) {
-        let directory = directory_of_incomplete_log(partition.log().ok()?.log_end_offset());
-        return (directory_of(state, me) != Some(directory)).then(|| key.assigned_to(directory));
     }
     // A move records its directory itself.
     if node.kraft_broker().is_none() || partition.is_moving() || node.offline.contains(&key) {
@@ -125,12 +124,12 @@ pub fn directory_due_for_controller(
 pub fn is_withheld(shard: &Shard, partition: &Partition) -> bool {
     let (node, image) = (&shard.node, shard.image());
     let found = partition.key.state_in(&image).zip(partition.log().ok());
-    node.comparisons.is_incomplete(&partition.key)
+    node.comparisons.incomplete_end(&partition.key).is_some()
         || found.is_some_and(|(state, log)| replaces_last_in_sync(node, state, &log))
 }
 
-/// Whether an empty or incomplete log stands for the last in-sync replica of a KRaft cluster, whose directory or log is
-/// gone. With its directory recorded it would be elected, and the other replicas would delete their records.
+/// Whether an empty or incomplete log stands for the last in-sync or an eligible replica of a KRaft cluster, whose
+/// directory or log is gone. With its directory recorded it would be elected, and the other replicas would delete their records.
 ///
 /// A partition without other replicas does get its leader: not even an unclean election could give it one later.
 pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log: &Log) -> bool {
@@ -151,7 +150,8 @@ pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log
         return directories.deleted_logs().contains(partition);
     };
     if let Some(more) = LINES.due(partition) {
-        let cause = match recorded {
+        let role = if state.isr == [node.broker_id] { "last in-sync" } else { "eligible" };
+let cause = match recorded {
             DIRECTORY_OF_DELETED_LOGS => {
                 "has lost its log. Put that back in place of the empty one while the broker is stopped"
             }
@@ -165,17 +165,19 @@ pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log
         tracing::error!(
             %partition,
             directory_id = %recorded,
-            "the partition has no leader: its last in-sync replica {cause}, or elect another replica with \
+            "the partition has no leader: its {role} replica {cause}, or elect another replica with \
              `chiplog leader-election --election-type unclean`{more}"
         );
     }
     true
 }
 
-/// Whether a partition with several replicas has no leader, and only `broker` can be elected cleanly.
-fn waits_for(broker: BrokerId, state: &PartitionImage) -> bool {
-    state.leader.is_none() && state.isr == [broker] && state.replicas.len() > 1
+/// Whether the replica of a starting broker can be elected without catching up, and others would have to follow it.
+pub fn is_candidate(broker: BrokerId, state: &PartitionImage) -> bool {
+    (state.isr == [broker] || state.eligible_leaders.contains(&broker)) && state.replicas.len() > 1
 }
+
+fn waits_for(broker: BrokerId, state: &PartitionImage) -> bool { state.leader.is_none() && is_candidate(broker, state) }
 
 /// Returns when the controller cannot elect the replicas whose logs the start has found deleted. The broker must be
 /// fenced until then.

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, Offset};
 use replication::EpochEnd;
 
 use crate::logging::rate_limit::LineLimit;
@@ -73,14 +73,13 @@ impl ReplicaComparisons {
         incomplete.insert(comparison.key, comparison.at_start);
     }
 
-    /// Another replica was elected, from which this one gets its records, or no other is left.
+    /// The controller has elected a leader, or no other replica is left.
     pub fn unmark_incomplete(&self, key: &TopicIdPartition) {
         self.lock().incomplete.remove(key);
     }
 
-    pub fn is_incomplete(&self, key: &TopicIdPartition) -> bool {
-        self.lock().incomplete.contains_key(key)
-    }
+    /// The end of a log at the start, if it lacks committed records.
+pub fn incomplete_end(&self, key: &TopicIdPartition) -> Option<Offset> { Some(self.lock().incomplete.get(key)?.end)    }
 
     pub fn incomplete(&self) -> HashMap<TopicIdPartition, EpochEnd> {
         self.lock().incomplete.clone()

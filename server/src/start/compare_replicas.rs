@@ -7,6 +7,9 @@
 //! 3. The others are asked once they are unfenced. The partition leads meanwhile, but they must not truncate their logs.
 //! 4. A replica that lacks records is assigned to a directory that no broker has (`metadata/assign_directories`), so
 //!    that its partition has no leader.
+//!
+//! chiplog's controller ends that state by comparing all logs. So there any sign of an older log is enough for step 4,
+//! also of an eligible replica.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::image::{LeaderRecoveryState, MetadataImage};
-use controller::replica_directories::{are_recorded, directory_of};
+use controller::replica_directories::{are_recorded, directory_of, directory_of_incomplete_log};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
 use replication::EpochEnd;
@@ -26,7 +29,7 @@ use super::lost_logs::NAMED_MAX;
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
 use crate::metadata::assign_directories::{
-    directory_of_incomplete_log, replaces_last_in_sync, report_directories,
+    is_candidate, replaces_last_in_sync, report_directories,
 };
 use crate::node::SharedNodeState;
 use crate::node::kraft_status::KraftBrokerStatus;
@@ -54,11 +57,12 @@ pub(super) fn note_log_ends(
         return;
     }
     let (me, mut replaced) = (node.broker_id, Vec::new());
-    for ShardAssignedLog { key, log, .. } in logs.iter().flatten() {
+    let is_compared = image.broker(me).is_some_and(|it| it.compares_logs);
+for ShardAssignedLog { key, log, is_put_back, .. } in logs.iter().flatten() {
         // An unclean election has given up what the others have. Its mark stays until one of them is in sync.
         let state = key
             .state_in(image)
-            .filter(|state| state.isr == [me] && state.recovery == LeaderRecoveryState::Recovered);
+            .filter(|state| is_candidate(me, state) && state.recovery == LeaderRecoveryState::Recovered);
         let Some(state) = state.filter(|state| !replaces_last_in_sync(node, state, log)) else {
             continue;
         };
@@ -77,19 +81,19 @@ pub(super) fn note_log_ends(
         let committed = directories
             .initial_high_watermark(log)
             .filter(|it| *it > end);
-        if let Some(committed) = committed
-            && (state.replicas.len() > 1 && end > Offset::ZERO)
-            && without_power_loss.contains(&directories.id_of(log))
-        {
+        let name = log.topic_partition();
+        let is_older = match is_compared {
+            true => *is_put_back || committed.is_some() || (end == Offset::ZERO && directories.had_records(name)),
+            false => committed.is_some() && end > Offset::ZERO && without_power_loss.contains(&directories.id_of(log)),
+        };
+        if is_older {
             node.comparisons.mark_incomplete(&comparison);
-            let name = log.topic_partition();
-            replaced.push(format!(
-                "{name} (log end {end}, committed up to {committed})"
-            ));
-            continue;
-        }
-        for follower in state.replicas.iter().filter(|id| **id != me) {
-            node.comparisons.add(*follower, comparison);
+            replaced.push(match committed {
+                Some(committed) => format!("{name} (log end {end}, committed up to {committed})"),
+                None => format!("{name} (log end {end}, an older copy)"),
+            });
+        } else if state.isr == [me] {
+            for follower in state.replicas.iter().filter(|id| **id != me) { node.comparisons.add(*follower, comparison); }
         }
     }
     report_withheld(&replaced, "this broker had");
@@ -120,7 +124,7 @@ pub(super) async fn compare_with_followers(shard: &Rc<Shard>, status: &Arc<Kraft
         let image = shard.image();
         let is_recorded = comparisons.incomplete().iter().all(|(key, at_start)| {
             let directory = Some(directory_of_incomplete_log(at_start.end));
-            let state = key.state_in(&image).filter(|state| state.isr == [me]);
+            let state = key.state_in(&image).filter(|state| is_candidate(me, state));
             state.is_none_or(|state| directory_of(state, me) == directory)
         });
         is_recorded.then_some(())
@@ -217,7 +221,7 @@ fn still_needed(shard: &Shard, follower: BrokerId) -> Vec<PendingReplicaComparis
     let mut pending = node.comparisons.pending_with(follower);
     pending.retain(|one| {
         let is_needed = one.key.state_in(&image).is_some_and(|state| {
-            state.isr.contains(&node.broker_id)
+            state.isr.contains(&node.broker_id) && state.recovery == LeaderRecoveryState::Recovered
                 && state.replicas.contains(&follower)
                 && !state.isr.contains(&follower)
         });
@@ -302,10 +306,9 @@ impl WithholdReplicasShardRequest {
 fn report_withheld(replicas: &[String], holder: &str) {
     for names in replicas.chunks(NAMED_MAX) {
         tracing::error!(
-            "the last in-sync replicas {} lack committed records that {holder}, so their partitions have no leader. \
-             If they are from a backup, stop this broker and put the newer logs back. Otherwise elect another \
-             replica with `chiplog leader-election --election-type unclean`, unless chiplog's controller elects an \
-             eligible one after a loss of power",
+            "the replicas {} lack committed records that {holder}, so they do not lead. chiplog's controller \
+             elects the longest log once enough replicas run. Under Kafka's, stop this broker and put the newer logs \
+             back, or elect another replica with `chiplog leader-election --election-type unclean`",
             names.join(", ")
         );
     }

@@ -102,7 +102,6 @@ pub fn prepare(
         incarnation: random_uuid(),
         endpoints: advertised::endpoints(&config, &ports),
         rack: config.rack.clone(),
-        is_without_power_loss: log_dirs.iter().all(|id| without_power_loss.contains(id)),
         log_dirs,
         min_insync_replicas: config.values.count("min.insync.replicas") as i32,
         previous_epoch: opener.previous_broker_epoch(),

@@ -1,4 +1,4 @@
-//! Keeps a KRaft broker from starting where it would be elected with logs from a backup. Its followers would delete
+//! Finds the log directories of a KRaft broker that are from a backup. If it led with them, its followers would delete
 //! the committed records that the backup lacks.
 //!
 //! | The directory was put back if | because |
@@ -11,12 +11,13 @@
 //! A snapshot of a disk from the last minutes before a crash looks like a power loss. Only `compare_replicas`
 //! protects the followers then, which cannot keep a partition from taking new records while they are down.
 //!
-//! The whole start is refused: once the broker was unfenced, the newer directory would look restored too.
+//! chiplog's controller compares such logs with the other replicas, and a mere copy needs no more than that. Under Kafka's,
+//! the whole start is refused: once the broker was unfenced, the newer directory would look restored too.
 
 use std::path::{Path, PathBuf};
 
 use controller::image::{MetadataImage, RegisteredBroker};
-use controller::replica_directories::directory_of;
+use controller::replica_directories::{are_recorded, directory_of};
 use engine::log::Log;
 use engine::metadata_log_files::unverified_end;
 use engine::{FoundRunCheckpoint, KraftBrokerRunCheckpoint};
@@ -106,15 +107,21 @@ pub(super) fn check(
     // Kafka does not replace the file, so only one from the last run shows that the others should be.
     let has_last_run = (directories.iter().filter_map(|(_, run)| *run))
         .any(|found| found.run.broker_epoch == served.epoch);
+let is_compared = are_recorded(image) && image.broker(served.id).is_some_and(|it| it.compares_logs);
     for ((id, path, closed), run) in directories {
         let run = run.filter(|_| has_last_run && closed.is_none());
+let run = run.map(|it| FoundRunCheckpoint { is_copy: it.is_copy && !is_compared, ..it });
         let evidence = [
             evidence_of_shutdown(path, closed, last, copy),
             run.and_then(|found| evidence_of_run(path, found, last)),
         ];
         let evidence: Vec<_> = evidence.into_iter().flatten().collect();
         if !evidence.is_empty() && served.log_dirs.contains(&id) {
-            refuse_or_report(last_in_sync(image, served, id), path, &evidence)?;
+            let mut found = last_in_sync(image, served, id);
+if is_compared {
+                tracing::warn!("the log directory {} {}", path.display(), evidence[0].finding);
+found.with_followers.clear(); }
+refuse_or_report(found, path, &evidence)?;
         }
         put_back.extend(evidence.first().map(|_| id));
     }

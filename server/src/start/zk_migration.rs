@@ -36,7 +36,6 @@ pub fn start(
             rack: config.rack.clone(),
             log_dirs: directories.usable_ids(),
             previous_epoch: BrokerEpoch::NONE,
-            is_without_power_loss: false,
             min_insync_replicas: 0,
             migrating_zk_level: Some(settings.level),
         },

@@ -97,10 +97,6 @@ fn check_change(
         "all lists have distinct replicas",
     );
     holds(!now.isr.is_empty(), "the ISR is not empty");
-    holds(
-        now.adding.iter().all(|id| !now.removing.contains(id)),
-        "no replica is added and removed",
-    );
     let is_unfenced = |id: &BrokerId| controller.image.broker(*id).is_some_and(|it| !it.fenced);
     holds(
         now.isr.len() == 1 || now.isr.iter().all(is_unfenced),

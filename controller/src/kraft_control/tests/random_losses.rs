@@ -56,7 +56,7 @@ impl ModelLogs {
         let mut isr = raw_ids(&now.isr);
         match (random.below(12), now.leader.map(|it| it.0 as usize)) {
             (0, _) => _ = controller.beat(id as i32, |it| it.want_fence = true),
-            (1, _) => controller.restart(id as i32, |it| it.chiplog_without_power_loss = true),
+            (1, _) => controller.restart_cleanly(id as i32),
             (2, _) if self.damaged.contains(&id) || self.damaged.len() + 1 < self.min_insync => {
                 let kept = random.below(self.logs[id].len() + 1);
                 self.logs[id].truncate(kept);

@@ -11,7 +11,7 @@ use controller::image::{
 use controller::kraft_control::alter_partition::alter_partitions;
 use controller::kraft_control::{
     self, KraftBrokerSessions, KraftDecisionContext, activation, heartbeat, leadership,
-    registration, unclean_starts,
+    registration, leaderless,
 };
 use controller::record::NoOpRecord;
 use controller::replica_directories::AssignedDirectory;
@@ -129,7 +129,7 @@ impl KraftCluster {
             let expiry = controller
                 .sessions
                 .next_expiry(process.metadata.replayer.image());
-            if expiry.is_some_and(|(at, _)| at <= now) {
+            if expiry.is_some_and(|at| at <= now) {
                 controller
                     .queue
                     .push_back((None, KraftRequest::FenceExpired));
@@ -326,12 +326,12 @@ impl KraftCluster {
             KraftRequest::FenceExpired => {
                 let decision = heartbeat::fence_expired(context, sessions);
                 self.seen
-                    .extend(decision.outcome.map(|_| KraftCoverage::SessionExpired));
+                    .extend(decision.outcome.first().map(|_| KraftCoverage::SessionExpired));
                 done(decision.records)
             }
             KraftRequest::ElectPreferred => done(leadership::elect_preferred_leaders(image)),
             KraftRequest::DropOutdatedEligible => {
-                done(unclean_starts::drop_outdated_eligible(image))
+                done(leaderless::drop_outdated_eligible(image))
             }
             KraftRequest::NoOp => done(vec![MetadataRecord::NoOp(NoOpRecord {})]),
             KraftRequest::CreateTopic => done(self.create_topic(image)?),

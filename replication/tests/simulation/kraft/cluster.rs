@@ -8,7 +8,7 @@ use controller::{MetadataImage, reassignments};
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
 use super::active_controller::{KraftControllerProcess, KraftRequest};
-use super::lifecycle::{KraftBrokerProcess, KraftLastRun};
+use super::lifecycle::KraftBrokerProcess;
 use super::metadata::{KraftImageHistory, KraftMetadataReader};
 use super::network::{KraftEvent, KraftNetwork};
 use super::quorum::cluster::{SimulatedQuorumKind, SimulatedRaftCluster};
@@ -47,11 +47,15 @@ pub enum KraftCoverage {
     LogsCompared,
     ReplicaMoved,
     TopicReplaced,
+/// A replica that could have been elected was replaced by a backup.
+CandidateRestored,
+/// Writes resumed after all nodes had ended, while a replica was still down.
+ResumedWithoutReplica,
 }
 
 impl KraftCoverage {
     /// What the random schedules of the standard check must reach.
-    pub const EXPECTED: [Self; 14] = [
+    pub const EXPECTED: [Self; 16] = [Self::CandidateRestored, Self::ResumedWithoutReplica,
         Self::Acknowledged,
         Self::SessionExpired,
         Self::ControlledShutdown,
@@ -93,7 +97,10 @@ pub struct KraftCluster {
     pub options: KraftClusterOptions,
     pub quorum: SimulatedRaftCluster,
     pub processes: Vec<Option<KraftProcess>>,
-    pub last_runs: Vec<KraftLastRun>,
+    /// From each `.kafka_cleanshutdown`.
+pub clean_epochs: Vec<BrokerEpoch>,
+/// The nodes whose starts fail.
+pub kept_down: BTreeSet<usize>,
     /// Of all topics that have ever existed.
     pub partitions: Vec<KraftPartition>,
     pub network: KraftNetwork,
@@ -121,13 +128,7 @@ impl KraftCluster {
             options,
             quorum,
             processes: (0..nodes).map(|_| None).collect(),
-            last_runs: vec![
-                KraftLastRun {
-                    clean_epoch: BrokerEpoch::NONE,
-                    has_lost_power: true
-                };
-                nodes
-            ],
+            clean_epochs: vec![BrokerEpoch::NONE; nodes], kept_down: BTreeSet::new(),
             partitions: Vec::new(),
             network: KraftNetwork::default(),
             history: KraftImageHistory::default(),
@@ -178,10 +179,8 @@ impl KraftCluster {
         }
     }
 
-    /// Ends all faults. Returns when the topic exists, all its replicas are in sync and have a record that was
-    /// acknowledged since, and all nodes have applied the whole metadata log.
-    #[track_caller]
-    pub fn converge(&mut self) {
+    /// Ends all faults, starts the nodes that are not kept down, and counts acknowledgements from now on.
+pub fn end_faults(&mut self) {
         let network = &mut self.quorum.network;
         network.cuts.clear();
         (
@@ -202,6 +201,14 @@ impl KraftCluster {
         self.partitions
             .iter_mut()
             .for_each(|it| it.acknowledged = 0);
+}
+
+/// Ends all faults. Returns when the topic exists, all its replicas are in sync and have a record that was
+/// acknowledged since, and all nodes have applied the whole metadata log.
+#[track_caller]
+pub fn converge(&mut self) {
+self.kept_down.clear();
+self.end_faults();
         let (write_percent, end_ms) = (self.write_percent, self.quorum.now_ms + PROGRESS_MS_MAX);
         while !self.has_converged() {
             assert!(
@@ -222,6 +229,7 @@ impl KraftCluster {
     /// Lets each node act on what has happened in the quorum: its start or end, commits, and changes of the lead.
     pub fn follow_quorum(&mut self) {
         for node in 0..self.processes.len() {
+if self.kept_down.contains(&node) && self.quorum.nodes[node].process.is_some() { self.kill(node); }
             loop {
                 let run = self.quorum.nodes[node].process.as_ref().map(|it| it.run);
                 if run != self.processes[node].as_ref().map(|it| it.run) {
@@ -258,14 +266,13 @@ impl KraftCluster {
             return;
         };
         let is_broker = self.options.brokers.contains(&node);
-        let last_run = self.last_runs[node];
-        self.last_runs[node].clean_epoch = BrokerEpoch::NONE;
+        let clean_epoch = std::mem::replace(&mut self.clean_epochs[node], BrokerEpoch::NONE);
         self.processes[node] = Some(KraftProcess {
             run,
             metadata: KraftMetadataReader::default(),
             controller: (node < self.options.controllers)
                 .then(|| KraftControllerProcess::new(self.quorum.now())),
-            broker: is_broker.then(|| KraftBrokerProcess::new(last_run)),
+            broker: is_broker.then(|| KraftBrokerProcess::new(clean_epoch)),
         });
         self.schedule(0, KraftEvent::Tick(node, run));
     }

@@ -14,18 +14,8 @@ use super::metadata::CLUSTER_ID;
 
 const HEARTBEAT_INTERVAL_MS: u64 = 600;
 
-/// What a broker's directories show of the end of its last run.
-#[derive(Clone, Copy)]
-pub struct KraftLastRun {
-    /// From `.kafka_cleanshutdown`.
-    pub clean_epoch: BrokerEpoch,
-    /// The machine has started again since a process last loaded the logs.
-    pub has_lost_power: bool,
-}
-
 pub struct KraftBrokerProcess {
     previous_epoch: BrokerEpoch,
-    is_without_power_loss: bool,
     pub epoch: BrokerEpoch,
     /// The image that its replicas have; `None` until the logs are loaded.
     pub installed: Option<MetadataImage>,
@@ -40,10 +30,9 @@ pub struct KraftBrokerProcess {
 }
 
 impl KraftBrokerProcess {
-    pub fn new(last_run: KraftLastRun) -> Self {
+    pub fn new(previous_epoch: BrokerEpoch) -> Self {
         Self {
-            previous_epoch: last_run.clean_epoch,
-            is_without_power_loss: !last_run.has_lost_power,
+            previous_epoch,
             epoch: BrokerEpoch::NONE,
             installed: None,
             installed_end: Offset::ZERO,
@@ -94,8 +83,7 @@ impl KraftCluster {
                     features: features.into(),
                     log_dirs: vec![directory_of(node, 0), directory_of(node, 1)],
                     previous_broker_epoch: broker.previous_epoch.0,
-                    chiplog_min_insync_replicas: 1,
-                    chiplog_without_power_loss: broker.is_without_power_loss,
+                    chiplog_min_insync_replicas: 1, chiplog_compares_logs: true,
                     ..BrokerRegistrationRequest::default()
                 }))
             }
@@ -184,16 +172,19 @@ impl KraftCluster {
             !leads || is_replaced,
             "broker {node} may stop while it leads"
         );
+self.close(node);
+let delay_ms = self.quorum.rng.below(2000);
+self.start_after(node, delay_ms);
+self.note(KraftCoverage::ControlledShutdown);
+}
+
+/// Closes the logs and ends the process, also without the controller's consent.
+pub fn close(&mut self, node: usize) {
         self.partitions
             .iter_mut()
             .for_each(|it| it.replicas[node].flush());
-        self.last_runs[node].clean_epoch = self.broker(node).epoch;
+        self.clean_epochs[node] = self.broker(node).epoch;
         if node < self.options.controllers {
             self.quorum.step(node, RaftReplica::begin_stop);
         }
-        self.kill(node);
-        let delay_ms = self.quorum.rng.below(2000);
-        self.start_after(node, delay_ms);
-        self.note(KraftCoverage::ControlledShutdown);
-    }
-}
+self.kill(node); }}

@@ -20,6 +20,7 @@ use crate::broker::Broker;
 use crate::controller_interface::PartitionState;
 use crate::invariants::InvariantChecker;
 use crate::leader::AlterPartitionRequest;
+use crate::log::Log;
 use crate::network::Message;
 
 /// `replica.lag.time.max.ms`.
@@ -35,7 +36,9 @@ pub struct KraftPartition {
     /// The number of writes that were acknowledged.
     pub acknowledged: usize,
     states: BTreeMap<PartitionEpoch, PartitionState>,
-    invariants: InvariantChecker,
+pub invariants: InvariantChecker,
+/// The backup of each node's log.
+pub backups: BTreeMap<usize, Log>,
 }
 
 impl KraftPartition {
@@ -56,7 +59,12 @@ impl KraftPartition {
             && self.replicas.iter().all(is_equal)
     }
 
-    fn check(&mut self) {
+/// Whether the guarantee still holds if this node loses records.
+pub fn may_lose(&self, node: usize, min_insync_replicas: usize) -> bool {
+let others = self.replicas.iter().filter(|it| it.has_lost_records && it.me != id_of(node));
+others.count() + 1 < min_insync_replicas }
+
+pub fn check(&mut self) {
         if self.is_deleted {
             return;
         }
@@ -126,7 +134,7 @@ impl KraftCluster {
                         is_deleted: false,
                         acknowledged: 0,
                         states: BTreeMap::from([(state.partition_epoch, state_of(state))]),
-                        invariants: InvariantChecker::default(),
+                        invariants: InvariantChecker::default(), backups: BTreeMap::new(),
                     });
                 }
             }
@@ -153,7 +161,7 @@ impl KraftCluster {
                 {
                     self.seen.insert(KraftCoverage::EligibleElected);
                 }
-                if state.awaits_log_ends() {
+                if state.awaits_log_ends() && !state.unclean.is_empty() {
                     self.seen.insert(KraftCoverage::LogsCompared);
                 }
                 partition.committed = state_of(state);
@@ -182,7 +190,7 @@ impl KraftCluster {
             return;
         }
         broker.installed_end = reader.end;
-        self.last_runs[node].has_lost_power = false;
+        
         self.quorum.trace(
             node,
             format_args!("installs the image up to {}", reader.end),
@@ -373,13 +381,9 @@ impl KraftCluster {
     /// guarantee goes: fewer than `min.insync.replicas` replicas of a partition have lost records and are not in
     /// sync again.
     pub fn lose_unflushed(&mut self, node: usize, most: i64) {
-        self.last_runs[node].has_lost_power = true;
+        
         for partition in &mut self.partitions {
-            let others = partition
-                .replicas
-                .iter()
-                .filter(|it| it.has_lost_records && it.me != id_of(node));
-            let is_tolerated = others.count() + 1 < self.options.min_insync_replicas;
+            let is_tolerated = partition.may_lose(node, self.options.min_insync_replicas);
             let replica = &mut partition.replicas[node];
             let end = replica.flushed.max(Offset(replica.log.end().0 - most));
             if is_tolerated && end < replica.log.end() {

@@ -166,7 +166,6 @@ fn with_session(
         rack: None,
         log_dirs: vec![DIRECTORY],
         previous_epoch: BrokerEpoch(5),
-        is_without_power_loss: true,
         min_insync_replicas: 2,
         migrating_zk_level,
     };

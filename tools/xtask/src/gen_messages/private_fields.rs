@@ -9,8 +9,9 @@ const OF_PARTITION: &str = r#"
 const OF_BROKER: &str = r#"
     { "name": "ChiplogMinInsyncReplicas", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000 }"#;
 
+/// Released brokers send the tag 10001 in this request, so it cannot be used again.
 const OF_REGISTRATION: &str = r#"
-    { "name": "ChiplogWithoutPowerLoss", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10001 }"#;
+    { "name": "ChiplogComparesLogs", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002 }"#;
 
 const OF_HEARTBEAT: &str = r#"
     { "name": "ChiplogLogEnds", "type": "[]ChiplogLogEnd", "versions": "0+", "taggedVersions": "0+", "tag": 10001,
@@ -26,8 +27,7 @@ const OF_HEARTBEAT: &str = r#"
 pub fn added_to(path: &str, text: &str) -> String {
     let fields: &[&str] = match path.rsplit('/').next() {
         Some("PartitionRecord.json" | "PartitionChangeRecord.json") => &[OF_PARTITION],
-        Some("RegisterBrokerRecord.json") => &[OF_BROKER],
-        Some("BrokerRegistrationRequest.json") => &[OF_BROKER, OF_REGISTRATION],
+        Some("RegisterBrokerRecord.json" | "BrokerRegistrationRequest.json") => &[OF_BROKER, OF_REGISTRATION],
         Some("BrokerHeartbeatRequest.json") => &[OF_BROKER, OF_HEARTBEAT],
         _ => &[],
     };

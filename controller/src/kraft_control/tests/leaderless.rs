@@ -4,8 +4,8 @@ use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
 use super::*;
 use crate::elect_leaders::{ElectLeadersType, elect, elect_with_log_ends};
-use crate::image::DIRECTORY_LOST;
-use crate::kraft_control::unclean_starts::{LogComparisonWait, drop_outdated_eligible, waiting};
+use crate::replica_directories::directory_of_incomplete_log;
+use crate::kraft_control::leaderless::{Wait, drop_outdated_eligible, waiting};
 use crate::record::PartitionChangeRecord;
 use crate::unregister_broker::unregister;
 
@@ -30,10 +30,13 @@ impl TestController {
         let mut request = registration_of(id, 100 + self.next_offset.0 as u128);
         request.chiplog_min_insync_replicas =
             self.broker(id).min_insync_replicas.unwrap_or(0) as i32;
-        change(&mut request);
+        request.chiplog_compares_logs = true;
+change(&mut request);
         self.beat(id, |it| it.want_fence = true);
         self.register(&request).unwrap();
     }
+
+pub(super) fn restart_cleanly(&mut self, id: i32) { let epoch = self.broker(id).epoch; self.restart(id, |it| it.previous_broker_epoch = epoch.0); }
 
     /// A heartbeat with the end of the log of partition 0.
     pub(super) fn report(&mut self, id: i32, last_epoch: i32, end_offset: i64) {
@@ -57,7 +60,7 @@ impl TestController {
         raw_ids(&self.partition(0).eligible_leaders)
     }
 
-    fn wait(&self) -> Option<LogComparisonWait> {
+    fn wait(&self) -> Option<Wait> {
         waiting(&self.image, &self.sessions)
             .map(|(_, wait)| wait)
             .next()
@@ -69,7 +72,7 @@ fn after_power_loss(level: i16) -> TestController {
     let mut controller = TestController::with_min_insync(level, 2);
     controller.fence_all(&[2, 1]);
     controller.restart(0, |_| {});
-    assert_eq!(controller.wait(), Some(LogComparisonWait::UncleanBroker));
+    assert_eq!(controller.wait(), Some(Wait::Absent(broker_ids(&[0, 1]))));
     controller.report(0, 0, 60);
     assert_eq!(controller.leader_and_isr(0), (-1, vec![0]));
     controller
@@ -95,17 +98,17 @@ fn replicas_are_eligible_while_the_isr_is_below_the_minimum() {
         Some("1"),
     )]);
     controller.commit(&drop_outdated_eligible(&controller.image));
-    assert_eq!(controller.image.partitions_with_eligible().count(), 0);
+    assert_eq!(controller.image.degraded_partitions().count(), 0);
 }
 
 #[test]
 fn the_longest_log_leads_after_a_power_loss() {
     for (level, end, leader) in [(21, 100, 1), (7, 100, 1), (21, 50, 0)] {
         let mut controller = after_power_loss(level);
-        let (needed, absent) = (1, broker_ids(&[1]));
+        
         assert_eq!(
             controller.wait(),
-            Some(LogComparisonWait::Candidates { needed, absent })
+            Some(Wait::Absent(broker_ids(&[1])))
         );
         controller.commit(&leadership::elect_preferred_leaders(&controller.image));
         controller
@@ -115,7 +118,7 @@ fn the_longest_log_leads_after_a_power_loss() {
         controller.report(1, 0, end);
         assert_eq!(
             controller.wait(),
-            Some(LogComparisonWait::LogEnds(broker_ids(&[0])))
+            Some(Wait::Reports(broker_ids(&[0])))
         );
         let mut loaded = MetadataImage::new("c");
         apply(&mut loaded, &controller.replayed.records());
@@ -142,13 +145,13 @@ fn a_replica_that_is_no_candidate_leads_if_it_continues_the_longest_log() {
 
 #[test]
 fn a_broker_that_lost_nothing_or_cannot_report_leads_at_once() {
-    for case in ["closed", "killed", "kafka"] {
+    for case in ["closed", "kafka"] {
         let mut controller = TestController::with_min_insync(21, 2);
         controller.fence_all(&[2, 1]);
         let epoch = controller.broker(0).epoch;
         controller.restart(0, |it| match case {
             "closed" => it.previous_broker_epoch = epoch.0,
-            "killed" => it.chiplog_without_power_loss = true,
+            
             _ => it.chiplog_min_insync_replicas = 0,
         });
         controller.beat(0, |_| {});
@@ -159,19 +162,19 @@ fn a_broker_that_lost_nothing_or_cannot_report_leads_at_once() {
 #[test]
 fn a_later_clean_start_or_an_earlier_report_does_not_end_the_wait() {
     let mut controller = after_power_loss(21);
-    controller.restart(0, |it| it.chiplog_without_power_loss = true);
+    controller.restart_cleanly(0);
     controller.beat(0, |_| {});
     controller.report(1, 0, 50);
     assert_eq!(
         controller.wait(),
-        Some(LogComparisonWait::LogEnds(broker_ids(&[0])))
+        Some(Wait::Reports(broker_ids(&[0])))
     );
 }
 
 #[test]
 fn an_eligible_replica_replaces_an_incomplete_log() {
     let mut controller = after_power_loss(21);
-    controller.assign(0, 0, DIRECTORY_LOST).unwrap();
+    controller.assign(0, 0, directory_of_incomplete_log(Offset(60))).unwrap();
     controller.report(2, 0, 10);
     assert_eq!(controller.leader_and_isr(0).0, -1);
     controller.report(1, 0, 100);
@@ -208,7 +211,8 @@ fn an_unclean_election_takes_the_longest_available_candidate() {
     controller.fence_all(&[2, 1]);
     controller.restart(0, |_| {});
     controller.report(0, 0, 60);
-    controller.report(2, 0, 100);
+    controller.restart(2, |_| {});
+controller.report(2, 0, 100);
     assert_eq!(controller.leader_and_isr(0).0, -1);
     let sessions = Some(&controller.sessions);
     let elected = elect_with_log_ends(
@@ -249,4 +253,33 @@ fn a_reassignment_keeps_candidates_until_enough_others_are_in_sync() {
     assert!(controller.partition(0).is_reassigning());
     let _ = controller.alter(0, 0, controller.proposal(0, &[0, 3, 1]));
     assert_eq!(controller.leader_and_isr(0), (3, vec![3, 1]));
+}
+
+#[test]
+fn brokers_that_fall_silent_together_all_stay_candidates() {
+    for min_insync in [1, 2] {
+        let mut controller = TestController::with_min_insync(21, min_insync);
+        for id in [1, 2, 3, 0] {
+            controller.beat(id, |_| {});
+            controller.pass(Duration::from_secs(1));
+        }
+        assert_eq!(controller.pass(Duration::from_secs(6)), [0; 0]);
+        assert_eq!(controller.pass(Duration::from_secs(2)), [0, 1, 2, 3]);
+        assert_eq!(controller.eligible(), [1, 2]);
+        controller.restart(1, |_| {});
+        controller.restart(2, |_| {});
+        controller.report(1, 0, 60);
+        controller.report(2, 0, 100);
+        assert_eq!(controller.leader_and_isr(0), (2, vec![2]));
+    }
+}
+
+#[test]
+fn a_second_reassignment_is_cancelled_to_the_first_replicas() {
+    let mut controller = TestController::new(21, &[&[0, 1]]);
+    controller.reassign(0, Some(&[2, 3])).unwrap();
+    controller.alter(0, 0, controller.proposal(0, &[0, 1, 2])).unwrap();
+    controller.reassign(0, Some(&[0, 3])).unwrap();
+    controller.reassign(0, None).unwrap();
+    assert_eq!(raw_ids(&controller.partition(0).replicas), [0, 1]);
 }
