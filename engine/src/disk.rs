@@ -14,8 +14,10 @@ pub(crate) mod atomic_file;
 pub(crate) mod error;
 #[cfg(test)]
 pub(crate) mod fault;
+pub mod reserves;
 
 use crate::disk::error::{DiskError, path_of};
+use crate::disk::reserves::retry;
 use bytes::Bytes;
 use ring::MappedFile;
 use ring::buffer::PooledBuffer;
@@ -48,7 +50,7 @@ pub(crate) fn offload<T: Send + 'static>(
 pub(crate) fn open(options: &OpenOptions, path: &Path) -> io::Result<File> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("open", path))?;
-    options.open(path).map_err(DiskError::at("open", path))
+    retry(|| options.open(path).map_err(DiskError::at("open", path)))
 }
 
 #[track_caller]
@@ -61,7 +63,7 @@ pub(crate) fn open_to_read(path: &Path) -> io::Result<File> {
 pub(crate) fn create(path: &Path) -> io::Result<File> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
-    File::create(path).map_err(DiskError::at("create", path))
+    retry(|| File::create(path).map_err(DiskError::at("create", path)))
 }
 
 /// Creates a file on the file system of `directory` that has no name until [`link`].
@@ -81,8 +83,8 @@ pub(crate) fn link(file: impl AsFd, path: &Path) -> io::Result<()> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
     let open = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
-    rustix::fs::linkat(CWD, open, CWD, path, AtFlags::SYMLINK_FOLLOW)
-        .map_err(|errno| DiskError::at("create", path)(errno.into()))
+    retry(|| rustix::fs::linkat(CWD, &open, CWD, path, AtFlags::SYMLINK_FOLLOW)
+        .map_err(|errno| DiskError::at("create", path)(errno.into())))
 }
 
 /// Reads a whole file.
@@ -90,7 +92,7 @@ pub(crate) fn link(file: impl AsFd, path: &Path) -> io::Result<()> {
 pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("read", path))?;
-    std::fs::read(path).map_err(DiskError::at("read", path))
+    retry(|| std::fs::read(path).map_err(DiskError::at("read", path)))
 }
 
 /// Reads once at a position, and returns the number of bytes: 0 at the end of the file.
@@ -256,9 +258,9 @@ pub(crate) fn has_blocks_behind_end(file: &File) -> io::Result<bool> {
 pub(crate) fn list(directory: &Path) -> io::Result<Vec<DirEntry>> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("list", directory))?;
-    std::fs::read_dir(directory)
+    retry(|| std::fs::read_dir(directory)
         .and_then(Iterator::collect)
-        .map_err(DiskError::at("list", directory))
+        .map_err(DiskError::at("list", directory)))
 }
 
 /// Loads the blocks that a new name changes: those of a directory's names and, by setting its access time, of its inode.
@@ -278,8 +280,16 @@ pub(crate) fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<(
     #[cfg(test)]
     fault::before_bytes(Location::caller(), file, bytes, position)
         .map_err(DiskError::of("write", file))?;
-    file.write_all_at(bytes, position)
-        .map_err(DiskError::of("write", file))
+    retry(|| file.write_all_at(bytes, position)
+        .map_err(DiskError::of("write", file)))
+}
+
+/// Like [`write_at`], for copies of segments, which would use up the disk's reserve.
+#[track_caller]
+pub(crate) fn write_copy_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
+    #[cfg(test)]
+    fault::before_bytes(Location::caller(), file, bytes, position).map_err(DiskError::of("write", file))?;
+    file.write_all_at(bytes, position).map_err(DiskError::of("write", file))
 }
 
 /// Writes all of `pieces` consecutively, starting at a position, on the ring.
@@ -386,8 +396,8 @@ pub(crate) fn set_read_only(file: &File) -> io::Result<()> {
 pub(crate) fn second_descriptor(file: &ring::file::File) -> io::Result<File> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::of("open again", file))?;
-    file.try_clone_std()
-        .map_err(DiskError::of("open again", file))
+    retry(|| file.try_clone_std()
+        .map_err(DiskError::of("open again", file)))
 }
 
 /// Renames a file or a directory.
@@ -395,7 +405,7 @@ pub(crate) fn second_descriptor(file: &ring::file::File) -> io::Result<File> {
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     #[cfg(test)]
     fault::before_rename(Location::caller()).map_err(DiskError::at("rename", from))?;
-    std::fs::rename(from, to).map_err(DiskError::at("rename", from))
+    retry(|| std::fs::rename(from, to).map_err(DiskError::at("rename", from)))
 }
 
 #[track_caller]
@@ -425,7 +435,7 @@ pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
 pub(crate) fn make_directory(path: &Path) -> io::Result<()> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("create the directory", path))?;
-    std::fs::create_dir(path).map_err(DiskError::at("create the directory", path))
+    retry(|| std::fs::create_dir(path).map_err(DiskError::at("create the directory", path)))
 }
 
 /// Creates a directory and its missing parents.

@@ -56,6 +56,7 @@ pub use directory::scan_partitions::PartitionOnDisk;
 pub use directory::space::DiskSpace;
 pub use directory::zookeeper_checkpoint::ZkBrokerChangeCountCheckpoint;
 pub use disk::error::DiskError;
+pub use disk::reserves;
 pub use index::transactions::{AbortedTransaction, PlannedTxnIndexLookup};
 pub use leader_epochs::LeaderEpochEnd;
 pub use metadata_log_files::quorum_state::QuorumStateFileContents;

@@ -92,7 +92,7 @@ impl Log {
         for at in (first.position.0..end.0).step_by(BLOCK_BYTES as usize) {
             block.resize(BLOCK_BYTES.min(end.0 - at) as usize, 0);
             disk::read_exact_at(&file, &mut block, u64::from(at))?;
-            disk::write_at(&copy, &block, u64::from(at - first.position.0))?;
+            disk::write_copy_at(&copy, &block, u64::from(at - first.position.0))?;
         }
         disk::sync_data(&copy)
     }

@@ -7,6 +7,7 @@ pub(crate) mod cleaner;
 pub(crate) mod directory_presence;
 pub(crate) mod expire_delayed_operations;
 pub(crate) mod failed_directories;
+pub(crate) mod full_disks;
 pub(crate) mod producer_expiry;
 pub(crate) mod reopen_logs;
 pub(crate) mod retention;

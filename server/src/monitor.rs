@@ -228,7 +228,8 @@ impl NodeHealthAndMetricsSource {
     }
 
     pub(crate) fn set_state(&self, state: BrokerLifecycleState) {
-        self.status().state = state;
+        if state == BrokerLifecycleState::ShuttingDown { engine::reserves::begin_stop(); }
+self.status().state = state;
         self.status_changed.notify_all();
     }
 

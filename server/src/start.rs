@@ -36,7 +36,7 @@ use ring::signal::TerminationSignal;
 
 use crate::listeners::accept::BoundListener;
 use crate::listeners::reconfigure;
-use crate::maintenance::{checkpoints, cleaner, directory_presence};
+use crate::maintenance::{checkpoints, cleaner, directory_presence, full_disks};
 use crate::metadata::bootstrap_credentials::BootstrapScramCredentials;
 use crate::metadata::store::MetadataStore;
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
@@ -138,7 +138,7 @@ async fn run_node(
     let id = shard.node.broker_id.0;
     checkpoints::start(shard);
     cleaner::start(shard);
-    directory_presence::start(shard);
+    directory_presence::start(shard); full_disks::start(&shard.node.directories);
     let serving = async {
         match kraft.clone() {
             Some(kraft) if shard.node.zk_broker().is_some() => {

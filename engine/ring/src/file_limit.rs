@@ -6,8 +6,10 @@ use std::os::fd::AsRawFd;
 
 use crate::descriptor::owned_or_errno;
 
-/// Raises the soft limit to the hard one, which needs no privilege, and returns it.
-pub fn raise() -> io::Result<u64> {
+/// The present soft limit.
+pub fn current() -> u64 { limits().map_or(u64::MAX, |it| it.rlim_cur) }
+
+fn limits() -> io::Result<libc::rlimit> {
     let mut limit = libc::rlimit {
         rlim_cur: 0,
         rlim_max: 0,
@@ -16,6 +18,11 @@ pub fn raise() -> io::Result<u64> {
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
         return Err(io::Error::last_os_error());
     }
+Ok(limit) }
+
+/// Raises the soft limit to the hard one, which needs no privilege, and returns it.
+pub fn raise() -> io::Result<u64> {
+let mut limit = limits()?;
     if limit.rlim_cur < limit.rlim_max {
         limit.rlim_cur = limit.rlim_max;
         // SAFETY: the kernel reads one rlimit.
@@ -24,6 +31,24 @@ pub fn raise() -> io::Result<u64> {
         }
     }
     Ok(limit.rlim_cur)
+}
+
+/// Whether at least `wanted` more descriptors can be opened. The kernel gives out the lowest free number, so the search
+/// begins at the limit, and is short unless few are left.
+pub fn has_free(wanted: u64) -> bool {
+    let mut numbers = (0..i32::try_from(current()).unwrap_or(i32::MAX)).rev();
+    let mut free = 0;
+    while free < wanted {
+        let next = numbers.by_ref().take(wanted as usize);
+        let mut polled = Vec::from_iter(next.map(|fd| libc::pollfd { fd, events: 0, revents: 0 }));
+        if polled.is_empty() { return false; }
+        // SAFETY: the pointer and the length are those of `polled`.
+        if unsafe { libc::poll(polled.as_mut_ptr(), polled.len() as libc::nfds_t, 0) } < 0 {
+            return true; // The attempt to open one will show it.
+        }
+        free += polled.iter().filter(|it| it.revents & libc::POLLNVAL != 0).count() as u64;
+    }
+    true
 }
 
 /// Has the kernel make room for `files` descriptors, which must be within the limit. Call it before there

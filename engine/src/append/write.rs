@@ -13,6 +13,7 @@ use crate::append::{reserve_blocks, zeroes};
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
+use crate::disk::reserves::{Priority, space};
 use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
@@ -35,7 +36,7 @@ use std::task::{Context, Poll, Waker};
 #[derive(Debug)]
 #[must_use = "a write must be run and given to finish_write"]
 pub struct PlannedLogWrite {
-    directory: Arc<Path>,
+    directory: Arc<Path>, priority: Priority,
     epochs: Option<Vec<EpochStart>>,
     roll: Option<Box<PlannedSegmentRoll>>,
     /// After a roll it goes to the new file.
@@ -137,7 +138,7 @@ impl PlannedLogWrite {
     /// One that changes nothing but the active segment's file.
     pub(super) fn of_file(log: &Log, write: FileWrite) -> Self {
         Self {
-            directory: log.directory.clone(),
+            directory: log.directory.clone(), priority: Priority::of(&log.topic_partition.topic),
             epochs: None,
             roll: None,
             write,
@@ -176,7 +177,7 @@ impl PlannedLogWrite {
             written.outcome = Box::pin(self.before_batches(caller, &mut written)).await;
         }
         if written.outcome.is_ok() && !self.write.pieces.is_empty() {
-            written.outcome = caller.write(&mut self.write).await;
+            written.outcome = caller.write(&mut self.write, self.priority).await;
         }
         if let Some(step) = self.write.write_back.take() {
             ring::spawn(step.run(self.write.file.clone()));
@@ -264,10 +265,16 @@ impl Caller {
         }
     }
 
-    async fn write(self, write: &mut FileWrite) -> Result<(), LogWriteFailure> {
+    async fn write(self, write: &mut FileWrite, priority: Priority) -> Result<(), LogWriteFailure> {
         let pieces = std::mem::take(&mut write.pieces);
         let written = match self {
-            Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await,
+// As after a failure, the cut frees the blocks that the file has reserved.
+_ if let Err(error) = space::require(write.file.disk(), priority) => Err(error),
+            // Only blocking calls get blocks of the reserve.
+Self::Shard(on) if priority == Priority::Metadata && space::is_full(on) => {
+let (file, position) = (write.file.clone(), write.position);
+Box::pin(self.call(DiskCallKind::Write, move || write_blocking(&file, &pieces, position))).await }
+Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await,
             Self::Blocking => write_blocking(&write.file, &pieces, write.position),
         };
         match written {
@@ -278,7 +285,8 @@ impl Caller {
 
     /// Removes what `write` has added to its file.
     async fn cut_back(self, write: &FileWrite, error: io::Error) -> LogWriteFailure {
-        let cut = match self {
+        space::on_error(write.file.disk(), &error);
+let cut = match self {
             Self::Shard(_) => disk::set_length_in_ring(&write.file, write.position).await,
             Self::Blocking => disk::set_length(&write.file, write.position),
         };

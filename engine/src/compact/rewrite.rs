@@ -84,7 +84,7 @@ impl CleanedSegmentWriter {
 
     fn write_out(&mut self) -> io::Result<()> {
         let written = u64::from(self.end.0) - self.buffer.len() as u64;
-        disk::write_at(&self.log, &self.buffer, written)?;
+        disk::write_copy_at(&self.log, &self.buffer, written)?;
         self.buffer.clear();
         Ok(())
     }

@@ -12,6 +12,7 @@
 //!
 //! Invariant: a lock of a segment is never taken while this module's lock is held.
 
+use crate::disk::reserves::descriptors::{self, Use};
 use crate::segment::sealed::SealedSegment;
 use std::collections::VecDeque;
 use std::io;
@@ -72,6 +73,9 @@ const fn unflushed_of(max: usize) -> usize {
     }
 }
 
+/// This many stay open however few descriptors are left.
+const OPEN_MIN: usize = 8;
+
 /// The open segments of this process.
 pub(crate) fn of_process() -> &'static OpenSegmentCache {
     &OPEN
@@ -110,7 +114,9 @@ impl OpenSegmentCache {
     /// Registers an opened segment, and closes others if there are too many.
     pub(crate) fn opened(&self, segment: &Arc<SealedSegment>) {
         self.lock().push_back(Arc::downgrade(segment));
-        self.close_beyond(self.max.load(Ordering::Relaxed));
+let (max, open) = (self.max.load(Ordering::Relaxed), self.lock().len());
+// Partitions and connections may have taken the rest.
+self.close_beyond(match descriptors::allow(Use::Segment) { true => max, false => (open / 2).max(OPEN_MIN).min(max) });
     }
 
     /// Calls `open`. If the process has no free descriptor, closes half of the segments and calls

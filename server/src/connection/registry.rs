@@ -5,6 +5,8 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use engine::reserves::descriptors::{self, Use};
+
 use crate::connection::pending_logins::PendingLogins;
 use crate::connection::{ClientConnection, MovedConnection};
 use crate::node::connection_limits::ConnectionPermit;
@@ -21,6 +23,12 @@ const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
 /// The number of ended connections that wait for their socket to be closed. A busy shard accepts many
 /// connections in the time in which it closes one of these.
 const ENDED_WAITING_MAX: usize = 1024;
+/// When descriptors are short, connections that were idle for this long are closed, down to this number in the node.
+const SPARE_IDLE_MIN: Duration = Duration::from_secs(5);
+const KEPT_CONNECTIONS: usize = 64;
+/// The number of them that a shard closes in one check.
+const SPARE_CLOSED_MAX: usize = 16;
+
 const LISTENER_CLOSED: &str = "its listener was closed";
 
 /// A connection with its permit.
@@ -157,6 +165,19 @@ impl ConnectionRegistry {
         }
     }
 
+/// Idle connections must not lock out other brokers and operators, nor keep partitions offline.
+fn close_spare(&self, shard: &Shard, now: Instant) {
+    let all = self.all.borrow();
+    if all.len() * shard.count() <= KEPT_CONNECTIONS || descriptors::allow(Use::IdleConnection) { return; }
+    let mut idle = Vec::from_iter(all.values().map(|served| &served.connection));
+    idle.retain(|it| it.is_idle() && it.silent_since() + SPARE_IDLE_MIN < now);
+    idle.sort_by_key(|it| it.silent_since());
+    for connection in idle.iter().take(SPARE_CLOSED_MAX) {
+        tracing::warn!("closing idle connections, since few descriptors are left. Raise the limit (ulimit -n)");
+        connection.close("it is idle, and few descriptors are left");
+    }
+}
+
     /// Closes connections above `max.connections`, the least recently used first.
     fn close_surplus(&self, shard: &Shard) {
         if !shard.node.connection_limits.are_exceeded() {
@@ -178,7 +199,7 @@ pub async fn close_forever(shard: Rc<Shard>) {
         ring::timer::sleep(CHECK_INTERVAL).await;
         let connections = ConnectionRegistry::of(&shard);
         connections.close_stalled(&shard, ring::timer::now());
-        connections.close_surplus(&shard);
+        connections.close_surplus(&shard); connections.close_spare(&shard, ring::timer::now());
     }
 }
 

@@ -107,7 +107,7 @@ impl SharedKraftMetadataLogCopy {
             copy.as_mut()
                 .map_or(Err(KraftMetadataLogCopyError::Closed), call)
         };
-        self.disk.offload(kind, locked).await
+        self.disk.offload(kind, || engine::reserves::essential(locked)).await
     }
 }
 

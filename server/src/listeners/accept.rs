@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use config::{ListenerEndpoint, ServerConfig};
+use engine::reserves::descriptors::{self, Use};
 use ring::net::{TcpListener, TcpStream};
 
 use crate::connection::ClientConnection;
@@ -177,8 +178,11 @@ pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) 
 }
 
 async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
+let purpose = if shard.node.is_kraft_controller() { Use::ControllerConnection } else { Use::Connection };
     while !shard.is_stopping() && !from.is_closed.get() {
         match from.socket.accept().await {
+Ok((stream, _)) if !descriptors::allow(purpose) => { drop(stream); wait_for_descriptors(&shard, &from, purpose).await; }
+
             Ok((stream, peer)) => {
                 if let Some(stream) = from.address_throttle.admit(&shard, peer, stream)
                     && let Some(permit) = admit(&shard, &from, peer).await
@@ -192,6 +196,15 @@ async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
                 ring::timer::sleep(REST_AFTER_ERROR).await;
             }
         }
+    }
+}
+
+/// Further connections wait in the backlog meanwhile.
+async fn wait_for_descriptors(shard: &Shard, from: &SocketAcceptor, purpose: Use) {
+    let _turn = from.admission.lock().await;
+    while !shard.is_stopping() && !from.is_closed.get() && !descriptors::allow(purpose) {
+        tracing::error!(limit = ring::file_limit::current(), "Too many open files: new connections wait. Raise the limit (ulimit -n)");
+        wait_for_limit(from, REST_AFTER_ERROR).await;
     }
 }
 

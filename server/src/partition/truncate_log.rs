@@ -43,14 +43,14 @@ impl Partition {
         let truncate = move || {
             let (TruncationTarget::To(end) | TruncationTarget::BeginAt(end)) = truncation;
             keep_committed(&log, end, high_watermark);
-            let removed = match truncation {
+            let removed = engine::reserves::essential(|| match truncation {
                 // Responses that are still being sent must not contain later records.
                 TruncationTarget::To(end) if end < sent_below => log
                     .truncate_to(end, now)
                     .and_then(|removed| log.continue_in_new_file(now).map(|()| removed)),
                 TruncationTarget::To(end) => log.truncate_to(end, now),
                 TruncationTarget::BeginAt(start) => log.truncate_fully_and_start_at(start, now),
-            };
+});
             (log, removed)
         };
         let truncating = disk.offload(ring::DiskCallKind::Change, truncate);

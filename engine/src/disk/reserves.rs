@@ -1,0 +1,82 @@
+//! Keeps disk space and descriptors for metadata, so that running out of either ends no node.
+//!
+//! Records and connections are refused while a reserve is left. If that is used up too, calls whose failure would end the
+//! node wait instead. Only single system calls are repeated, and never a sync.
+
+pub mod descriptors;
+pub mod space;
+
+use crate::disk::error::{DiskError, errno};
+use protocol::topic_name::{CLUSTER_METADATA, CONSUMER_OFFSETS, TRANSACTION_STATE};
+use rustix::io::Errno;
+use std::cell::Cell;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRIES_PER_LOG_LINE: u64 = 100;
+
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    static IS_ESSENTIAL: Cell<bool> = const { Cell::new(false) };
+}
+
+/// What a log gets of the reserves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Priority {
+    Records,
+    /// Consumers need their groups to go on reading.
+    Coordinator,
+    Metadata,
+}
+
+impl Priority {
+    pub(crate) fn of(topic: &str) -> Self {
+        match topic {
+            CLUSTER_METADATA => Self::Metadata,
+            CONSUMER_OFFSETS | TRANSACTION_STATE => Self::Coordinator,
+            _ => Self::Records,
+        }
+    }
+}
+
+/// Runs blocking work whose failure would end the node or take a directory offline. Its calls get all of the reserves,
+/// and then wait for space or descriptors.
+pub fn essential<T>(work: impl FnOnce() -> T) -> T {
+    let before = IS_ESSENTIAL.replace(true);
+    let result = work();
+    IS_ESSENTIAL.set(before);
+    result
+}
+
+/// The node stops: closing its logs may use all of the reserves, and no call waits any more.
+pub fn begin_stop() {
+    IS_STOPPING.store(true, Ordering::Relaxed);
+}
+
+/// Repeats a blocking call while it lacks a resource that it can get.
+pub(super) fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    let mut pauses = 0;
+    loop {
+        let error = match call() {
+            Err(error) if space::is_lacking(&error) || matches!(errno(&error), Some(Errno::MFILE | Errno::NFILE)) => error,
+            result => return result,
+        };
+        let (is_essential, is_stopping) = (IS_ESSENTIAL.get(), IS_STOPPING.load(Ordering::Relaxed));
+        let priority = if is_essential || is_stopping { Priority::Metadata } else { Priority::Records };
+        let full = DiskError::in_error(&error).filter(|_| space::is_lacking(&error));
+        if full.is_some_and(|it| space::release_some(&it.path, priority)) {
+            continue;
+        }
+        if !is_essential || is_stopping {
+            return Err(error);
+        }
+        if pauses % RETRIES_PER_LOG_LINE == 0 {
+            tracing::error!(%error, "the reserve is used up; waiting for free disk space or descriptors");
+        }
+        pauses += 1;
+        std::thread::park_timeout(RETRY_PAUSE);
+    }
+}
