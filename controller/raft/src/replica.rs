@@ -14,6 +14,7 @@
 //! record depends on them, and the log is synced before its end is sent or counted.
 
 mod actions;
+mod addresses; mod invariants; mod lanes;
 mod control_records;
 mod elections;
 mod following;
@@ -33,6 +34,8 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
 use protocol::wire::{DecodeError, WireDecoder};
 
 pub use self::actions::{RaftReplicaAction, RaftReplicaReport, RaftRequestFailure};
+use self::addresses::AddressSearch;
+use self::lanes::{RaftLaneState, RaftRequestLane};
 use self::elections::RaftBallot;
 use self::following::RaftFollowerState;
 use self::leading::RaftLeaderState;
@@ -77,20 +80,6 @@ enum RaftRole {
     Resigned(Vec<RaftReplicaKey>, Vec<BrokerId>),
 }
 
-/// At most one request is in flight for each of these.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum RaftRequestLane {
-    Fetch,
-    UpdateVoter,
-    Voter(BrokerId),
-}
-
-#[derive(Clone, Copy, Debug)]
-enum RaftLaneState {
-    InFlight(u64, protocol::api::ApiKey),
-    PausedUntil(Instant),
-}
-
 /// The state machine of a KRaft node with the controller role. The server repeats these steps:
 ///
 /// 1. It calls [`Self::set_time`], and then one method for what has happened, or none if a deadline has passed.
@@ -115,6 +104,7 @@ pub struct RaftReplica {
     /// The earliest time at which a paused request or a waiting fetch is due.
     wake_at: Option<Instant>,
     lanes: BTreeMap<RaftRequestLane, RaftLaneState>,
+searches: BTreeMap<BrokerId, AddressSearch>,
     next_request: u64,
     /// How often it has stood since a leader was last known.
     candidacies: u32,
@@ -122,6 +112,8 @@ pub struct RaftReplica {
     /// Whether the node has started and its first, short election timer still counts.
     is_starting: bool,
     is_stopping: bool,
+/// Whether there was one voter at the start. A quorum that has shrunk since may get late requests of its former leaders.
+was_alone_at_start: bool,
     doubt: Option<RaftDoubtedLog>,
     now: Instant,
     wall_clock: TimestampMs,
@@ -153,17 +145,17 @@ impl RaftReplica {
             deadline: now,
             wake_at: None,
             lanes: BTreeMap::new(),
-            next_request: 0,
+            searches: BTreeMap::new(), next_request: 0,
             candidacies: 0,
             epoch_entered_at: now,
             is_starting: true,
-            is_stopping: false,
+            is_stopping: false, was_alone_at_start: false,
             doubt: None,
             now,
             wall_clock: TimestampMs(0),
             actions: Vec::new(),
         };
-        replica.read_voters();
+        replica.read_voters(); replica.was_alone_at_start = replica.voters.len() == 1;
         replica.check_settings_at_start();
         replica.resume(last_epoch);
         Some(replica)
@@ -397,7 +389,7 @@ impl RaftReplica {
         self.voters = in_log.unwrap_or_else(|| self.static_voters.clone());
     }
 
-    fn act(&mut self, action: RaftReplicaAction) {
+    fn act(&mut self, action: RaftReplicaAction) { self.assert_may_act(&action);
         if !cfg!(feature = "bug-respond-before-store") {
             self.store_state();
         }
@@ -409,7 +401,7 @@ impl RaftReplica {
     }
 
     /// Several changes in one step share a write.
-    fn store_state(&mut self) {
+    fn store_state(&mut self) { self.assert_may_store();
         let state = &mut self.state;
         if (state.epoch, state.leader, state.voted)
             == (self.stored.epoch, self.stored.leader, self.stored.voted)
@@ -423,52 +415,6 @@ impl RaftReplica {
         self.stored = state.clone();
         self.actions
             .push(RaftReplicaAction::StoreQuorumState(state.clone()));
-    }
-
-    /// Whether a request may be sent on the lane now. Otherwise the end of its pause becomes a deadline.
-    fn is_free(&mut self, lane: RaftRequestLane) -> bool {
-        match self.lanes.get(&lane) {
-            Some(RaftLaneState::InFlight(..)) => false,
-            Some(&RaftLaneState::PausedUntil(end)) if end > self.now => {
-                self.wake_by(end);
-                false
-            }
-            _ => true,
-        }
-    }
-
-    fn wake_by(&mut self, time: Instant) {
-        self.wake_at = Some(self.wake_at.map_or(time, |it| it.min(time)));
-    }
-
-    fn pause(&mut self, lane: RaftRequestLane, duration: Duration) {
-        self.lanes
-            .insert(lane, RaftLaneState::PausedUntil(self.now + duration));
-    }
-
-    fn lane_of(&self, request: u64) -> Option<(RaftRequestLane, protocol::api::ApiKey)> {
-        self.lanes.iter().find_map(|(lane, state)| match state {
-            RaftLaneState::InFlight(id, api) if *id == request => Some((*lane, *api)),
-            _ => None,
-        })
-    }
-
-    fn send(&mut self, lane: RaftRequestLane, destination: RaftEndpoint, body: RaftRequestBody) {
-        self.next_request += 1;
-        let request = RaftRequest {
-            cluster_id: Some(self.settings.node.cluster_id.clone()),
-            sender: self.key(),
-            epoch: self.state.epoch,
-            body,
-        };
-        let id = self.next_request;
-        self.lanes
-            .insert(lane, RaftLaneState::InFlight(id, request.api()));
-        self.act(RaftReplicaAction::Send {
-            id,
-            destination,
-            request,
-        });
     }
 
     fn respond(

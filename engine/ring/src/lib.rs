@@ -38,6 +38,7 @@ mod file_system;
 mod in_flight;
 mod io_interface;
 pub mod mailbox;
+mod host_names;
 pub mod net;
 mod offload;
 mod page_cache;

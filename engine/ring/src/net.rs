@@ -9,11 +9,11 @@ use crate::descriptor::{SharedFd, owned_or_errno};
 use crate::driver::{IoOperationFuture, Syscall};
 use crate::executor::with_core;
 use crate::in_flight::{IoOperationResources, RawSocketAddress};
-use crate::offload::offload_lookup;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
+pub use crate::host_names::{prefetch, resolve};
 pub use crate::send_chunks::BytesOrFileSliceToSend;
 
 /// A listening TCP socket.
@@ -98,23 +98,6 @@ impl TcpListener {
 #[derive(Clone, Debug)]
 pub struct TcpStream {
     descriptor: SharedFd,
-}
-
-/// Returns the addresses of a host: a name, or an address as text. There is at least one.
-pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(ip) = host.parse::<IpAddr>() {
-        return Ok(vec![(ip, port).into()]);
-    }
-    let host = host.to_owned();
-    let found = offload_lookup(move || {
-        let found = (host.as_str(), port).to_socket_addrs()?;
-        Ok::<_, io::Error>(found.collect::<Vec<_>>())
-    });
-    let found = found.await?;
-    match found.is_empty() {
-        true => Err(io::Error::other("the name has no address")),
-        false => Ok(found),
-    }
 }
 
 /// Resolves names by /etc/hosts and DNS only, whatever /etc/nsswitch.conf lists.

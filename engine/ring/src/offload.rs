@@ -22,8 +22,8 @@ pub const COMPUTING_THREADS_MAX: usize = 4;
 /// Maximum number of concurrent calls of [`offload_concurrent`].
 const CONCURRENT_THREADS: usize = 16;
 
-/// Maximum number of concurrent lookups of names. One may wait seconds for a server that is gone.
-const LOOKUP_THREADS: usize = 4;
+/// Maximum number of concurrent lookups of names. Each name may wait seconds for a server that is gone.
+const LOOKUP_THREADS: usize = 64;
 
 type BlockingJob = Box<dyn FnOnce() + Send>;
 
@@ -91,10 +91,7 @@ pub fn offload_concurrent<T: Send + 'static>(
 
 /// Runs `call`, which waits for another machine, on a thread for such calls. Calls may run in any
 /// order.
-pub(crate) fn offload_lookup<T: Send + 'static>(
-    call: impl FnOnce() -> T + Send + 'static,
-) -> impl Future<Output = T> {
-    LOOKUPS.run(call)
+pub(crate) fn start_lookup(call: impl FnOnce() + Send + 'static) { LOOKUPS.start(Box::new(call));
 }
 
 /// Runs the long computation `call` on a computing thread. It is queued immediately and runs to

@@ -211,6 +211,7 @@ impl KraftMetadataObserverTask {
             Ok(response) => self.on_response(&request, &response).await?,
             Err(error) => self.on_failure(&request.destination, &error),
         }
+for voter in self.raft.voters() { ring::net::prefetch(&voter.endpoint.host); }
         // After an installed snapshot, the figures differ from those before the actions.
         self.report_state();
         Ok(())

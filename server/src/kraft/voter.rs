@@ -341,7 +341,7 @@ impl KraftVoterTask {
                 request,
             } => self
                 .connections
-                .send(id, self.raft.epoch(), destination, request),
+                .send(id, &self.raft, destination, request),
             RaftReplicaAction::Respond { token, response } => {
                 let content = match response.source() {
                     Some(source) => copy.with_copy(DISK_CALL, move |it| it.read(source)).await?,
@@ -356,7 +356,7 @@ impl KraftVoterTask {
                     done.send(result);
                 }
             }
-            RaftReplicaAction::Report(report @ RaftReplicaReport::Superseded(..)) => {
+            RaftReplicaAction::Report(report @ (RaftReplicaReport::Superseded(..) | RaftReplicaReport::SecondQuorum(..))) => {
                 tracing::error!("{report}");
                 let directory = self.store_checkpoint(KraftVoterCheckpoint::Superseded);
                 return Err(KraftObserverError::Superseded(directory.await?));

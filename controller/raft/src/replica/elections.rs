@@ -56,13 +56,14 @@ impl RaftReplica {
             RaftRole::Unattached if self.may_stand() => self.become_prospective(None),
             RaftRole::Unattached => self.deadline = self.now + self.election_timer(),
             RaftRole::Follower(follower) => {
-                let endpoint = follower.endpoint.clone();
+                // A leader that was never reached may have another address, which only a search finds.
+let endpoint = follower.has_fetched.then(|| follower.endpoint.clone());
                 self.state
                     .leader
                     .into_iter()
                     .for_each(|id| self.report(RaftReplicaReport::LeaderLost(id)));
                 match self.may_stand() {
-                    true => self.become_prospective(Some(endpoint)),
+                    true => self.become_prospective(endpoint),
                     false => self.become_unattached(),
                 }
             }
@@ -96,7 +97,7 @@ impl RaftReplica {
     ) {
         let leader = leader.filter(|id| *id != self.key().id);
         let found = leader.and_then(|id| Some((id, endpoint.or_else(|| self.address_of(id))?)));
-        if epoch > self.state.epoch {
+        if epoch > self.state.epoch { self.note_existing_quorum();
             self.enter_epoch(epoch);
             return match found {
                 Some((id, endpoint)) => self.follow(id, endpoint),
@@ -203,13 +204,13 @@ impl RaftReplica {
         if end.offset < Offset::ZERO || end.epoch.0 < 0 || is_too_new || request.sender.id.0 < 0 {
             return Err(ErrorCode::InvalidRequest);
         }
+self.check_addressee(vote.voter)?;
         self.check_candidate(request.sender.id);
         self.note_log_end(request.sender.id, end);
         if epoch < self.state.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
         self.learn(epoch, None, None);
-        self.check_addressee(vote.voter)?;
         let own = self.log_end();
         let has_own_records = match cfg!(feature = "bug-vote-ignores-epoch") {
             true => end.offset >= own.offset,
@@ -253,6 +254,9 @@ impl RaftReplica {
             return Err(ErrorCode::InvalidRequest);
         };
         let (epoch, leader) = (request.epoch, request.sender.id);
+if let RaftRequestBody::BeginEpoch { voter, .. } = request.body {
+self.check_for_second_quorum(voter, leader, epoch);
+self.check_addressee(voter)?; }
         if epoch < self.state.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
@@ -261,13 +265,7 @@ impl RaftReplica {
         if self.state.leader == Some(leader) {
             self.hear_from_leader(endpoint);
         }
-        match &request.body {
-            RaftRequestBody::BeginEpoch { voter, .. } => self.check_addressee(*voter)?,
-            RaftRequestBody::EndEpoch { successors, .. } if self.state.leader == Some(leader) => {
-                self.on_leader_resigned(successors);
-            }
-            _ => {}
-        }
+        if let RaftRequestBody::EndEpoch { successors, .. } = &request.body && self.state.leader == Some(leader) { self.on_leader_resigned(successors); }
         Ok(RaftResponseBody::Empty)
     }
 
@@ -276,11 +274,13 @@ impl RaftReplica {
         let (epoch, lane) = (self.state.epoch, RaftRequestLane::Voter(voter));
         let pause = self.short_timer();
         self.pause(lane, pause);
+if head.error == ErrorCode::InvalidVoterKey && self.is_searching_for(voter) { return; }
         if !head.is_about_elections() {
             self.report(RaftReplicaReport::RefusedByVoter(voter, head.error));
             self.pause(lane, self.settings.election_timeout / 2);
             return self.on_vote(voter, false);
         }
+self.on_voter_found(voter);
         self.learn(head.epoch, head.leader, head.leader_endpoint.clone());
         if (head.epoch, self.state.epoch) != (epoch, epoch) {
             return;
@@ -351,7 +351,7 @@ impl RaftReplica {
             RaftRole::Prospective(ballot) => ballot.former_leader.clone(),
             _ => return,
         };
-        if let Some(endpoint) = endpoint.or(known) {
+        if let Some(endpoint) = endpoint.or(known).or_else(|| self.address_of(leader)) {
             self.follow(leader, endpoint);
         }
     }
@@ -372,17 +372,9 @@ impl RaftReplica {
         self.deadline = self.deadline.min(self.now + delay);
     }
 
-    /// A request for a former disk of this node must not count as that voter's.
-    fn check_addressee(&self, voter: RaftReplicaKey) -> Result<(), ErrorCode> {
-        match voter.id.0 < 0 || voter.matches(self.key()) {
-            true => Ok(()),
-            false => Err(ErrorCode::InvalidVoterKey),
-        }
-    }
-
     /// A voter whose removal is not committed stands too: the others may need its vote, and its log may be the longest.
     fn may_stand(&self) -> bool {
-        !self.is_stopping
+        !self.is_stopping && !self.would_found_second_quorum()
             && self.state.epoch.0 < i32::MAX
             && (self.is_voter(self.key()) || self.log().may_be_voter(self.key()))
     }

@@ -32,8 +32,8 @@ pub enum KraftObserverError {
         source: KraftMetadataLogCopyError,
     },
     #[error(
-        "the metadata quorum was recovered without this controller, and does not continue its log. It must not run: \
-         with other former voters it could form a second quorum. To join the recovered one, move all files out of {}, \
+        "the metadata quorum was recovered without this controller, or this one was formatted as a second quorum. It \
+         must not run with its log. To join the others, move all files out of {}, \
          start the node, and add it as a voter: see docs/quorum.md",
         .0.display()
     )]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use protocol::api::ApiKey;
 use protocol::ids::LeaderEpoch;
-use raft::{RaftEndpoint, RaftRequest, RaftRequestFailure};
+use raft::{RaftEndpoint, RaftReplica, RaftRequest, RaftRequestFailure};
 
 use super::handle::{KraftVoterEvent, KraftVoterHandle};
 use crate::kraft::observer::quorum_connection::{KraftQuorumConnection, KraftQuorumRequestError};
@@ -33,15 +33,16 @@ impl KraftVoterConnections {
         }
     }
 
-    /// The result becomes an event with this id. `epoch` is the voter's.
+    /// The result becomes an event with this id.
     pub fn send(
         self: &Rc<Self>,
         id: u64,
-        epoch: LeaderEpoch,
-        destination: RaftEndpoint,
+        raft: &RaftReplica, destination: RaftEndpoint,
         request: RaftRequest,
     ) {
-        let this = self.clone();
+        let (this, epoch) = (self.clone(), raft.epoch());
+// Any other name may stand for all controllers, and the next connection reaches another one.
+let is_of_one_node = raft.is_known_address(&destination);
         ring::spawn(async move {
             let (api, node) = (request.api(), &this.handle.status.node);
             let key = (
@@ -69,7 +70,7 @@ impl KraftVoterConnections {
             if idle.len() >= IDLE_CONNECTIONS_MAX {
                 idle.clear();
             }
-            idle.insert(key, (epoch, connection));
+            if is_of_one_node { idle.insert(key, (epoch, connection)); }
             this.handle.push(KraftVoterEvent::Response(id, result));
         });
     }
