@@ -29,6 +29,9 @@ const KEPT_CONNECTIONS: usize = 64;
 /// The number of them that a shard closes in one check.
 const SPARE_CLOSED_MAX: usize = 16;
 
+/// How often a broker that is cut off closes its connections. Only that makes every client ask another one for metadata.
+const CUT_OFF_INTERVAL: Duration = Duration::from_secs(5);
+
 const LISTENER_CLOSED: &str = "its listener was closed";
 
 /// A connection with its permit.
@@ -194,12 +197,14 @@ fn close_spare(&self, shard: &Shard, now: Instant) {
 }
 
 /// Closes stalled and surplus connections for as long as the shard runs.
-pub async fn close_forever(shard: Rc<Shard>) {
+pub async fn close_forever(shard: Rc<Shard>) { let mut closes_all_from = ring::timer::now();
     loop {
         ring::timer::sleep(CHECK_INTERVAL).await;
         let connections = ConnectionRegistry::of(&shard);
         connections.close_stalled(&shard, ring::timer::now());
-        connections.close_surplus(&shard); connections.close_spare(&shard, ring::timer::now());
+        connections.close_surplus(&shard); if shard.node.is_cut_off() && ring::timer::now() >= closes_all_from {
+closes_all_from = ring::timer::now() + CUT_OFF_INTERVAL;
+connections.close_all("the broker is cut off from its cluster"); } connections.close_spare(&shard, ring::timer::now());
     }
 }
 

@@ -264,7 +264,7 @@ pub fn error_of(code: i16) -> ErrorCode {
 }
 
 /// Tries the addresses of the host one after the other.
-async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result<TcpStream> {
+pub async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result<TcpStream> {
     let addresses = ring::net::resolve(&endpoint.host, endpoint.port).await?;
     let share = timeout / addresses.len() as u32;
     let mut failure = None;

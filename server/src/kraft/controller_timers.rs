@@ -45,7 +45,7 @@ pub fn start(
 ) {
     ring::spawn(publish_forever(shard.clone(), settings.clone()));
     ring::spawn(register(shard.clone(), endpoints));
-    ring::spawn(fence_forever(shard.clone()));
+    ring::spawn(fence_forever(shard.clone())); ring::spawn(super::describe_voters::serve_forever(status_of(shard)));
     ring::spawn(super::watch_log_comparisons::watch_forever(shard.clone()));
     let no_op = |_: &KraftDecisionContext<'_>| vec![MetadataRecord::NoOp(NoOpRecord {})];
     let preferred =

@@ -7,12 +7,15 @@
 //! A KRaft broker also records in each directory that it still uses it (`start/restored_directories`).
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::KraftBrokerRunCheckpoint;
 use protocol::ids::Uuid;
 use ring::{DiskCallKind, MountedFileSystem};
 
+use crate::directories::LogDirectories;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::logging::rate_limit::LineLimit;
 use crate::shard::Shard;
 
@@ -23,17 +26,25 @@ const REPETITIONS_MAX: u32 = 6;
 /// Starts a timer for each directory, so that a stalled disk holds back only its own.
 pub fn start(shard: &Rc<Shard>) {
     for (directory, disk) in shard.node.directories.disks() {
-        ring::spawn(check_until_offline(shard.clone(), directory, disk));
-    }
+        let shard = shard.clone();
+ring::spawn(async move {
+let interval = INTERVAL_MAX.min(shard.config.replica_high_watermark_checkpoint_interval);
+check_until_offline(&shard.node.directories, directory, disk, interval, Some(&shard)).await;
+}); } }
+
+/// Ends a node that is only a controller when the directory of its metadata log is gone.
+pub async fn check_for_controller(directories: Arc<LogDirectories>, id: Uuid, status: Arc<KraftBrokerStatus>) {
+let mut disks = directories.disks().into_iter();
+if let Some((_, disk)) = disks.find(|it| it.0 == id) {
+check_until_offline(&directories, id, disk, INTERVAL_MAX, None).await; }
+if let Some(reason) = directories.fatal_failure() { status.fail(reason.to_string()); }
 }
 
-async fn check_until_offline(shard: Rc<Shard>, id: Uuid, disk: MountedFileSystem) {
-    let directories = &shard.node.directories;
-    let interval = INTERVAL_MAX.min(shard.config.replica_high_watermark_checkpoint_interval);
+async fn check_until_offline(directories: &Arc<LogDirectories>, id: Uuid, disk: MountedFileSystem, interval: Duration, shard: Option<&Shard>) {
     let mut failures = 0;
     loop {
         ring::timer::sleep(interval).await;
-        if shard.is_stopping() || directories.has_failed(id) {
+        if shard.is_some_and(Shard::is_stopping) || directories.has_failed(id) {
             return;
         }
         let shared = directories.clone();
@@ -42,7 +53,7 @@ async fn check_until_offline(shard: Rc<Shard>, id: Uuid, disk: MountedFileSystem
             if std::mem::take(&mut failures) > 0 {
                 tracing::info!(directory_id = %id, "the log directory has returned");
             }
-            record_run(&shard, id, disk).await;
+            if let Some(shard) = shard { record_run(shard, id, disk).await; }
             continue;
         };
         let shared = directories.clone();

@@ -12,6 +12,7 @@ use replication::restart_checks::{
 };
 
 use super::{NodeHealthAndMetricsSource, NodeNotReadyReason};
+use crate::kraft::describe_voters;
 use crate::node::SharedNodeState;
 use crate::shard::Shard;
 use crate::zk;
@@ -31,6 +32,9 @@ pub enum NodeMetadataNotCurrentError {
     /// The controller has not yet learnt of its new session, or has fenced it.
     #[error("the controller does not count the node as a live broker")]
     NotAlive,
+/// The state of the other voters is not known.
+#[error("the leader of the metadata quorum does not describe it: {0}")]
+UnknownVoters(String),
 }
 
 impl NodeHealthAndMetricsSource {
@@ -56,12 +60,14 @@ impl NodeHealthAndMetricsSource {
         Ok(report)
     }
 
-    /// What stopping this node now would do to its partitions. Blocks.
+    /// What stopping this node now would do to its partitions and to the quorum. Blocks.
     pub fn safe_to_stop_report(
         &self,
     ) -> Result<BrokerSafeToStopReport, NodeMetadataNotCurrentError> {
         let (node, image) = self.current_metadata()?;
-        let mut report = BrokerSafeToStopReport::default();
+        let mut report = BrokerSafeToStopReport::default(); if let Some(voter) = self.voter.get() {
+let voters = voter.describe_voters(describe_voters::TIMEOUT).map_err(NodeMetadataNotCurrentError::UnknownVoters)?;
+report.add_quorum(node.broker_id.0, &voters); }
         // Deriving the settings of a topic takes much longer than checking its partitions.
         let mut default_min = None;
         for topic in image.topics() {
@@ -84,7 +90,9 @@ impl NodeHealthAndMetricsSource {
     fn current_metadata(
         &self,
     ) -> Result<(&SharedNodeState, Arc<MetadataImage>), NodeMetadataNotCurrentError> {
-        self.readiness()?;
+        self.readiness()?; if let Some((node, voter)) = self.controller.get().zip(self.voter.get()) {
+voter.node.responding_controller().ok_or(NodeMetadataNotCurrentError::NoKraftQuorum)?;
+return Ok((node, node.published.image())); }
         let node = self.node().ok_or(NodeNotReadyReason::Starting)?;
         if node.zk_broker().is_some() {
             let task_of = |_| async |shard: Rc<Shard>| zk::is_disconnected(&shard);

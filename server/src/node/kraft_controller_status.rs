@@ -1,20 +1,28 @@
 //! The state of this node's KRaft controller, which its thread shares with the rest of the process.
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use controller::MetadataImage;
 use controller::kraft_control::{KraftBrokerSessions, KraftDecisionContext};
 use protocol::ids::{LeaderEpoch, Offset};
+use protocol::messages::describe_quorum::ReplicaState;
+use ring::RuntimeHeartbeat;
 
 use super::kraft_status::KraftBrokerStatus;
+
+/// Gets the voters as the leader describes them, or why it does not.
+pub type VotersQuery = mpsc::Sender<Result<Vec<ReplicaState>, String>>;
 
 /// The state of a controller. Changes wake those who wait for `node`.
 #[derive(Debug)]
 pub struct KraftControllerStatus {
     /// What the node knows of its quorum, and why it must end. A broker in the same process has it too.
     pub node: Arc<KraftBrokerStatus>,
+/// That of the controller's thread.
+pub heartbeat: RuntimeHeartbeat,
+voters_query: Mutex<Option<VotersQuery>>,
     session_timeout: Duration,
     allows_unclean_by_default: bool,
     led_epoch: AtomicI32,
@@ -32,6 +40,7 @@ impl KraftControllerStatus {
     ) -> Self {
         Self {
             node,
+heartbeat: RuntimeHeartbeat::default(), voters_query: Mutex::default(),
             session_timeout,
             allows_unclean_by_default,
             led_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
@@ -83,6 +92,17 @@ impl KraftControllerStatus {
     pub fn with_sessions<T>(&self, call: impl FnOnce(&mut KraftBrokerSessions) -> T) -> T {
         call(&mut self.sessions.lock().expect("lock poisoned"))
     }
+
+/// Has the controller's thread ask the leader (`kraft/describe_voters`). Blocks; for one caller at a time.
+pub fn describe_voters(&self, timeout: Duration) -> Result<Vec<ReplicaState>, String> {
+let (query, result) = mpsc::channel();
+*self.voters_query.lock().expect("lock poisoned") = Some(query);
+self.node.wake();
+result.recv_timeout(timeout).map_err(|_| format!("no response within {timeout:?}"))?
+}
+
+pub async fn next_voters_query(&self) -> VotersQuery {
+self.node.wait_until(|_| self.voters_query.lock().expect("lock poisoned").take()).await }
 
     /// Has the controller hand the lead over, and returns when it no longer uses the metadata log.
     pub async fn stop(&self) {

@@ -34,7 +34,7 @@ use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
 use crate::kraft::registration::KraftBrokerRegistration;
 use crate::kraft::{
-    lifecycle, publish_images, reload_controller_stores, report_log_ends, watch_registrations,
+isolation, lifecycle, publish_images, reload_controller_stores, report_log_ends, watch_registrations,
 };
 use crate::listeners::accept::{self, BoundListener, ListenerBindError};
 use crate::listeners::advertised;
@@ -44,6 +44,7 @@ use crate::metadata::committed_image_feed::{CommittedMetadataImage, CommittedMet
 use crate::metadata::store::MetadataStoreStartupError;
 use crate::monitor::NodeHealthAndMetricsSource;
 use crate::node::SharedNodeState;
+use crate::node::kraft_controller_status::KraftControllerStatus;
 use crate::node::kraft_status::KraftBrokerStatus;
 use crate::node::listener_security::ListenerSecurity;
 use crate::node::metadata_mode::MetadataMode;
@@ -58,6 +59,8 @@ pub struct KraftThreadHandles {
     pub status: Arc<KraftBrokerStatus>,
     pub feed: Arc<CommittedMetadataImageFeed>,
     pub log_copy: SharedKraftMetadataLogCopy,
+/// With the controller role.
+pub controller: Option<Arc<KraftControllerStatus>>,
 }
 
 /// What the thread `kraft` begins with.
@@ -124,6 +127,7 @@ pub fn prepare(
             return Err(error);
         }
     };
+if let Some(controller) = &kraft.controller { monitor.attach_voter(controller.clone()); }
     let (handles, grace) = (kraft.clone(), settings.request_timeout);
     let joined = thread.block_on(move || await_own_registration(handles, incarnation, grace));
     let CommittedMetadataImage { image, offset } = match joined {
@@ -229,7 +233,7 @@ pub(super) fn start_thread(
             let handles = KraftThreadHandles {
                 status: status.clone(),
                 feed: observer.feed(),
-                log_copy: observer.log_copy(),
+                log_copy: observer.log_copy(), controller: None,
             };
             thread.spawn(move || observer.run());
             handles
@@ -401,5 +405,5 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
         let own = image.broker(status.broker_id)?;
         (own.epoch == status.epoch() && !own.fenced).then_some(())
     });
-    reporting(status, "the controller to unfence it", unfenced).await;
+    reporting(status, "the controller to unfence it", unfenced).await; ring::spawn(isolation::watch_forever(shard.clone(), status.clone()));
 }

@@ -26,7 +26,7 @@ use crate::kraft::voter::{KraftVoter, KraftVoterHandle, KraftVoterIdentity};
 use crate::kraft::{controller_timers, reload_controller_stores};
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
-use crate::maintenance::token_expiry;
+use crate::maintenance::{directory_presence, full_disks, token_expiry};
 use crate::metadata::kraft::bootstrap;
 use crate::metadata::store::MetadataStoreStartupError;
 use crate::monitor::{BrokerLifecycleState, NodeHealthAndMetricsSource};
@@ -71,10 +71,14 @@ pub(super) fn run_alone(
         }
     };
     let id = config.node_id;
-    monitor.attach_controller(node);
+    let (metadata_directory, directories) = (opener.metadata_directory_id(), Arc::new(opener.finish()));
+monitor.attach_controller(node, directories.clone());
+monitor.attach_voter(kraft.controller.clone().expect("it has the role"));
     monitor.set_state(BrokerLifecycleState::Running);
     tracing::info!("[KafkaServer id={id}] started (only as a controller)");
-    let (result, log) = new_runtime(interface, 0)?.block_on(async {
+    let (result, log) = new_runtime(interface, 0, None)?.block_on(async {
+full_disks::start(&directories);
+ring::spawn(directory_presence::check_for_controller(directories.clone(), metadata_directory, kraft.status.clone()));
         let failed = kraft.status.wait_until(KraftBrokerStatus::fatal_error);
         let result = match first_of(failed, ring::signal::terminated()).await {
             FirstFinishedFutureOutput::A(reason) => Err(BrokerStartOrRunError::Kraft(reason)),
@@ -89,7 +93,7 @@ pub(super) fn run_alone(
         (result, kraft.log_copy.take_log().await)
     });
     let closed = log.map(Log::close).transpose();
-    if let Err(error) = closed.and_then(|_| opener.finish().mark_clean(BrokerEpoch::NONE)) {
+    if let Err(error) = closed.and_then(|_| directories.mark_clean(BrokerEpoch::NONE)) {
         tracing::error!(%error, "could not close the metadata log; the next start recovers it");
     }
     tracing::info!("[KafkaServer id={id}] shut down completed");
@@ -136,14 +140,14 @@ pub(super) fn start(
     ));
     let voter = KraftVoter::open(log, identity, controller.clone(), &config, settings);
     let voter = voter.map_err(|error| BrokerStartOrRunError::Kraft(error.to_string()))?;
-    let mode = MetadataMode::KraftController(controller);
+    let mode = MetadataMode::KraftController(controller.clone());
     let node = SharedNodeState::new(config, mode, LogDirectories::default(), &voter.image());
     node.listener_security.set_all(security);
     let node = Arc::new(node);
     let handles = KraftThreadHandles {
         status,
         feed: voter.feed(),
-        log_copy: voter.log_copy(),
+        log_copy: voter.log_copy(), controller: Some(controller.clone()),
     };
     let args = KraftControllerThreadArgs {
         node: node.clone(),
@@ -153,7 +157,7 @@ pub(super) fn start(
         listeners,
         endpoints,
     };
-    spawn_thread(args, interface)?;
+    spawn_thread(args, interface, controller.heartbeat.clone())?;
     Ok((handles, node))
 }
 
@@ -169,12 +173,11 @@ fn read_bootstrap(log_directory: &Path) -> Result<Vec<MetadataRecord>, BrokerSta
 
 fn spawn_thread(
     args: KraftControllerThreadArgs,
-    interface: ring::KernelIoInterfaceKind,
-) -> Result<(), BrokerStartOrRunError> {
+interface: ring::KernelIoInterfaceKind, heartbeat: ring::RuntimeHeartbeat) -> Result<(), BrokerStartOrRunError> {
     let (started, start) = mpsc::channel();
     let spawned = ring::affinity::spawn_unpinned("controller", move || {
         // The receiver waits for the result.
-        match new_runtime(interface, args.node.memory_budget.requests_bytes) {
+        match new_runtime(interface, args.node.memory_budget.requests_bytes, Some(heartbeat)) {
             Ok(mut runtime) => runtime.block_on(async {
                 let _ = started.send(Ok(()));
                 run_shard(args).await;
@@ -191,12 +194,12 @@ fn spawn_thread(
 
 pub(super) fn new_runtime(
     interface: ring::KernelIoInterfaceKind,
-    buffer_bytes: usize,
+    buffer_bytes: usize, heartbeat: Option<ring::RuntimeHeartbeat>,
 ) -> Result<ring::Runtime, BrokerStartOrRunError> {
     const CACHED_BYTES_MAX: usize = 1 << 20;
     Ok(ring::Runtime::new(ring::RuntimeOptions {
         interface,
-        entries: 256,
+        entries: 256, heartbeat,
         buffer_bytes_max: buffer_bytes.max(CACHED_BYTES_MAX),
         buffer_bytes_cached_max: CACHED_BYTES_MAX,
         ..ring::RuntimeOptions::default()

@@ -100,7 +100,7 @@ pub fn check_kraft(
             directories(config).find_map(|it| MetaProperties::read(it).ok()??.cluster_id)?;
         let security = ListenerSecurity::load_for_controllers(settings).ok()?;
         let status = KraftBrokerStatus::new(config.node_id, cluster, security);
-        let mut runtime = new_runtime(interface, BUFFER_BYTES_MAX).ok()?;
+        let mut runtime = new_runtime(interface, BUFFER_BYTES_MAX, None).ok()?;
         runtime.block_on(local.of_leader(&status, settings, search))
     };
     // The calling thread gets a runtime of its own later.

@@ -81,7 +81,7 @@ impl<'a> BrokersReachableByClients<'a> {
     ) -> Result<BrokerId, ErrorCode> {
         let leader = partition.leader.ok_or(ErrorCode::LeaderNotAvailable)?;
         let is_own = leader == self.shard.node.broker_id;
-        if is_own && self.shard.node.offline.contains(key) {
+        if is_own && (self.shard.node.offline.contains(key) || self.shard.node.is_cut_off()) {
             return Err(ErrorCode::LeaderNotAvailable);
         }
         if self.has(leader) {
