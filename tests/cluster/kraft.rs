@@ -15,7 +15,7 @@ mod metadata_log;
 mod mixed_quorum;
 mod operator_errors;
 mod own_quorum;
-mod replication;
+mod replication; mod outages; mod host_names; mod resources; mod second_quorum;
 mod same_decisions;
 mod single_broker;
 mod stale_rights;
@@ -24,7 +24,7 @@ mod voter_commands;
 mod voter_errors;
 
 use chiplog_tests::cluster::{
-    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService,
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, KraftVoterSource, MetadataService,
 };
 
 /// The options of a cluster with these controllers and brokers, and with Kafka's default settings.
@@ -42,6 +42,21 @@ fn start_replicated(quorum: KraftQuorumOptions, kinds: [BrokerKind; 3]) -> Clust
         metadata: MetadataService::Kraft(quorum),
         ..ClusterOptions::replicated(kinds)
     })
+}
+
+/// The options of three combined nodes of chiplog, with three replicas of each partition.
+fn combined(voters: KraftVoterSource) -> ClusterOptions<'static> {
+    let quorum = KraftQuorumOptions::three_of_chiplog(KraftRoles::Combined, voters);
+    ClusterOptions { metadata: MetadataService::Kraft(quorum), ..ClusterOptions::replicated([BrokerKind::Chiplog; 3]) }
+}
+
+/// Starts combined nodes, none of which would serve alone.
+fn start_together(cluster: &mut Cluster, ids: &[i32]) {
+    std::thread::scope(|scope| {
+        for (_, node) in (1..).zip(cluster.brokers_mut()).filter(|(id, _)| ids.contains(id)) {
+            scope.spawn(|| node.start_again());
+        }
+    });
 }
 
 /// Makes one of three separate controllers the leader: it stops the leader while only this one has the whole log.

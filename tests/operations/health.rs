@@ -5,7 +5,7 @@ mod command;
 mod limits;
 mod log_directories;
 mod port;
-mod probes;
+mod probes; mod quorum;
 mod rolling_restart;
 mod systemd;
 mod tls;

@@ -6,7 +6,7 @@
 
 mod container;
 mod debian_machine;
-mod image;
+mod image; mod stateful_set;
 mod log_format;
 mod long;
 mod overlay_root;

@@ -32,7 +32,6 @@ fn kip_966_the_last_replica_does_not_lead_after_a_power_loss() {
 
     cluster[1].kill();
     cut_log(&cluster, 1, "t", 5);
-    change_boot_id(&cluster[1]);
     cluster[1].start_again();
     let waits = ["no leader: waiting for broker 2 ", "given-up-0", "t-0"];
     cluster.quorum()[CONTROLLER].wait_for_line(&waits);
@@ -76,7 +75,6 @@ fn the_longest_log_leads_after_all_nodes_have_lost_power() {
         for (topic, _, kept) in topics {
             cut_log(&cluster, id, topic, kept[id as usize - 1]);
         }
-        change_boot_id(&cluster[id]);
     }
     cluster.start_all_again();
     cluster.wait_until_settled();
@@ -94,18 +92,10 @@ fn one_controller(properties: &str) -> KraftQuorumOptions {
 }
 
 /// Leaves the first `kept` batches of a log.
-fn cut_log(cluster: &Cluster, id: i32, topic: &str, kept: usize) {
+pub fn cut_log(cluster: &Cluster, id: i32, topic: &str, kept: usize) {
     let log = cluster.log(id, &format!("{topic}-0"));
     let bytes = stored_batches(&log)[..kept].concat();
     fs::write(log.join("00000000000000000000.log"), bytes).unwrap();
-}
-
-/// Lets a killed broker find that its machine was started again. The file stays the same one, or it would be a copy.
-fn change_boot_id(node: &Node) {
-    let path = node.log_directory().join("chiplog.run");
-    let text = fs::read_to_string(&path).unwrap();
-    let line = text.lines().find(|it| it.starts_with("boot.id=")).unwrap();
-    fs::write(&path, text.replace(line, "boot.id=1")).unwrap();
 }
 
 fn leader_of(node: &Node, topic: &str) -> i32 {
@@ -187,7 +177,6 @@ mod long {
             any_snapshot_has(ELIGIBLE).then_some(())
         });
         cluster[1].kill();
-        change_boot_id(&cluster[1]);
         cluster[1].start_again();
         cluster.quorum_mut()[CONTROLLER].kill();
         assert!(has(&stored_batches(&log).concat(), UNCLEAN));

@@ -209,13 +209,13 @@ pub(super) fn wipe(node: &mut Node) {
     fs::create_dir(node.log_directory()).unwrap();
 }
 
-fn back_up(node: &Node) -> PathBuf {
+pub(super) fn back_up(node: &Node) -> PathBuf {
     let backup = node.log_directory().with_extension("backup");
     copy(&node.log_directory(), &backup);
     backup
 }
 
-fn put_back(backup: &Path, node: &Node) {
+pub(super) fn put_back(backup: &Path, node: &Node) {
     fs::remove_dir_all(node.log_directory()).unwrap();
     fs::rename(backup, node.log_directory()).unwrap();
 }

@@ -69,11 +69,11 @@ fn a_node_that_loads_its_logs_is_live_but_not_ready() {
 }
 
 /// A debugger that holds one thread of a node until it is dropped. Signals would stop all threads.
-struct NodeThreadHolder(Child);
+pub struct NodeThreadHolder(Child);
 
 impl NodeThreadHolder {
     /// `None` if this user may not debug the node.
-    fn hold(node: &Node, name: &str) -> Option<NodeThreadHolder> {
+    pub fn hold(node: &Node, name: &str) -> Option<NodeThreadHolder> {
         const SCRIPT: &str = "import ctypes, sys\n\
             SEIZE, INTERRUPT, thread = 0x4206, 0x4207, int(sys.argv[1])\n\
             ptrace = ctypes.CDLL(None).ptrace\n\

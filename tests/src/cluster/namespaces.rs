@@ -65,7 +65,7 @@ pub struct Namespaces {
 
 impl Namespaces {
     /// Creates the namespaces. The caller must have entered a network of its own.
-    pub(super) fn create(brokers: &[i32]) -> Namespaces {
+    pub fn create(brokers: &[i32]) -> Namespaces {
         let directory = TempDir::new().expect("a temporary directory can be created");
         let network = Namespaces {
             brokers: brokers.to_vec(),
@@ -118,7 +118,7 @@ impl Namespaces {
     }
 
     /// The file of a broker's namespace, for `nsenter`.
-    fn namespace(&self, id: i32) -> PathBuf {
+pub fn namespace(&self, id: i32) -> PathBuf {
         self.directory.path().join(id.to_string())
     }
 
