@@ -90,7 +90,7 @@ impl TargetReplicasLeaderAndIsr {
             removing: &self.removing,
             // One that leaves the ISR in this change becomes eligible.
             eligible: &[&now.eligible_leaders[..], &now.isr].concat(),
-            min_insync_replicas: min_insync_replicas(image, topic, &replicas),
+            min_insync_replicas: min_insync_replicas(image, topic, now.leader.as_ref().map_or(&now.isr, std::slice::from_ref)),
         };
         if is_complete(&replicas, &self.isr, awaited) {
             self.isr.retain(stays);
@@ -140,10 +140,11 @@ impl TargetReplicasLeaderAndIsr {
     ) {
         self.elect(image, now);
         let compares = |id: &BrokerId| image.broker(*id).is_some_and(|it| it.compares_logs);
-        let can_compare = self.replicas.len() > 1 && !self.isr.is_empty() && self.replicas.iter().any(compares);
+        let is_reverted = self.isr.is_empty();
+let can_compare = self.replicas.len() > 1 && !is_reverted && self.replicas.iter().any(compares);
         if self.leader.is_none() && !can_compare && allows_unclean(image, topic, allows_unclean_by_default) {
             // After an error it stays without a leader.
-            let _ = self.compare_logs(image, now, topic, RecordLoss::Accepted, |it| it.report);
+            let _ = self.compare_logs(image, now, topic, RecordLoss::Accepted, |it| match it.report { Report::Pending if is_reverted => Report::Unsupported, report => report });
         }
     }
 
@@ -151,7 +152,7 @@ impl TargetReplicasLeaderAndIsr {
     pub fn compare_logs(&mut self, image: &MetadataImage, now: &PartitionImage, topic: &str, loss: RecordLoss, report: impl Fn(&Replica) -> Report) -> Result<(), Wait> {
         let replicas = self.replicas.iter().map(|id| replica(image, now, *id));
         let replicas = Vec::from_iter(replicas.map(|it| Replica { report: report(&it), ..it }));
-        let setting = min_insync_replicas(image, topic, &self.replicas);
+        let setting = min_insync_replicas(image, topic, &now.isr);
         let elected = compare_logs::elect(&replicas, min_insync(setting, &self.replicas), loss)?;
         if !elected.is_clean {
             (self.recovery, self.gives_up_records) = (LeaderRecoveryState::Recovering, true);
@@ -223,11 +224,9 @@ fn eligible(
         let Some(topic) = image.topic_by_id(topic_id).filter(|_| may_have_any) else {
             return Vec::new();
         };
-        let setting = min_insync_replicas(image, &topic.name, &self.replicas);
-        if self.leader.is_some() && self.isr.len() >= min_insync(setting, &self.replicas) {
-            return Vec::new();
-        }
-        let was_lowered = now.leader.is_some() && now.isr.len() >= min_insync(setting, &now.replicas);
+        let can_commit = |isr: &[BrokerId], replicas| isr.len() >= min_insync(min_insync_replicas(image, &topic.name, isr), replicas);
+if self.leader.is_some() && can_commit(&self.isr, &self.replicas) { return Vec::new(); }
+let was_lowered = now.leader.is_some() && can_commit(&now.isr, &now.replicas);
         let is_eligible = |id: &BrokerId| {
             let was_candidate = now.isr.contains(id) || (now.eligible_leaders.contains(id) && !was_lowered);
             // Until the election, a lost log counts as one of those that have answered.

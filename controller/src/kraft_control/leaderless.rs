@@ -45,16 +45,20 @@ pub(super) fn after_start(image: &MetadataImage, request: &BrokerRegistrationReq
     let was_closed = image.broker(id).is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
     mark_unclean(image, id, |now| {
         let has_directory = directory_of(now, id).is_none_or(|it| request.log_dirs.contains(&it));
-        request.chiplog_min_insync_replicas > 0 && !(was_closed && has_directory)
+        // Earlier releases have not marked an eligible replica.
+let is_known = now.isr.contains(&id) || image.broker(id).is_some_and(|it| it.compares_logs);
+request.chiplog_min_insync_replicas > 0 && !(was_closed && has_directory && is_known)
     })
 }
 
-/// The registration with `min.insync.replicas`, if a controller of Kafka has accepted it and dropped that. Nothing
+/// The registration with chiplog's fields, if a controller of Kafka or of an earlier release has dropped them. Nothing
 /// shows then whether the start was clean.
 pub(super) fn amend_registration(context: &KraftDecisionContext<'_>, broker: &RegisteredBroker, request: &BrokerHeartbeatRequest) -> Vec<MetadataRecord> {
     let reported = usize::try_from(request.chiplog_min_insync_replicas).ok();
-    let Some(missing) = reported.filter(|it| *it > 0 && broker.min_insync_replicas.is_none()) else { return Vec::new(); };
-    let amended = [broker_record(&RegisteredBroker { min_insync_replicas: Some(missing), ..broker.clone() })];
+    let compares_logs = broker.compares_logs || request.chiplog_compares_logs;
+let lacks_any = broker.min_insync_replicas.is_none() || broker.compares_logs != compares_logs;
+let Some(missing) = reported.filter(|it| *it > 0 && lacks_any) else { return Vec::new(); };
+    let amended = [broker_record(&RegisteredBroker { min_insync_replicas: Some(missing), compares_logs, ..broker.clone() })];
     let is_eligible = |now: &PartitionImage| now.eligible_leaders.contains(&broker.id);
     let mut records = mark_unclean(&context.image_after(&amended), broker.id, is_eligible);
     records.extend(amended);

@@ -8,7 +8,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, 
 use super::leadership::PartitionOfTopic;
 use crate::image::{MetadataImage, RegisteredBroker};
 use crate::partition_rules::ReplicaLogEnd;
-use crate::partition_rules::compare_logs::{Replica, Report};
+use crate::partition_rules::compare_logs::{LogState, Replica, Report};
 
 /// For this many session time-outs, elections wait for a broker that is starting. The first may pass before it is registered.
 const START_SESSIONS_MAX: u32 = 2;
@@ -109,7 +109,10 @@ impl KraftBrokerSessions {
         }
         let reported = &self.of(broker)?.log_ends;
         let end = reported.get(&(topic.id, index, now.leader_epoch));
-        end.filter(|_| replica.report == Report::Pending).copied().map(Report::End)
+        match *end.filter(|_| replica.report == Report::Pending)? {
+// The log cannot be opened. One that is missing has answered by that.
+end if end.offset < Offset::ZERO && replica.log != LogState::Missing => Some(Report::Absent),
+end => Some(Report::End(end)), }
     }
 
     fn end_of(&self, broker: &RegisteredBroker) -> Instant {

@@ -121,6 +121,11 @@ pub fn elect(replicas: &[Replica], min_insync: usize, loss: RecordLoss) -> Resul
 fn have_enough_answered(replicas: &[Replica], min_insync: usize) -> bool {
     let candidates = replicas.iter().filter(|it| it.is_candidate());
     let mut running = candidates.clone().filter(|it| it.runs());
+let outruns_trusted = |other: &Replica| running.clone().filter(|it| it.is_trusted()).all(|it| match (other.report, it.report) {
+ (Report::End(other), Report::End(own)) => other.epoch >= own.epoch && other.offset > own.offset,
+ _ => false });
+// What is shorter than an incomplete log is incomplete too.
+if running.clone().any(|it| it.log == LogState::Incomplete && outruns_trusted(it)) { return false; }
     running.clone().count() >= min_insync.min(candidates.count()) && running.any(Replica::is_trusted)
 }
 
@@ -188,6 +193,7 @@ mod tests {
             // The ISR is empty.
             ([down, eligible(Intact, 9), down], Ok((1, true))),
             ([restored, eligible(Unclean, 9), down], Ok((1, true))),
+([(InSync, Incomplete, end(1, 19)), eligible(Unclean, 9), down], Err(Wait::Absent(only(2)))),
             ([restored, eligible(Incomplete, 4), down], Err(Wait::Absent(only(2)))),
             ([restored, eligible(Incomplete, 4), behind], Ok((2, false))),
             ([restored, (Other, Intact, Unsupported), behind], Err(Wait::MissingLogs(only(0)))),

@@ -167,7 +167,8 @@ async fn send(
             want_shut_down: state.is_leaving,
             offline_log_dirs: state.failed_directories.clone(),
             chiplog_min_insync_replicas: registration.min_insync_replicas,
-            chiplog_log_ends: status.log_ends(),
+            chiplog_compares_logs: !registration.is_migrating(),
+chiplog_log_ends: status.log_ends(),
         };
         request.encode(encoder, version)
     });

@@ -25,6 +25,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use engine::log::Log;
+use engine::metadata_log_files::unverified_end;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use protocol::messages::fetch::FetchResponse;
 use protocol::messages::fetch_snapshot::FetchSnapshotResponse;
@@ -93,6 +94,13 @@ impl SharedKraftMetadataLogCopy {
         let found = self.with_copy(DiskCallKind::Write, |it| Ok(it.last_served_registration()));
         found.await.ok().flatten()
     }
+
+/// The controller knows which logs are from a backup (`start/restored_directories`).
+pub async fn remove_unverified_end(&self) {
+let removed = self.with_copy(DiskCallKind::Write, |it| Ok(unverified_end::remove(it.directory())?));
+if let Err(error) = removed.await {
+            tracing::warn!(%error, "could not remove a file; the next start may take the logs for a backup");
+} }
 
     pub(super) async fn with_copy<T: Send + 'static>(
         &self,

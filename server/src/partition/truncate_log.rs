@@ -53,9 +53,10 @@ impl Partition {
 });
             (log, removed)
         };
-        let truncating = disk.offload(ring::DiskCallKind::Change, truncate);
         let watched = self.watch_write(disk);
-        let (log, removed) = truncating.await;
+// Retention may still be renaming files of this log.
+disk.offload(ring::DiskCallKind::Change, || ()).await;
+let (log, removed) = disk.offload(ring::DiskCallKind::Truncation, truncate).await;
         drop(watched);
         self.log_loss(committed, log.log_end_offset());
         let sent_below = match truncation {

@@ -161,7 +161,8 @@ if let Some(controller) = &kraft.controller { monitor.attach_voter(controller.cl
             return Err(BrokerStartOrRunError::Kraft(error.to_string()));
         }
     };
-    copy_end.forget();
+    let is_compared = image.broker(config.node_id).is_some_and(|it| it.compares_logs);
+copy_end.accept(if is_compared { &put_back } else { &[] });
     restored_directories::begin_run(&opener, kraft.status.epoch(), offset);
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
@@ -337,6 +338,7 @@ fn abandon(
     kraft: &KraftThreadHandles,
     opener: KraftLogDirOpener,
 ) {
+engine::reserves::begin_stop();
     kraft.status.allow_shutdown();
     let log_copy = kraft.log_copy.clone();
     let log = thread.block_on(async move || log_copy.take_log().await);
@@ -396,6 +398,7 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
         compared,
     )
     .await;
+kraft.log_copy.remove_unverified_end().await;
     // A reason to stop may have come up while the logs were loaded. The caller finds it.
     if status.fatal_error().is_none() {
         status.set_ready_to_unfence();

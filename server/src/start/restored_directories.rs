@@ -81,12 +81,13 @@ impl MetadataLogEndAtStart {
         Self { directory, end }
     }
 
-    /// The start has accepted the directories.
-    pub(super) fn forget(self) {
-        if let Err(error) = unverified_end::remove(&self.directory) {
-            tracing::warn!(%error, "could not remove a file; the next start may take the logs for a backup");
-        }
-    }
+    /// The start has accepted the directories, and is about to replace the files that show a backup. If one was
+/// `put_back`, the next start has to find that until the controller knows it.
+pub(super) fn accept(self, put_back: &[Uuid]) {
+let stored = unverified_end::remove(&self.directory).and_then(|()| match put_back {
+[] => Ok(()), _ => unverified_end::read_or_write(&self.directory, Offset(1)).map(drop) });
+if let Err(error) = stored { tracing::warn!(%error, "could not record whether the logs are from a backup"); }
+}
 }
 
 /// `last` is the last registration of this broker that is known to have been unfenced. Returns the ids of the

@@ -55,8 +55,8 @@ mod long {
         for node in cluster.brokers() { node.wait_for_line(&["Too many open files"]); }
         restart(&mut cluster);
         cluster.run(1, "topics --delete --topic large").succeeded();
-        assert_recovers(&mut cluster);
-    }
+assert_recovers(&mut cluster);
+assert!((0..700).all(|it| !cluster.log(1, &format!("large-{it}")).exists())); }
 
     #[test]
     fn metadata_changes_while_another_program_takes_all_free_space() {

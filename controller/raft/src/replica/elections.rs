@@ -254,13 +254,15 @@ self.check_addressee(vote.voter)?;
             return Err(ErrorCode::InvalidRequest);
         };
         let (epoch, leader) = (request.epoch, request.sender.id);
+let endpoint = address_on(listeners, &self.settings.node.listener_name).cloned();
 if let RaftRequestBody::BeginEpoch { voter, .. } = request.body {
 self.check_for_second_quorum(voter, leader, epoch);
+// An empty node may know no other address.
+if self.log_end().offset == Offset::ZERO { self.learn(epoch, Some(leader).filter(|id| id.0 >= 0), endpoint.clone()); }
 self.check_addressee(voter)?; }
         if epoch < self.state.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
-        let endpoint = address_on(listeners, &self.settings.node.listener_name).cloned();
         self.learn(epoch, Some(leader).filter(|id| id.0 >= 0), endpoint.clone());
         if self.state.leader == Some(leader) {
             self.hear_from_leader(endpoint);

@@ -15,7 +15,7 @@ impl TestController {
         let mut this = Self::new(level, &[&[0, 1, 2]]);
         for id in 0..4 {
             this.beat(id, |it| {
-                it.chiplog_min_insync_replicas = min_insync_replicas
+                it.chiplog_min_insync_replicas = min_insync_replicas; it.chiplog_compares_logs = true;
             });
         }
         this

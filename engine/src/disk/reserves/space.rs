@@ -23,6 +23,8 @@ static IS_ANY_FULL: AtomicBool = AtomicBool::new(false);
 struct Reserve {
     disk: MountedFileSystem,
     is_full: AtomicBool,
+/// The half for groups and transactions is used up too.
+is_exhausted: AtomicBool,
     /// Locked during blocking calls.
     blocks: Mutex<Blocks>,
 }
@@ -50,6 +52,7 @@ pub fn check(disk: MountedFileSystem, directory: &Path) -> io::Result<bool> {
     }
     // Not every file system can reserve blocks, and a quota does not show in the free space.
     let is_full = blocks.resize(kept).is_err_and(|it| is_lacking(&it)) || free < needed;
+reserve.is_exhausted.store(free.saturating_sub(blocks.bytes) < whole / 8, Ordering::Relaxed);
     reserve.set_full(is_full);
     Ok(is_full)
 }
@@ -60,7 +63,11 @@ pub(crate) fn is_full(disk: MountedFileSystem) -> bool {
 
 /// Fails if a log of this priority may take no more space.
 pub(crate) fn require(disk: MountedFileSystem, priority: Priority) -> io::Result<()> {
-    match priority == Priority::Records && is_full(disk) {
+    let is_refused = is_full(disk) && match priority {
+Priority::Records => true,
+Priority::Coordinator => find(disk).is_some_and(|it| it.is_exhausted.load(Ordering::Relaxed)),
+Priority::Metadata => false };
+match is_refused {
         true => Err(Errno::NOSPC.into()),
         false => Ok(()),
     }
@@ -80,7 +87,7 @@ pub(crate) fn on_error(disk: MountedFileSystem, error: &io::Error) {
 /// Returns whether blocks were freed for a call on `path`. The last quarter is only for metadata.
 pub(super) fn release_some(path: &Path, priority: Priority) -> bool {
     let Some(reserve) = find(MountedFileSystem::holding(path)) else { return false; };
-    reserve.set_full(true);
+    reserve.set_full(true); reserve.is_exhausted.store(true, Ordering::Relaxed);
     let mut blocks = reserve.blocks.lock().expect("lock poisoned");
     let kept_min = if priority == Priority::Metadata { 0 } else { blocks.whole_bytes / 4 };
     let kept = blocks.bytes.saturating_sub(STEP_BYTES);
@@ -96,7 +103,7 @@ fn find_or_add(disk: MountedFileSystem) -> Arc<Reserve> {
     let mut all = RESERVES.lock().expect("lock poisoned");
     let at = all.iter().position(|it| it.disk == disk).unwrap_or(all.len());
     if at == all.len() {
-        all.push(Arc::new(Reserve { disk, is_full: AtomicBool::new(false), blocks: Mutex::default() }));
+        all.push(Arc::new(Reserve { disk, is_full: AtomicBool::new(false), is_exhausted: AtomicBool::new(false), blocks: Mutex::default() }));
     }
     all[at].clone()
 }

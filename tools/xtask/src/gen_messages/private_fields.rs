@@ -9,8 +9,8 @@ const OF_PARTITION: &str = r#"
 const OF_BROKER: &str = r#"
     { "name": "ChiplogMinInsyncReplicas", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000 }"#;
 
-/// Released brokers send the tag 10001 in this request, so it cannot be used again.
-const OF_REGISTRATION: &str = r#"
+/// Released brokers send the tag 10001 in BrokerRegistration, so it cannot be used there again.
+const OF_COMPARISON: &str = r#"
     { "name": "ChiplogComparesLogs", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10002 }"#;
 
 const OF_HEARTBEAT: &str = r#"
@@ -27,8 +27,8 @@ const OF_HEARTBEAT: &str = r#"
 pub fn added_to(path: &str, text: &str) -> String {
     let fields: &[&str] = match path.rsplit('/').next() {
         Some("PartitionRecord.json" | "PartitionChangeRecord.json") => &[OF_PARTITION],
-        Some("RegisterBrokerRecord.json" | "BrokerRegistrationRequest.json") => &[OF_BROKER, OF_REGISTRATION],
-        Some("BrokerHeartbeatRequest.json") => &[OF_BROKER, OF_HEARTBEAT],
+        Some("RegisterBrokerRecord.json" | "BrokerRegistrationRequest.json") => &[OF_BROKER, OF_COMPARISON],
+        Some("BrokerHeartbeatRequest.json") => &[OF_BROKER, OF_HEARTBEAT, OF_COMPARISON],
         _ => &[],
     };
     let mut text = text.to_owned();
