@@ -8,9 +8,9 @@ use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::MetadataImage;
 use crate::kraft_control::KraftBrokerSessions;
 use crate::partition_change::TargetReplicasLeaderAndIsr;
-use crate::partition_rules::leader_election::ElectionStrategy;
 use crate::partition_rules::candidates::RecordLoss;
 use crate::partition_rules::compare_logs::{Replica, Wait};
+use crate::partition_rules::leader_election::ElectionStrategy;
 use crate::record::MetadataRecord;
 use crate::topics::within_limit;
 
@@ -114,13 +114,18 @@ fn elect_one(
         ElectLeadersType::Unclean => {
             target.elect(image, partition);
             if target.leader.is_none() {
- let report = |replica: &Replica| sessions.and_then(|it| it.report(image, replica, (topic, index, partition))).unwrap_or(replica.report);
- let elected = target.compare_logs(image, partition, name, RecordLoss::Accepted, report);
- elected.map_err(|wait| match wait {
+                let report = |replica: &Replica| {
+                    sessions
+                        .and_then(|it| it.report(image, replica, (topic, index, partition)))
+                        .unwrap_or(replica.report)
+                };
+                let elected =
+                    target.compare_logs(image, partition, name, RecordLoss::Accepted, report);
+                elected.map_err(|wait| match wait {
    Wait::Reports(_) => ApiError::new(ErrorCode::EligibleLeadersNotAvailable, "Not all running replicas have reported where their logs end. Try again in a few seconds."),
    Wait::Absent(_) | Wait::MissingLogs(_) => ApiError::silent(ErrorCode::EligibleLeadersNotAvailable),
  })?;
-}
+            }
         }
     }
     records.extend(target.record(image, topic.id, index, partition));

@@ -7,12 +7,12 @@
 pub mod activation;
 pub mod alter_partition;
 pub mod heartbeat;
+pub mod leaderless;
 pub mod leadership;
 pub mod registration;
 mod sessions;
 #[cfg(test)]
 mod tests;
-pub mod leaderless;
 
 use std::time::Instant;
 

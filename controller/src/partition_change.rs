@@ -11,7 +11,8 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use self::candidates_in_image::{log_state, min_insync_replicas, replica, reports_log_ends};
 use crate::image::{
-    ConfigResourceType, DIRECTORY_UNASSIGNED, LeaderRecoveryState, METADATA_VERSION, MetadataImage, PartitionImage,
+    ConfigResourceType, DIRECTORY_UNASSIGNED, LeaderRecoveryState, METADATA_VERSION, MetadataImage,
+    PartitionImage,
 };
 use crate::partition_invariants::assert_valid;
 use crate::partition_rules::candidates::{RecordLoss, min_insync};
@@ -90,7 +91,11 @@ impl TargetReplicasLeaderAndIsr {
             removing: &self.removing,
             // One that leaves the ISR in this change becomes eligible.
             eligible: &[&now.eligible_leaders[..], &now.isr].concat(),
-            min_insync_replicas: min_insync_replicas(image, topic, now.leader.as_ref().map_or(&now.isr, std::slice::from_ref)),
+            min_insync_replicas: min_insync_replicas(
+                image,
+                topic,
+                now.leader.as_ref().map_or(&now.isr, std::slice::from_ref),
+            ),
         };
         if is_complete(&replicas, &self.isr, awaited) {
             self.isr.retain(stays);
@@ -130,7 +135,7 @@ impl TargetReplicasLeaderAndIsr {
     }
 
     /// Like [`Self::elect`], with an unclean election as the last resort if the topic allows it. If logs can
-/// be compared for that, it is left to the heartbeats that report them.
+    /// be compared for that, it is left to the heartbeats that report them.
     pub fn elect_as_configured(
         &mut self,
         image: &MetadataImage,
@@ -141,17 +146,36 @@ impl TargetReplicasLeaderAndIsr {
         self.elect(image, now);
         let compares = |id: &BrokerId| image.broker(*id).is_some_and(|it| it.compares_logs);
         let is_reverted = self.isr.is_empty();
-let can_compare = self.replicas.len() > 1 && !is_reverted && self.replicas.iter().any(compares);
-        if self.leader.is_none() && !can_compare && allows_unclean(image, topic, allows_unclean_by_default) {
+        let can_compare =
+            self.replicas.len() > 1 && !is_reverted && self.replicas.iter().any(compares);
+        if self.leader.is_none()
+            && !can_compare
+            && allows_unclean(image, topic, allows_unclean_by_default)
+        {
             // After an error it stays without a leader.
-            let _ = self.compare_logs(image, now, topic, RecordLoss::Accepted, |it| match it.report { Report::Pending if is_reverted => Report::Unsupported, report => report });
+            let _ = self.compare_logs(image, now, topic, RecordLoss::Accepted, |it| {
+                match it.report {
+                    Report::Pending if is_reverted => Report::Unsupported,
+                    report => report,
+                }
+            });
         }
     }
 
     /// Elects by [`compare_logs::elect`]. `report` adds what the brokers' sessions show.
-    pub fn compare_logs(&mut self, image: &MetadataImage, now: &PartitionImage, topic: &str, loss: RecordLoss, report: impl Fn(&Replica) -> Report) -> Result<(), Wait> {
+    pub fn compare_logs(
+        &mut self,
+        image: &MetadataImage,
+        now: &PartitionImage,
+        topic: &str,
+        loss: RecordLoss,
+        report: impl Fn(&Replica) -> Report,
+    ) -> Result<(), Wait> {
         let replicas = self.replicas.iter().map(|id| replica(image, now, *id));
-        let replicas = Vec::from_iter(replicas.map(|it| Replica { report: report(&it), ..it }));
+        let replicas = Vec::from_iter(replicas.map(|it| Replica {
+            report: report(&it),
+            ..it
+        }));
         let setting = min_insync_replicas(image, topic, &now.isr);
         let elected = compare_logs::elect(&replicas, min_insync(setting, &self.replicas), loss)?;
         if !elected.is_clean {
@@ -189,9 +213,15 @@ let can_compare = self.replicas.len() > 1 && !is_reverted && self.replicas.iter(
         let raises_epoch = self.leader != now.leader
             || removes_replica
             || (shrinks && level < SHRINK_KEEPS_EPOCH_LEVEL_MIN);
-        let directories = Some(self.directories(image, now)).filter(|it| self.replicas != now.replicas || *it != now.directories);
-let lists = [&eligible, &self.unclean, &now.eligible_leaders, &now.unclean];
-let mut record = PartitionChangeRecord {
+        let directories = Some(self.directories(image, now))
+            .filter(|it| self.replicas != now.replicas || *it != now.directories);
+        let lists = [
+            &eligible,
+            &self.unclean,
+            &now.eligible_leaders,
+            &now.unclean,
+        ];
+        let mut record = PartitionChangeRecord {
             partition_id: index.0,
             topic_id,
             isr: changed(&self.isr, &now.isr),
@@ -199,7 +229,9 @@ let mut record = PartitionChangeRecord {
             removing_replicas: changed(&self.removing, &now.removing),
             adding_replicas: changed(&self.adding, &now.adding),
             directories,
-            chiplog_eligible: lists.iter().any(|it| !it.is_empty())
+            chiplog_eligible: lists
+                .iter()
+                .any(|it| !it.is_empty())
                 .then(|| raw_ids(&eligible)),
             chiplog_unclean: raw_ids(&self.unclean),
             ..PartitionChangeRecord::default()
@@ -214,7 +246,7 @@ let mut record = PartitionChangeRecord {
     }
 
     /// The eligible replicas after the change. Nothing is committed without a leader, or with too small an ISR.
-fn eligible(
+    fn eligible(
         &self,
         image: &MetadataImage,
         topic_id: Uuid,
@@ -224,14 +256,25 @@ fn eligible(
         let Some(topic) = image.topic_by_id(topic_id).filter(|_| may_have_any) else {
             return Vec::new();
         };
-        let can_commit = |isr: &[BrokerId], replicas| isr.len() >= min_insync(min_insync_replicas(image, &topic.name, isr), replicas);
-if self.leader.is_some() && can_commit(&self.isr, &self.replicas) { return Vec::new(); }
-let was_lowered = now.leader.is_some() && can_commit(&now.isr, &now.replicas);
+        let can_commit = |isr: &[BrokerId], replicas| {
+            isr.len() >= min_insync(min_insync_replicas(image, &topic.name, isr), replicas)
+        };
+        if self.leader.is_some() && can_commit(&self.isr, &self.replicas) {
+            return Vec::new();
+        }
+        let was_lowered = now.leader.is_some() && can_commit(&now.isr, &now.replicas);
         let is_eligible = |id: &BrokerId| {
-            let was_candidate = now.isr.contains(id) || (now.eligible_leaders.contains(id) && !was_lowered);
+            let was_candidate =
+                now.isr.contains(id) || (now.eligible_leaders.contains(id) && !was_lowered);
             // Until the election, a lost log counts as one of those that have answered.
-            let is_lost = matches!(log_state(image, now, *id), LogState::Incomplete | LogState::Missing);
-            was_candidate && !self.isr.contains(id) && reports_log_ends(image, *id) && (self.leader.is_none() || !is_lost)
+            let is_lost = matches!(
+                log_state(image, now, *id),
+                LogState::Incomplete | LogState::Missing
+            );
+            was_candidate
+                && !self.isr.contains(id)
+                && reports_log_ends(image, *id)
+                && (self.leader.is_none() || !is_lost)
         };
         self.replicas.iter().copied().filter(is_eligible).collect()
     }
@@ -240,7 +283,10 @@ let was_lowered = now.leader.is_some() && can_commit(&now.isr, &now.replicas);
     /// loses its mark.
     fn directories(&self, image: &MetadataImage, now: &PartitionImage) -> Vec<Uuid> {
         let directory = |id: &BrokerId| {
-            if now.leader.is_none() && self.leader == Some(*id) && log_state(image, now, *id) == LogState::Incomplete {
+            if now.leader.is_none()
+                && self.leader == Some(*id)
+                && log_state(image, now, *id) == LogState::Incomplete
+            {
                 return DIRECTORY_UNASSIGNED;
             }
             let mut before = now.replicas.iter().zip(&now.directories);
@@ -274,4 +320,3 @@ pub(crate) fn allows_unclean(image: &MetadataImage, topic: &str, by_default: boo
     let given = levels.iter().find_map(|it| it.get(UNCLEAN_ELECTIONS));
     given.map_or(by_default, |it| it.trim().eq_ignore_ascii_case("true"))
 }
-

@@ -80,7 +80,7 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
     let not_caught_up = without(&without(&now.adding, &now.isr), &now.eligible_leaders);
     let removing = without(&without(&now.replicas, &not_caught_up), replicas);
     let replicas = [replicas, &removing].concat();
-let adding = without(&replicas, &original);
+    let adding = without(&replicas, &original);
     TargetReplicasLeaderAndIsr {
         replicas,
         removing,

@@ -31,7 +31,9 @@ pub fn directory_of_incomplete_log(end: Offset) -> Uuid {
     Uuid(id)
 }
 
-pub(crate) fn is_of_incomplete_log(directory: Uuid) -> bool { directory.0.starts_with(INCOMPLETE_PREFIX) }
+pub(crate) fn is_of_incomplete_log(directory: Uuid) -> bool {
+    directory.0.starts_with(INCOMPLETE_PREFIX)
+}
 
 /// Low ids are reserved for directories that are unassigned, lost or not reported.
 pub(crate) fn is_reserved(directory: Uuid) -> bool {

@@ -52,7 +52,8 @@ pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
         fenced: true,
         in_controlled_shutdown: false,
         log_dirs: registration.log_dirs.clone(),
-        chiplog_min_insync_replicas: 0, chiplog_compares_logs: false,
+        chiplog_min_insync_replicas: 0,
+        chiplog_compares_logs: false,
     })
 }
 

@@ -31,8 +31,8 @@ use crate::directory::lock::{LogDirectoryLock, LogDirectoryLockError};
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
-use crate::disk::reserves::{self, Priority, descriptors};
 use crate::disk::atomic_file;
+use crate::disk::reserves::{self, Priority, descriptors};
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::open::load::LogLoadParams;
@@ -343,7 +343,9 @@ impl LogDirectory {
         now: TimestampMs,
     ) -> Result<Log, LogOpenError> {
         self.begin_use().map_err(LogOpenError::at(&self.path))?;
-reserves::space::require(self.disk, Priority::of(&partition.topic)).and_then(|()| descriptors::require_for_log(&partition.topic)).map_err(LogOpenError::at(&path))?;
+        reserves::space::require(self.disk, Priority::of(&partition.topic))
+            .and_then(|()| descriptors::require_for_log(&partition.topic))
+            .map_err(LogOpenError::at(&path))?;
         match disk::make_directory(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 return Err(LogOpenError::Exists { path });
@@ -390,7 +392,7 @@ reserves::space::require(self.disk, Priority::of(&partition.topic)).and_then(|()
         now: TimestampMs,
     ) -> Result<Log, LogOpenError> {
         let checkpoints = self.begin_use().map_err(LogOpenError::at(&self.path))?;
-descriptors::require_for_log(&partition.topic).map_err(LogOpenError::at(&path))?;
+        descriptors::require_for_log(&partition.topic).map_err(LogOpenError::at(&path))?;
         let of = |map: &HashMap<TopicPartition, Offset>| {
             map.get(partition).copied().unwrap_or(Offset::ZERO)
         };

@@ -83,8 +83,10 @@ pub(crate) fn link(file: impl AsFd, path: &Path) -> io::Result<()> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("create", path))?;
     let open = format!("/proc/self/fd/{}", file.as_fd().as_raw_fd());
-    retry(|| rustix::fs::linkat(CWD, &open, CWD, path, AtFlags::SYMLINK_FOLLOW)
-        .map_err(|errno| DiskError::at("create", path)(errno.into())))
+    retry(|| {
+        rustix::fs::linkat(CWD, &open, CWD, path, AtFlags::SYMLINK_FOLLOW)
+            .map_err(|errno| DiskError::at("create", path)(errno.into()))
+    })
 }
 
 /// Reads a whole file.
@@ -258,9 +260,11 @@ pub(crate) fn has_blocks_behind_end(file: &File) -> io::Result<bool> {
 pub(crate) fn list(directory: &Path) -> io::Result<Vec<DirEntry>> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::at("list", directory))?;
-    retry(|| std::fs::read_dir(directory)
-        .and_then(Iterator::collect)
-        .map_err(DiskError::at("list", directory)))
+    retry(|| {
+        std::fs::read_dir(directory)
+            .and_then(Iterator::collect)
+            .map_err(DiskError::at("list", directory))
+    })
 }
 
 /// Loads the blocks that a new name changes: those of a directory's names and, by setting its access time, of its inode.
@@ -280,16 +284,20 @@ pub(crate) fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<(
     #[cfg(test)]
     fault::before_bytes(Location::caller(), file, bytes, position)
         .map_err(DiskError::of("write", file))?;
-    retry(|| file.write_all_at(bytes, position)
-        .map_err(DiskError::of("write", file)))
+    retry(|| {
+        file.write_all_at(bytes, position)
+            .map_err(DiskError::of("write", file))
+    })
 }
 
 /// Like [`write_at`], for copies of segments, which would use up the disk's reserve.
 #[track_caller]
 pub(crate) fn write_copy_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
     #[cfg(test)]
-    fault::before_bytes(Location::caller(), file, bytes, position).map_err(DiskError::of("write", file))?;
-    file.write_all_at(bytes, position).map_err(DiskError::of("write", file))
+    fault::before_bytes(Location::caller(), file, bytes, position)
+        .map_err(DiskError::of("write", file))?;
+    file.write_all_at(bytes, position)
+        .map_err(DiskError::of("write", file))
 }
 
 /// Writes all of `pieces` consecutively, starting at a position, on the ring.
@@ -396,8 +404,10 @@ pub(crate) fn set_read_only(file: &File) -> io::Result<()> {
 pub(crate) fn second_descriptor(file: &ring::file::File) -> io::Result<File> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::of("open again", file))?;
-    retry(|| file.try_clone_std()
-        .map_err(DiskError::of("open again", file)))
+    retry(|| {
+        file.try_clone_std()
+            .map_err(DiskError::of("open again", file))
+    })
 }
 
 /// Renames a file or a directory.

@@ -167,11 +167,17 @@ impl fmt::Display for BrokerInSyncReport {
 /// Whether a broker is safe to stop. It is displayed as the result and a line for each reason.
 #[derive(Debug, Default)]
 pub struct BrokerSafeToStopReport {
-    risks: BTreeMap<PartitionRiskOnBrokerStop, PartitionCountAndFirstNames>, quorum: Option<QuorumRisk>, }
+    risks: BTreeMap<PartitionRiskOnBrokerStop, PartitionCountAndFirstNames>,
+    quorum: Option<QuorumRisk>,
+}
 
 /// The metadata quorum would have no majority without the node.
 #[derive(Debug)]
-struct QuorumRisk { voters: usize, behind: Vec<i32>, blocks_stop: bool }
+struct QuorumRisk {
+    voters: usize,
+    behind: Vec<i32>,
+    blocks_stop: bool,
+}
 
 impl BrokerSafeToStopReport {
     /// Adds a partition with its [`PartitionStateForRestartCheck::stop_risk`].
@@ -179,21 +185,33 @@ impl BrokerSafeToStopReport {
         self.risks.entry(risk).or_default().add(topic, index);
     }
 
-/// Adds the voters of a DescribeQuorum response, which matter if `node` is one.
-pub fn add_quorum(&mut self, node: i32, voters: &[ReplicaState]) {
-    // The leader lists itself with the present time.
-    let now_ms = voters.iter().map(|it| it.last_fetch_timestamp).max().unwrap_or(0);
-    let others = voters.iter().filter(|it| it.replica_id != node);
-    let (current, behind): (Vec<&ReplicaState>, Vec<_>) = others.partition(|it| now_ms.saturating_sub(it.last_caught_up_timestamp) <= VOTER_LAG_MS_MAX);
-    if current.len() > voters.len() / 2 || voters.iter().all(|it| it.replica_id != node) { return; }
-    // Two voters of a dynamic quorum wait for a third, as while a disk is replaced. No wait helps a static one.
-    let can_grow = voters.iter().all(|it| !it.replica_directory_id.is_zero());
-    self.quorum = Some(QuorumRisk { voters: voters.len(), behind: behind.iter().map(|it| it.replica_id).collect(), blocks_stop: voters.len() > 2 || (voters.len() == 2 && can_grow) });
-}
+    /// Adds the voters of a DescribeQuorum response, which matter if `node` is one.
+    pub fn add_quorum(&mut self, node: i32, voters: &[ReplicaState]) {
+        // The leader lists itself with the present time.
+        let now_ms = voters
+            .iter()
+            .map(|it| it.last_fetch_timestamp)
+            .max()
+            .unwrap_or(0);
+        let others = voters.iter().filter(|it| it.replica_id != node);
+        let (current, behind): (Vec<&ReplicaState>, Vec<_>) = others
+            .partition(|it| now_ms.saturating_sub(it.last_caught_up_timestamp) <= VOTER_LAG_MS_MAX);
+        if current.len() > voters.len() / 2 || voters.iter().all(|it| it.replica_id != node) {
+            return;
+        }
+        // Two voters of a dynamic quorum wait for a third, as while a disk is replaced. No wait helps a static one.
+        let can_grow = voters.iter().all(|it| !it.replica_directory_id.is_zero());
+        self.quorum = Some(QuorumRisk {
+            voters: voters.len(),
+            behind: behind.iter().map(|it| it.replica_id).collect(),
+            blocks_stop: voters.len() > 2 || (voters.len() == 2 && can_grow),
+        });
+    }
 
-/// Whether neither a partition nor the quorum holds the stop back.
+    /// Whether neither a partition nor the quorum holds the stop back.
     pub fn is_safe(&self) -> bool {
-        !self.risks.keys().any(|risk| risk.blocks_stop()) && self.quorum.as_ref().is_none_or(|it| !it.blocks_stop)
+        !self.risks.keys().any(|risk| risk.blocks_stop())
+            && self.quorum.as_ref().is_none_or(|it| !it.blocks_stop)
     }
 }
 
@@ -201,11 +219,21 @@ impl fmt::Display for BrokerSafeToStopReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let not = if self.is_safe() { "" } else { "not " };
         write!(f, "{not}safe to stop")?;
-if let Some(QuorumRisk { voters, behind, blocks_stop }) = &self.quorum {
-let note = if *blocks_stop { "" } else { "note: " };
-write!(f, "\n{note}the metadata quorum of {voters} would lose its majority")?;
-if !behind.is_empty() { write!(f, ": the voters {behind:?} are not caught up")?; }
-}
+        if let Some(QuorumRisk {
+            voters,
+            behind,
+            blocks_stop,
+        }) = &self.quorum
+        {
+            let note = if *blocks_stop { "" } else { "note: " };
+            write!(
+                f,
+                "\n{note}the metadata quorum of {voters} would lose its majority"
+            )?;
+            if !behind.is_empty() {
+                write!(f, ": the voters {behind:?} are not caught up")?;
+            }
+        }
         for (risk, partitions) in &self.risks {
             let note = if risk.blocks_stop() { "" } else { "note: " };
             partitions.write_line(&format!("{note}{}", risk.description()), f)?;

@@ -9,7 +9,9 @@
 //! decisions are written through `quorum_store`, and `controller_timers` makes those that no request asks for.
 
 pub(crate) mod controller_timers;
-mod heartbeats; pub(crate) mod describe_voters; pub(crate) mod isolation;
+pub(crate) mod describe_voters;
+mod heartbeats;
+pub(crate) mod isolation;
 pub(crate) mod lifecycle;
 mod lifecycle_connection;
 pub(crate) mod observer;

@@ -38,14 +38,14 @@ use ring::mailbox::MailboxSender;
 use ring::{KernelIoInterfaceKind, RuntimeHeartbeat};
 use security::tls::TlsServerContext;
 
+use crate::directories::LogDirectories;
 use crate::directories::load_progress::LogLoadCounters;
 pub use crate::directories::load_progress::StartupLogLoadProgress;
 pub use crate::metrics::{NodeTrafficTotals, TopicTrafficTotals};
 use crate::node::SharedNodeState;
 pub use crate::node::console_tickets::{ConsoleTicket, ConsoleTickets};
-use crate::shard::ShardId;
-use crate::directories::LogDirectories;
 use crate::node::kraft_controller_status::KraftControllerStatus;
+use crate::shard::ShardId;
 use crate::shard::messaging::ShardMessage;
 pub use broker_state::{BrokerLifecycleState, NodeNotReadyReason};
 pub use console_listener::{
@@ -69,9 +69,10 @@ pub struct NodeHealthAndMetricsSource {
     kernel_interface: OnceLock<KernelIoInterfaceKind>,
     shards: OnceLock<MonitoredShards>,
     /// A node that is only a KRaft controller has this in place of shards.
-    controller: OnceLock<Arc<SharedNodeState>>, controller_directories: OnceLock<Arc<LogDirectories>>,
-/// Of any node with the controller role.
-voter: OnceLock<Arc<KraftControllerStatus>>,
+    controller: OnceLock<Arc<SharedNodeState>>,
+    controller_directories: OnceLock<Arc<LogDirectories>>,
+    /// Of any node with the controller role.
+    voter: OnceLock<Arc<KraftControllerStatus>>,
     disk_space: DiskSpaceByLogDir,
     remote_offsets: PeerBrokerHighWatermarkCache,
     /// In seconds since the epoch.
@@ -96,7 +97,7 @@ struct MonitoredShards {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StalledShard {
     /// The number of the shard; `None` for that of the KRaft controller.
-pub shard: Option<usize>,
+    pub shard: Option<usize>,
     /// The time since its last turn.
     pub since_last_turn: Duration,
 }
@@ -117,7 +118,9 @@ impl NodeHealthAndMetricsSource {
             log_loading: LogLoadCounters::default(),
             kernel_interface: OnceLock::new(),
             shards: OnceLock::new(),
-            controller: OnceLock::new(), controller_directories: OnceLock::new(), voter: OnceLock::new(),
+            controller: OnceLock::new(),
+            controller_directories: OnceLock::new(),
+            voter: OnceLock::new(),
             disk_space: DiskSpaceByLogDir::default(),
             remote_offsets: PeerBrokerHighWatermarkCache::default(),
             http_certificate_expires_at_s: Mutex::default(),
@@ -151,10 +154,15 @@ impl NodeHealthAndMetricsSource {
     pub fn readiness(&self) -> Result<(), NodeNotReadyReason> {
         let status = *self.status();
         match status.state {
-            BrokerLifecycleState::Running if self.node().is_some_and(|it| it.is_cut_off()) => Err(NodeNotReadyReason::CutOff),
-BrokerLifecycleState::Running if status.has_controller_metadata => {
-let directories = self.node().map(|it| &it.directories).or(self.controller_directories.get());
-let cause = directories.and_then(|it| it.cause_of_no_storage());
+            BrokerLifecycleState::Running if self.node().is_some_and(|it| it.is_cut_off()) => {
+                Err(NodeNotReadyReason::CutOff)
+            }
+            BrokerLifecycleState::Running if status.has_controller_metadata => {
+                let directories = self
+                    .node()
+                    .map(|it| &it.directories)
+                    .or(self.controller_directories.get());
+                let cause = directories.and_then(|it| it.cause_of_no_storage());
                 cause.map_or(Ok(()), |it| Err(NodeNotReadyReason::NoLogDirectory(it)))
             }
             BrokerLifecycleState::Running => Err(NodeNotReadyReason::NoControllerMetadata),
@@ -176,8 +184,12 @@ let cause = directories.and_then(|it| it.cause_of_no_storage());
     /// The shard whose last turn is longest ago, if that is more than `limit`. Shards that have not started or
     /// have ended are not stalled.
     pub fn stalled_shard(&self, limit: Duration) -> Option<StalledShard> {
-        let of_broker = self.shards.get().into_iter().flat_map(|it| (0..).map(Some).zip(&it.heartbeats));
-let heartbeats = of_broker.chain(self.voter.get().map(|it| (None, &it.heartbeat)));
+        let of_broker = self
+            .shards
+            .get()
+            .into_iter()
+            .flat_map(|it| (0..).map(Some).zip(&it.heartbeats));
+        let heartbeats = of_broker.chain(self.voter.get().map(|it| (None, &it.heartbeat)));
         let running = heartbeats.filter_map(|(shard, heartbeat)| {
             let since_last_turn = heartbeat.since_last_turn()?;
             Some(StalledShard {
@@ -233,14 +245,23 @@ let heartbeats = of_broker.chain(self.voter.get().map(|it| (None, &it.heartbeat)
     }
 
     pub(crate) fn set_state(&self, state: BrokerLifecycleState) {
-        if state == BrokerLifecycleState::ShuttingDown { engine::reserves::begin_stop(); }
-self.status().state = state;
+        if state == BrokerLifecycleState::ShuttingDown {
+            engine::reserves::begin_stop();
+        }
+        self.status().state = state;
         self.status_changed.notify_all();
     }
 
-    pub(crate) fn attach_voter(&self, status: Arc<KraftControllerStatus>) { self.voter.get_or_init(|| status); }
+    pub(crate) fn attach_voter(&self, status: Arc<KraftControllerStatus>) {
+        self.voter.get_or_init(|| status);
+    }
 
-pub(crate) fn attach_controller(&self, node: Arc<SharedNodeState>, directories: Arc<LogDirectories>) { self.controller_directories.get_or_init(|| directories);
+    pub(crate) fn attach_controller(
+        &self,
+        node: Arc<SharedNodeState>,
+        directories: Arc<LogDirectories>,
+    ) {
+        self.controller_directories.get_or_init(|| directories);
         self.controller.get_or_init(|| node);
     }
 

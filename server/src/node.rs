@@ -229,8 +229,10 @@ impl SharedNodeState {
         }
     }
 
-/// See [`KraftBrokerStatus::is_cut_off`].
-pub fn is_cut_off(&self) -> bool { self.kraft_broker().is_some_and(|it| it.is_cut_off()) }
+    /// See [`KraftBrokerStatus::is_cut_off`].
+    pub fn is_cut_off(&self) -> bool {
+        self.kraft_broker().is_some_and(|it| it.is_cut_off())
+    }
 
     /// The node's state as a KRaft controller's broker: always in a KRaft cluster, and in ZooKeeper mode while such a
     /// controller has taken over in a migration. Requests for the controller go to the quorum then.

@@ -138,8 +138,13 @@ async fn run_node(
     let id = shard.node.broker_id.0;
     checkpoints::start(shard);
     cleaner::start(shard);
-    directory_presence::start(shard); full_disks::start(&shard.node.directories);
-if shard.node.metadata_mode.has_other_brokers() { ring::spawn(crate::inter_broker::endpoint::prefetch_forever(shard.clone())); }
+    directory_presence::start(shard);
+    full_disks::start(&shard.node.directories);
+    if shard.node.metadata_mode.has_other_brokers() {
+        ring::spawn(crate::inter_broker::endpoint::prefetch_forever(
+            shard.clone(),
+        ));
+    }
     let serving = async {
         match kraft.clone() {
             Some(kraft) if shard.node.zk_broker().is_some() => {

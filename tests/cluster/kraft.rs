@@ -8,15 +8,19 @@ mod credentials;
 mod features;
 mod forwarding;
 mod growth;
+mod host_names;
 mod kafka_tools;
 mod log_directories;
 mod lost_majority;
 mod metadata_log;
 mod mixed_quorum;
 mod operator_errors;
+mod outages;
 mod own_quorum;
-mod replication; mod outages; mod host_names; mod resources; mod second_quorum;
+mod replication;
+mod resources;
 mod same_decisions;
+mod second_quorum;
 mod single_broker;
 mod stale_rights;
 mod unclean_starts;
@@ -24,7 +28,8 @@ mod voter_commands;
 mod voter_errors;
 
 use chiplog_tests::cluster::{
-    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, KraftVoterSource, MetadataService,
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, KraftRoles, KraftVoterSource,
+    MetadataService,
 };
 
 /// The options of a cluster with these controllers and brokers, and with Kafka's default settings.
@@ -47,13 +52,19 @@ fn start_replicated(quorum: KraftQuorumOptions, kinds: [BrokerKind; 3]) -> Clust
 /// The options of three combined nodes of chiplog, with three replicas of each partition.
 fn combined(voters: KraftVoterSource) -> ClusterOptions<'static> {
     let quorum = KraftQuorumOptions::three_of_chiplog(KraftRoles::Combined, voters);
-    ClusterOptions { metadata: MetadataService::Kraft(quorum), ..ClusterOptions::replicated([BrokerKind::Chiplog; 3]) }
+    ClusterOptions {
+        metadata: MetadataService::Kraft(quorum),
+        ..ClusterOptions::replicated([BrokerKind::Chiplog; 3])
+    }
 }
 
 /// Starts combined nodes, none of which would serve alone.
 fn start_together(cluster: &mut Cluster, ids: &[i32]) {
     std::thread::scope(|scope| {
-        for (_, node) in (1..).zip(cluster.brokers_mut()).filter(|(id, _)| ids.contains(id)) {
+        for (_, node) in (1..)
+            .zip(cluster.brokers_mut())
+            .filter(|(id, _)| ids.contains(id))
+        {
             scope.spawn(|| node.start_again());
         }
     });

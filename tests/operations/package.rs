@@ -6,9 +6,10 @@
 
 mod container;
 mod debian_machine;
-mod image; mod stateful_set;
+mod image;
 mod log_format;
 mod long;
 mod overlay_root;
 mod quorum_files;
+mod stateful_set;
 mod testcontainers;

@@ -14,10 +14,12 @@
 //! record depends on them, and the log is synced before its end is sent or counted.
 
 mod actions;
-mod addresses; mod invariants; mod lanes;
+mod addresses;
 mod control_records;
 mod elections;
 mod following;
+mod invariants;
+mod lanes;
 mod leading;
 mod lost_records;
 mod membership;
@@ -35,9 +37,9 @@ use protocol::wire::{DecodeError, WireDecoder};
 
 pub use self::actions::{RaftReplicaAction, RaftReplicaReport, RaftRequestFailure};
 use self::addresses::AddressSearch;
-use self::lanes::{RaftLaneState, RaftRequestLane};
 use self::elections::RaftBallot;
 use self::following::RaftFollowerState;
+use self::lanes::{RaftLaneState, RaftRequestLane};
 use self::leading::RaftLeaderState;
 pub use self::leading::{RaftAppendError, RaftQuorumDescription, RaftReplicaDescription};
 use self::lost_records::RaftDoubtedLog;
@@ -104,7 +106,7 @@ pub struct RaftReplica {
     /// The earliest time at which a paused request or a waiting fetch is due.
     wake_at: Option<Instant>,
     lanes: BTreeMap<RaftRequestLane, RaftLaneState>,
-searches: BTreeMap<BrokerId, AddressSearch>,
+    searches: BTreeMap<BrokerId, AddressSearch>,
     next_request: u64,
     /// How often it has stood since a leader was last known.
     candidacies: u32,
@@ -112,8 +114,8 @@ searches: BTreeMap<BrokerId, AddressSearch>,
     /// Whether the node has started and its first, short election timer still counts.
     is_starting: bool,
     is_stopping: bool,
-/// Whether there was one voter at the start. A quorum that has shrunk since may get late requests of its former leaders.
-was_alone_at_start: bool,
+    /// Whether there was one voter at the start. A quorum that has shrunk since may get late requests of its former leaders.
+    was_alone_at_start: bool,
     doubt: Option<RaftDoubtedLog>,
     now: Instant,
     wall_clock: TimestampMs,
@@ -145,17 +147,20 @@ impl RaftReplica {
             deadline: now,
             wake_at: None,
             lanes: BTreeMap::new(),
-            searches: BTreeMap::new(), next_request: 0,
+            searches: BTreeMap::new(),
+            next_request: 0,
             candidacies: 0,
             epoch_entered_at: now,
             is_starting: true,
-            is_stopping: false, was_alone_at_start: false,
+            is_stopping: false,
+            was_alone_at_start: false,
             doubt: None,
             now,
             wall_clock: TimestampMs(0),
             actions: Vec::new(),
         };
-        replica.read_voters(); replica.was_alone_at_start = replica.voters.len() == 1;
+        replica.read_voters();
+        replica.was_alone_at_start = replica.voters.len() == 1;
         replica.check_settings_at_start();
         replica.resume(last_epoch);
         Some(replica)
@@ -389,7 +394,8 @@ impl RaftReplica {
         self.voters = in_log.unwrap_or_else(|| self.static_voters.clone());
     }
 
-    fn act(&mut self, action: RaftReplicaAction) { self.assert_may_act(&action);
+    fn act(&mut self, action: RaftReplicaAction) {
+        self.assert_may_act(&action);
         if !cfg!(feature = "bug-respond-before-store") {
             self.store_state();
         }
@@ -401,7 +407,8 @@ impl RaftReplica {
     }
 
     /// Several changes in one step share a write.
-    fn store_state(&mut self) { self.assert_may_store();
+    fn store_state(&mut self) {
+        self.assert_may_store();
         let state = &mut self.state;
         if (state.epoch, state.leader, state.voted)
             == (self.stored.epoch, self.stored.leader, self.stored.voted)

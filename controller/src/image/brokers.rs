@@ -74,8 +74,8 @@ pub struct RegisteredBroker {
     pub is_migrating_zk_broker: bool,
     /// `min.insync.replicas` in its file. Only a chiplog broker reports it, and only a chiplog controller records it.
     pub min_insync_replicas: Option<usize>,
-/// Whether it reports the ends of all its logs without a leader, and the controller has recorded that it compares them.
-pub compares_logs: bool,
+    /// Whether it reports the ends of all its logs without a leader, and the controller has recorded that it compares them.
+    pub compares_logs: bool,
 }
 
 impl RegisteredBroker {

@@ -163,7 +163,7 @@ impl MetadataImage {
             log_dirs: record.log_dirs.clone(),
             is_migrating_zk_broker: record.is_migrating_zk_broker,
             compares_logs: record.chiplog_compares_logs,
-min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
+            min_insync_replicas: usize::try_from(record.chiplog_min_insync_replicas)
                 .ok()
                 .filter(|it| *it > 0),
         };

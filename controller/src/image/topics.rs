@@ -67,9 +67,12 @@ impl PartitionImage {
 
     /// Whether the controller may need the ends of the replicas' logs to elect a leader.
     pub fn awaits_log_ends(&self) -> bool {
-        self.leader.is_none() && self.replicas.len() > 1 }
+        self.leader.is_none() && self.replicas.len() > 1
+    }
 
-pub(super) fn is_degraded(&self) -> bool { self.awaits_log_ends() || !self.eligible_leaders.is_empty() }
+    pub(super) fn is_degraded(&self) -> bool {
+        self.awaits_log_ends() || !self.eligible_leaders.is_empty()
+    }
 
     /// The replicas whose log directory is lost.
     pub fn offline_replicas(&self) -> impl Iterator<Item = BrokerId> {

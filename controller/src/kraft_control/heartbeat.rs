@@ -12,7 +12,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset, Uuid};
 use protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
 use super::leadership::{after_loss_of, elect_missing_leaders, leads_any};
-use super::{KraftBrokerSessions, KraftDecisionContext, registered, leaderless};
+use super::{KraftBrokerSessions, KraftDecisionContext, leaderless, registered};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
 use crate::image::RegisteredBroker;
 use crate::record::{BrokerRegistrationChangeRecord, MetadataRecord};
@@ -34,7 +34,8 @@ pub fn heartbeat(
     session.log_ends = leaderless::reported_log_ends(context.image, request);
     let mut records = leaderless::amend_registration(context, broker, request);
     let image = &context.image_after(&records);
-records.extend(after_failed_directories(&KraftDecisionContext { image, ..*context },
+    records.extend(after_failed_directories(
+        &KraftDecisionContext { image, ..*context },
         broker,
         &request.offline_log_dirs,
     ));
@@ -61,7 +62,9 @@ records.extend(after_failed_directories(&KraftDecisionContext { image, ..*contex
         (false, false) if wants_to_serve => (Vec::new(), false),
         (false, false) => (fence(context, &[broker]), true),
     };
-if !is_fenced { sessions.on_serving(id); }
+    if !is_fenced {
+        sessions.on_serving(id);
+    }
     let image = &context.image_after(&changes);
     let after = KraftDecisionContext { image, ..*context };
     records.extend(changes);
@@ -76,15 +79,31 @@ if !is_fenced { sessions.on_serving(id); }
 }
 
 /// Fences the brokers whose sessions have ended, and returns them.
-pub fn fence_expired(context: &KraftDecisionContext<'_>, sessions: &KraftBrokerSessions) -> MetadataRecordsAndResponse<Vec<BrokerId>> {
+pub fn fence_expired(
+    context: &KraftDecisionContext<'_>,
+    sessions: &KraftBrokerSessions,
+) -> MetadataRecordsAndResponse<Vec<BrokerId>> {
     let expired = sessions.expired(context.image, context.now);
-    MetadataRecordsAndResponse { records: fence(context, &expired), outcome: expired.iter().map(|it| it.id).collect() }
+    MetadataRecordsAndResponse {
+        records: fence(context, &expired),
+        outcome: expired.iter().map(|it| it.id).collect(),
+    }
 }
 
 /// The brokers' own records are the last: if only some batches are committed, the next controller fences them again.
-pub(super) fn fence(context: &KraftDecisionContext<'_>, brokers: &[&RegisteredBroker]) -> Vec<MetadataRecord> {
-    if brokers.is_empty() { return Vec::new(); }
-    let fenced = brokers.iter().map(|it| (it.id, advance(it.id, it.epoch, RegisteredBrokerState::Stopped)));
+pub(super) fn fence(
+    context: &KraftDecisionContext<'_>,
+    brokers: &[&RegisteredBroker],
+) -> Vec<MetadataRecord> {
+    if brokers.is_empty() {
+        return Vec::new();
+    }
+    let fenced = brokers.iter().map(|it| {
+        (
+            it.id,
+            advance(it.id, it.epoch, RegisteredBrokerState::Stopped),
+        )
+    });
     let (ids, fenced): (Vec<_>, Vec<_>) = fenced.unzip();
     let mut records = after_loss_of(context, &ids, &fenced);
     records.extend(fenced);

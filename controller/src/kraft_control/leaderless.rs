@@ -25,48 +25,75 @@ use crate::partition_change::{TargetReplicasLeaderAndIsr, allows_unclean};
 use crate::partition_rules::ReplicaLogEnd;
 use crate::partition_rules::candidates::RecordLoss;
 pub use crate::partition_rules::compare_logs::Wait;
-use crate::replica_directories::directory_of;
 use crate::record::MetadataRecord;
+use crate::replica_directories::directory_of;
 
 /// The partitions with several replicas that have no leader, with the reason.
-pub fn waiting<'a>(image: &'a MetadataImage, sessions: &'a KraftBrokerSessions) -> impl Iterator<Item = (PartitionOfTopic<'a>, Wait)> {
-    awaiting_log_ends(image).filter_map(|it| Some((it, compare(image, sessions, it, RecordLoss::Refused).err()?)))
+pub fn waiting<'a>(
+    image: &'a MetadataImage,
+    sessions: &'a KraftBrokerSessions,
+) -> impl Iterator<Item = (PartitionOfTopic<'a>, Wait)> {
+    awaiting_log_ends(image)
+        .filter_map(|it| Some((it, compare(image, sessions, it, RecordLoss::Refused).err()?)))
 }
 
 /// Ends the lists that a lower `min.insync.replicas` or an unregistered broker has outdated. To be called periodically.
 pub fn drop_outdated_eligible(image: &MetadataImage) -> Vec<MetadataRecord> {
-    let amend = |(topic, index, now): PartitionOfTopic<'_>| TargetReplicasLeaderAndIsr::unchanged(now).record(image, topic.id, index, now);
+    let amend = |(topic, index, now): PartitionOfTopic<'_>| {
+        TargetReplicasLeaderAndIsr::unchanged(now).record(image, topic.id, index, now)
+    };
     image.degraded_partitions().filter_map(amend).collect()
 }
 
 /// Marks the candidates of a new process as unclean, except where it has the directory that the former one closed cleanly.
-pub(super) fn after_start(image: &MetadataImage, request: &BrokerRegistrationRequest<'_>) -> Vec<MetadataRecord> {
+pub(super) fn after_start(
+    image: &MetadataImage,
+    request: &BrokerRegistrationRequest<'_>,
+) -> Vec<MetadataRecord> {
     let id = BrokerId(request.broker_id);
-    let was_closed = image.broker(id).is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
+    let was_closed = image
+        .broker(id)
+        .is_some_and(|it| it.epoch.0 == request.previous_broker_epoch);
     mark_unclean(image, id, |now| {
         let has_directory = directory_of(now, id).is_none_or(|it| request.log_dirs.contains(&it));
         // Earlier releases have not marked an eligible replica.
-let is_known = now.isr.contains(&id) || image.broker(id).is_some_and(|it| it.compares_logs);
-request.chiplog_min_insync_replicas > 0 && !(was_closed && has_directory && is_known)
+        let is_known = now.isr.contains(&id) || image.broker(id).is_some_and(|it| it.compares_logs);
+        request.chiplog_min_insync_replicas > 0 && !(was_closed && has_directory && is_known)
     })
 }
 
 /// The registration with chiplog's fields, if a controller of Kafka or of an earlier release has dropped them. Nothing
 /// shows then whether the start was clean.
-pub(super) fn amend_registration(context: &KraftDecisionContext<'_>, broker: &RegisteredBroker, request: &BrokerHeartbeatRequest) -> Vec<MetadataRecord> {
+pub(super) fn amend_registration(
+    context: &KraftDecisionContext<'_>,
+    broker: &RegisteredBroker,
+    request: &BrokerHeartbeatRequest,
+) -> Vec<MetadataRecord> {
     let reported = usize::try_from(request.chiplog_min_insync_replicas).ok();
     let compares_logs = broker.compares_logs || request.chiplog_compares_logs;
-let lacks_any = broker.min_insync_replicas.is_none() || broker.compares_logs != compares_logs;
-let Some(missing) = reported.filter(|it| *it > 0 && lacks_any) else { return Vec::new(); };
-    let amended = [broker_record(&RegisteredBroker { min_insync_replicas: Some(missing), compares_logs, ..broker.clone() })];
+    let lacks_any = broker.min_insync_replicas.is_none() || broker.compares_logs != compares_logs;
+    let Some(missing) = reported.filter(|it| *it > 0 && lacks_any) else {
+        return Vec::new();
+    };
+    let amended = [broker_record(&RegisteredBroker {
+        min_insync_replicas: Some(missing),
+        compares_logs,
+        ..broker.clone()
+    })];
     let is_eligible = |now: &PartitionImage| now.eligible_leaders.contains(&broker.id);
     let mut records = mark_unclean(&context.image_after(&amended), broker.id, is_eligible);
     records.extend(amended);
     records
 }
 
-fn mark_unclean(image: &MetadataImage, broker: BrokerId, is_due: impl Fn(&PartitionImage) -> bool) -> Vec<MetadataRecord> {
-    let due = image.degraded_partitions().filter(|(.., now)| !now.unclean.contains(&broker) && is_due(now));
+fn mark_unclean(
+    image: &MetadataImage,
+    broker: BrokerId,
+    is_due: impl Fn(&PartitionImage) -> bool,
+) -> Vec<MetadataRecord> {
+    let due = image
+        .degraded_partitions()
+        .filter(|(.., now)| !now.unclean.contains(&broker) && is_due(now));
     let mark = |(topic, index, now): PartitionOfTopic<'_>| {
         let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
         target.unclean.push(broker);
@@ -101,11 +128,16 @@ pub(super) fn elect_longest_logs(
     let image = context.image;
     let elect = |partition @ (topic, index, now): PartitionOfTopic<'_>| {
         let loss = match allows_unclean(image, &topic.name, context.allows_unclean_by_default) {
- true => RecordLoss::Accepted, false => RecordLoss::Refused };
- compare(image, sessions, partition, loss).ok()?.record(image, topic.id, index, now)
-};
-let compared = awaiting_log_ends(image).filter(|(.., now)| now.replicas.iter().any(|id| reports_log_ends(image, *id)));
-compared.filter_map(elect).collect()
+            true => RecordLoss::Accepted,
+            false => RecordLoss::Refused,
+        };
+        compare(image, sessions, partition, loss)
+            .ok()?
+            .record(image, topic.id, index, now)
+    };
+    let compared = awaiting_log_ends(image)
+        .filter(|(.., now)| now.replicas.iter().any(|id| reports_log_ends(image, *id)));
+    compared.filter_map(elect).collect()
 }
 
 fn awaiting_log_ends(image: &MetadataImage) -> impl Iterator<Item = PartitionOfTopic<'_>> {
@@ -114,8 +146,15 @@ fn awaiting_log_ends(image: &MetadataImage) -> impl Iterator<Item = PartitionOfT
         .filter(|(.., now)| now.awaits_log_ends())
 }
 
-fn compare(image: &MetadataImage, sessions: &KraftBrokerSessions, partition @ (topic, _, now): PartitionOfTopic<'_>, loss: RecordLoss) -> Result<TargetReplicasLeaderAndIsr, Wait> {
+fn compare(
+    image: &MetadataImage,
+    sessions: &KraftBrokerSessions,
+    partition @ (topic, _, now): PartitionOfTopic<'_>,
+    loss: RecordLoss,
+) -> Result<TargetReplicasLeaderAndIsr, Wait> {
     let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
-    target.compare_logs(image, now, &topic.name, loss, |it| sessions.report(image, it, partition).unwrap_or(it.report))?;
+    target.compare_logs(image, now, &topic.name, loss, |it| {
+        sessions.report(image, it, partition).unwrap_or(it.report)
+    })?;
     Ok(target)
 }

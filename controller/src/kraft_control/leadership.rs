@@ -88,12 +88,17 @@ pub fn assign_directories(
 /// The changes of partitions that follow from `records`, which make replicas of `brokers` unavailable.
 pub(super) fn after_loss_of(
     context: &KraftDecisionContext<'_>,
-brokers: &[BrokerId], records: &[MetadataRecord],
+    brokers: &[BrokerId],
+    records: &[MetadataRecord],
 ) -> Vec<MetadataRecord> {
     let image = &context.image_after(records);
     let after = KraftDecisionContext { image, ..*context };
-    let affected = partitions(image)
-        .filter(|(.., now)| now.isr.iter().chain(&now.leader).any(|id| brokers.contains(id)));
+    let affected = partitions(image).filter(|(.., now)| {
+        now.isr
+            .iter()
+            .chain(&now.leader)
+            .any(|id| brokers.contains(id))
+    });
     affected
         .filter_map(|partition| change(&after, partition, brokers))
         .collect()
@@ -124,10 +129,10 @@ fn change(
     let image = context.image;
     let mut target = TargetReplicasLeaderAndIsr::unchanged(now);
     let mut lost = suspects.to_vec();
-lost.retain(|id| !is_available(image, now, *id));
-// The last one stays, and the leader has the longest log.
-lost.sort_by_key(|id| now.leader == Some(*id));
-for broker in lost {
+    lost.retain(|id| !is_available(image, now, *id));
+    // The last one stays, and the leader has the longest log.
+    lost.sort_by_key(|id| now.leader == Some(*id));
+    for broker in lost {
         target.remove_from_isr(broker);
     }
     target.elect_as_configured(image, now, &topic.name, context.allows_unclean_by_default);

@@ -11,7 +11,7 @@ use super::heartbeat::fence;
 use super::leadership::after_loss_of;
 use super::{KraftBrokerSessions, KraftDecisionContext, leaderless};
 use crate::decision::{ApiError, MetadataRecordsAndResponse};
-use crate::image::{METADATA_VERSION, MetadataImage, RegisteredBroker};
+use crate::image::{METADATA_VERSION, MetadataImage};
 use crate::record::{
     BrokerEndpoint, BrokerFeature, ControllerEndpoint, ControllerFeature, MetadataRecord,
     RegisterBrokerRecord, RegisterControllerRecord,
@@ -40,9 +40,11 @@ pub fn register_broker(
     let known = image.broker(id);
     let same = known.filter(|it| it.incarnation == request.incarnation_id);
     let former = known.filter(|_| same.is_none());
-    if let Some(former) = former { sessions.on_restart(former, &request.log_dirs, context.now); }
-let expired = sessions.expired(image, context.now);
-if former.is_some_and(|former| !former.fenced && !expired.iter().any(|it| it.id == id)) {
+    if let Some(former) = former {
+        sessions.on_restart(former, &request.log_dirs, context.now);
+    }
+    let expired = sessions.expired(image, context.now);
+    if former.is_some_and(|former| !former.fenced && !expired.iter().any(|it| it.id == id)) {
         let text = "Another broker is registered with that broker id.";
         return Err(ApiError::new(ErrorCode::DuplicateBrokerRegistration, text));
     }
@@ -62,7 +64,12 @@ if former.is_some_and(|former| !former.fenced && !expired.iter().any(|it| it.id 
         Some(_) => fence(context, &expired),
         None => Vec::new(),
     };
-    if same.is_none() { records.extend(leaderless::after_start(&context.image_after(&records), request)); }
+    if same.is_none() {
+        records.extend(leaderless::after_start(
+            &context.image_after(&records),
+            request,
+        ));
+    }
     let log_dirs = match same {
         // A directory that has failed since returns only with a new process.
         Some(same) if !same.log_dirs.is_empty() => same.log_dirs.clone(),
@@ -95,7 +102,8 @@ if former.is_some_and(|former| !former.fenced && !expired.iter().any(|it| it.id 
         fenced: same.is_none_or(|it| it.fenced),
         in_controlled_shutdown: same.is_some_and(|it| it.in_controlled_shutdown),
         log_dirs,
-        chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0), chiplog_compares_logs: request.chiplog_compares_logs,
+        chiplog_min_insync_replicas: request.chiplog_min_insync_replicas.max(0),
+        chiplog_compares_logs: request.chiplog_compares_logs,
     }));
     Ok(MetadataRecordsAndResponse {
         records,

@@ -21,11 +21,11 @@ pub struct KraftBrokerSessions {
     /// Every broker has a full session from then on.
     activated_at: Instant,
     heard: BTreeMap<BrokerId, KraftBrokerSession>,
-/// The registrations whose directories another process has.
-replaced: BTreeMap<BrokerId, BrokerEpoch>,
-/// When brokers that have not served since first tried to register. A restart does not prolong the wait for them.
-starts: BTreeMap<BrokerId, Instant>,
-last_heard_at: Instant,
+    /// The registrations whose directories another process has.
+    replaced: BTreeMap<BrokerId, BrokerEpoch>,
+    /// When brokers that have not served since first tried to register. A restart does not prolong the wait for them.
+    starts: BTreeMap<BrokerId, Instant>,
+    last_heard_at: Instant,
 }
 
 #[derive(Clone, Debug)]
@@ -46,7 +46,10 @@ impl KraftBrokerSessions {
         Self {
             timeout,
             activated_at: now,
-            heard: BTreeMap::new(), replaced: BTreeMap::new(), starts: BTreeMap::new(), last_heard_at: now,
+            heard: BTreeMap::new(),
+            replaced: BTreeMap::new(),
+            starts: BTreeMap::new(),
+            last_heard_at: now,
         }
     }
 
@@ -63,14 +66,20 @@ impl KraftBrokerSessions {
         if session.epoch != broker.epoch {
             *session = new();
         }
-        session.heard_at = session.heard_at.max(now); self.last_heard_at = self.last_heard_at.max(now);
+        session.heard_at = session.heard_at.max(now);
+        self.last_heard_at = self.last_heard_at.max(now);
     }
 
     /// Another process asks to register in place of `former`.
     ///
     /// A process locks its directories. So if this controller has never heard of the former one, and the new one has its
     /// directories, that has ended with the former controller: a cluster that was killed need not wait for a session.
-    pub(super) fn on_restart(&mut self, former: &RegisteredBroker, directories: &[Uuid], now: Instant) {
+    pub(super) fn on_restart(
+        &mut self,
+        former: &RegisteredBroker,
+        directories: &[Uuid],
+        now: Instant,
+    ) {
         self.starts.entry(former.id).or_insert(now);
         if former.log_dirs.iter().any(|id| directories.contains(id)) {
             self.replaced.insert(former.id, former.epoch);
@@ -88,31 +97,47 @@ impl KraftBrokerSessions {
     pub fn next_expiry(&self, image: &MetadataImage) -> Option<Instant> {
         let unfenced = || image.brokers().filter(|broker| !broker.fenced);
         let first = unfenced().map(|it| self.end_of(it)).min()?;
-        let silent = unfenced().filter(|it| self.of(it).is_none() || self.end_of(it) < first + self.timeout / 2);
+        let silent = unfenced()
+            .filter(|it| self.of(it).is_none() || self.end_of(it) < first + self.timeout / 2);
         silent.map(|it| self.end_of(it)).max()
     }
 
     /// The brokers that are to be fenced now.
-    pub(super) fn expired<'a>(&self, image: &'a MetadataImage, now: Instant) -> Vec<&'a RegisteredBroker> {
+    pub(super) fn expired<'a>(
+        &self,
+        image: &'a MetadataImage,
+        now: Instant,
+    ) -> Vec<&'a RegisteredBroker> {
         let is_due = self.next_expiry(image).is_some_and(|at| at <= now);
         let brokers = image.brokers().map(|it| &**it);
-        brokers.filter(|it| is_due && !it.fenced && self.end_of(it) <= now).collect()
+        brokers
+            .filter(|it| is_due && !it.fenced && self.end_of(it) <= now)
+            .collect()
     }
 
     /// What the sessions add to the report of a replica. An end counts if the registered process has reported it in the
     /// partition's leader epoch.
-    pub(crate) fn report(&self, image: &MetadataImage, replica: &Replica, (topic, index, now): PartitionOfTopic<'_>) -> Option<Report> {
+    pub(crate) fn report(
+        &self,
+        image: &MetadataImage,
+        replica: &Replica,
+        (topic, index, now): PartitionOfTopic<'_>,
+    ) -> Option<Report> {
         let broker = image.broker(replica.id)?;
         if replica.report == Report::Absent {
             let until = *self.starts.get(&broker.id)? + START_SESSIONS_MAX * self.timeout;
-            return (broker.fenced && broker.compares_logs && self.last_heard_at < until).then_some(Report::Starting);
+            return (broker.fenced && broker.compares_logs && self.last_heard_at < until)
+                .then_some(Report::Starting);
         }
         let reported = &self.of(broker)?.log_ends;
         let end = reported.get(&(topic.id, index, now.leader_epoch));
         match *end.filter(|_| replica.report == Report::Pending)? {
-// The log cannot be opened. One that is missing has answered by that.
-end if end.offset < Offset::ZERO && replica.log != LogState::Missing => Some(Report::Absent),
-end => Some(Report::End(end)), }
+            // The log cannot be opened. One that is missing has answered by that.
+            end if end.offset < Offset::ZERO && replica.log != LogState::Missing => {
+                Some(Report::Absent)
+            }
+            end => Some(Report::End(end)),
+        }
     }
 
     fn end_of(&self, broker: &RegisteredBroker) -> Instant {

@@ -1,10 +1,10 @@
 //! Tests of the active controller's decisions, and the controller with a log in memory that they share.
 
 mod brokers;
+mod leaderless;
 mod partitions;
 mod random_events;
 mod random_losses;
-mod leaderless;
 
 use std::time::Duration;
 
@@ -113,9 +113,9 @@ impl TestController {
         request: &BrokerRegistrationRequest<'static>,
     ) -> Result<BrokerEpoch, ErrorCode> {
         let mut sessions = self.sessions.clone();
-let decision = registration::register_broker(&self.context(), &mut sessions, request);
-self.sessions = sessions;
-self.finish(decision)
+        let decision = registration::register_broker(&self.context(), &mut sessions, request);
+        self.sessions = sessions;
+        self.finish(decision)
     }
 
     /// The heartbeat of a broker that has applied the whole log, with a change.
@@ -141,7 +141,7 @@ self.finish(decision)
     fn pass(&mut self, time: Duration) -> Vec<i32> {
         self.now += time;
         let decision = heartbeat::fence_expired(&self.context(), &self.sessions);
-raw_ids(&self.finish(Ok(decision)).unwrap())
+        raw_ids(&self.finish(Ok(decision)).unwrap())
     }
 
     fn alter(

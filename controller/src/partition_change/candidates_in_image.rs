@@ -10,12 +10,15 @@ use crate::replica_directories::{directory_of, is_of_incomplete_log};
 
 /// A replica as far as the image shows it: its report is at best pending.
 pub fn replica(image: &MetadataImage, now: &PartitionImage, id: BrokerId) -> Replica {
-let compares = image.broker(id).is_some_and(|it| it.compares_logs);
-// Brokers of earlier releases report in this state only.
-let has_both_lists = !now.unclean.is_empty() && !now.eligible_leaders.is_empty();
-let reports = compares || (has_both_lists && reports_log_ends(image, id));
-let role = match (now.isr.contains(&id), now.eligible_leaders.contains(&id)) {
- (true, _) => Role::InSync, (false, true) if reports => Role::Eligible, _ => Role::Other };
+    let compares = image.broker(id).is_some_and(|it| it.compares_logs);
+    // Brokers of earlier releases report in this state only.
+    let has_both_lists = !now.unclean.is_empty() && !now.eligible_leaders.is_empty();
+    let reports = compares || (has_both_lists && reports_log_ends(image, id));
+    let role = match (now.isr.contains(&id), now.eligible_leaders.contains(&id)) {
+        (true, _) => Role::InSync,
+        (false, true) if reports => Role::Eligible,
+        _ => Role::Other,
+    };
     let is_offline = now.offline_replicas().any(|it| it == id);
     let report = match image.broker(id).filter(|it| it.is_active() && !is_offline) {
         None => Report::Absent,
@@ -24,11 +27,16 @@ let role = match (now.isr.contains(&id), now.eligible_leaders.contains(&id)) {
     };
     let log = match log_state(image, now, id) {
         // Such a broker would withhold it again, and does not check its eligible logs.
-LogState::Incomplete if !compares => LogState::Missing,
-LogState::Intact if !compares && role == Role::Eligible => LogState::Unclean,
+        LogState::Incomplete if !compares => LogState::Missing,
+        LogState::Intact if !compares && role == Role::Eligible => LogState::Unclean,
         log => log,
     };
-    Replica { id, role, log, report }
+    Replica {
+        id,
+        role,
+        log,
+        report,
+    }
 }
 
 pub fn log_state(image: &MetadataImage, now: &PartitionImage, id: BrokerId) -> LogState {
@@ -41,7 +49,9 @@ pub fn log_state(image: &MetadataImage, now: &PartitionImage, id: BrokerId) -> L
 }
 
 pub fn reports_log_ends(image: &MetadataImage, id: BrokerId) -> bool {
-    image.broker(id).is_some_and(|it| it.min_insync_replicas.is_some())
+    image
+        .broker(id)
+        .is_some_and(|it| it.min_insync_replicas.is_some())
 }
 
 /// `min.insync.replicas` as a leader applies it, so a controller's file does not count. If the brokers of the `isr` differ, it is the

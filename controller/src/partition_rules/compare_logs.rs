@@ -25,7 +25,11 @@ pub struct Replica {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role { InSync, Eligible, Other }
+pub enum Role {
+    InSync,
+    Eligible,
+    Other,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogState {
@@ -71,21 +75,37 @@ pub enum Wait {
 }
 
 impl Replica {
-    fn runs(&self) -> bool { !matches!(self.report, Report::Absent | Report::Starting) }
+    fn runs(&self) -> bool {
+        !matches!(self.report, Report::Absent | Report::Starting)
+    }
 
-    fn is_candidate(&self) -> bool { self.role != Role::Other }
+    fn is_candidate(&self) -> bool {
+        self.role != Role::Other
+    }
 
-    fn can_lead(&self) -> bool { self.runs() && self.log != LogState::Missing }
+    fn can_lead(&self) -> bool {
+        self.runs() && self.log != LogState::Missing
+    }
 
-    fn is_trusted(&self) -> bool { self.is_candidate() && matches!(self.log, LogState::Intact | LogState::Unclean) }
+    fn is_trusted(&self) -> bool {
+        self.is_candidate() && matches!(self.log, LogState::Intact | LogState::Unclean)
+    }
 
-    fn is_complete(&self) -> bool { self.runs() && self.is_candidate() && self.log == LogState::Intact }
+    fn is_complete(&self) -> bool {
+        self.runs() && self.is_candidate() && self.log == LogState::Intact
+    }
 }
 
 /// Decides on `replicas`, which are in order of preference.
 pub fn elect(replicas: &[Replica], min_insync: usize, loss: RecordLoss) -> Result<Elected, Wait> {
-    if let Some(first) = replicas.iter().find(|it| it.is_complete() && it.role == Role::InSync) {
-        return Ok(Elected { leader: first.id, is_clean: true });
+    if let Some(first) = replicas
+        .iter()
+        .find(|it| it.is_complete() && it.role == Role::InSync)
+    {
+        return Ok(Elected {
+            leader: first.id,
+            is_clean: true,
+        });
     }
     let has_complete = replicas.iter().any(Replica::is_complete);
     let is_clean = has_complete || have_enough_answered(replicas, min_insync);
@@ -121,12 +141,26 @@ pub fn elect(replicas: &[Replica], min_insync: usize, loss: RecordLoss) -> Resul
 fn have_enough_answered(replicas: &[Replica], min_insync: usize) -> bool {
     let candidates = replicas.iter().filter(|it| it.is_candidate());
     let mut running = candidates.clone().filter(|it| it.runs());
-let outruns_trusted = |other: &Replica| running.clone().filter(|it| it.is_trusted()).all(|it| match (other.report, it.report) {
- (Report::End(other), Report::End(own)) => other.epoch >= own.epoch && other.offset > own.offset,
- _ => false });
-// What is shorter than an incomplete log is incomplete too.
-if running.clone().any(|it| it.log == LogState::Incomplete && outruns_trusted(it)) { return false; }
-    running.clone().count() >= min_insync.min(candidates.count()) && running.any(Replica::is_trusted)
+    let outruns_trusted = |other: &Replica| {
+        running
+            .clone()
+            .filter(|it| it.is_trusted())
+            .all(|it| match (other.report, it.report) {
+                (Report::End(other), Report::End(own)) => {
+                    other.epoch >= own.epoch && other.offset > own.offset
+                }
+                _ => false,
+            })
+    };
+    // What is shorter than an incomplete log is incomplete too.
+    if running
+        .clone()
+        .any(|it| it.log == LogState::Incomplete && outruns_trusted(it))
+    {
+        return false;
+    }
+    running.clone().count() >= min_insync.min(candidates.count())
+        && running.any(Replica::is_trusted)
 }
 
 /// An absent in-sync replica may have records that were written with acks=1. They are not given up for a leader that
@@ -156,7 +190,11 @@ fn require_all(replicas: &[Replica]) -> Result<(), Wait> {
 }
 
 fn ids(replicas: &[Replica], is_selected: impl Fn(&Replica) -> bool) -> Vec<BrokerId> {
-    replicas.iter().filter(|it| is_selected(it)).map(|it| it.id).collect()
+    replicas
+        .iter()
+        .filter(|it| is_selected(it))
+        .map(|it| it.id)
+        .collect()
 }
 
 #[cfg(test)]
@@ -169,11 +207,25 @@ mod tests {
     use super::*;
 
     fn end(epoch: i32, offset: i64) -> Report {
-        Report::End(ReplicaLogEnd { offset: Offset(offset), epoch: Some(LeaderEpoch(epoch)) })
+        Report::End(ReplicaLogEnd {
+            offset: Offset(offset),
+            epoch: Some(LeaderEpoch(epoch)),
+        })
     }
 
-    fn decide(replicas: [(Role, LogState, Report); 3], loss: RecordLoss) -> Result<(i32, bool), Wait> {
-        let replicas = (0..).map(BrokerId).zip(replicas).map(|(id, (role, log, report))| Replica { id, role, log, report });
+    fn decide(
+        replicas: [(Role, LogState, Report); 3],
+        loss: RecordLoss,
+    ) -> Result<(i32, bool), Wait> {
+        let replicas = (0..)
+            .map(BrokerId)
+            .zip(replicas)
+            .map(|(id, (role, log, report))| Replica {
+                id,
+                role,
+                log,
+                report,
+            });
         elect(&Vec::from_iter(replicas), 2, loss).map(|it| (it.leader.0, it.is_clean))
     }
 
@@ -185,27 +237,59 @@ mod tests {
         let eligible = |log, offset| (Eligible, log, end(0, offset));
         let restored = (InSync, Incomplete, end(0, 3));
         for (replicas, expected) in [
-            ([leader(Absent), eligible(Unclean, 6), eligible(Unclean, 9)], Ok((2, true))),
-            ([leader(Starting), eligible(Unclean, 6), eligible(Unclean, 9)], Err(Wait::Reports(only(0)))),
+            (
+                [leader(Absent), eligible(Unclean, 6), eligible(Unclean, 9)],
+                Ok((2, true)),
+            ),
+            (
+                [leader(Starting), eligible(Unclean, 6), eligible(Unclean, 9)],
+                Err(Wait::Reports(only(0))),
+            ),
             ([leader(Absent), eligible(Intact, 9), behind], Ok((1, true))),
-            ([leader(Absent), eligible(Intact, 9), down], Err(Wait::Absent(only(0)))),
-            ([leader(Absent), eligible(Unclean, 9), behind], Err(Wait::Absent(only(0)))),
+            (
+                [leader(Absent), eligible(Intact, 9), down],
+                Err(Wait::Absent(only(0))),
+            ),
+            (
+                [leader(Absent), eligible(Unclean, 9), behind],
+                Err(Wait::Absent(only(0))),
+            ),
             // The ISR is empty.
             ([down, eligible(Intact, 9), down], Ok((1, true))),
             ([restored, eligible(Unclean, 9), down], Ok((1, true))),
-([(InSync, Incomplete, end(1, 19)), eligible(Unclean, 9), down], Err(Wait::Absent(only(2)))),
-            ([restored, eligible(Incomplete, 4), down], Err(Wait::Absent(only(2)))),
+            (
+                [(InSync, Incomplete, end(1, 19)), eligible(Unclean, 9), down],
+                Err(Wait::Absent(only(2))),
+            ),
+            (
+                [restored, eligible(Incomplete, 4), down],
+                Err(Wait::Absent(only(2))),
+            ),
             ([restored, eligible(Incomplete, 4), behind], Ok((2, false))),
-            ([restored, (Other, Intact, Unsupported), behind], Err(Wait::MissingLogs(only(0)))),
-            ([(InSync, Missing, end(0, 0)), behind, behind], Err(Wait::MissingLogs(only(0)))),
+            (
+                [restored, (Other, Intact, Unsupported), behind],
+                Err(Wait::MissingLogs(only(0))),
+            ),
+            (
+                [(InSync, Missing, end(0, 0)), behind, behind],
+                Err(Wait::MissingLogs(only(0))),
+            ),
         ] {
-            assert_eq!(decide(replicas, RecordLoss::Refused), expected, "{replicas:?}");
+            assert_eq!(
+                decide(replicas, RecordLoss::Refused),
+                expected,
+                "{replicas:?}"
+            );
         }
     }
 
     #[test]
     fn an_unclean_election_takes_the_longest_of_all_running_logs() {
-        let replicas = [(InSync, Intact, Absent), (Eligible, Unclean, end(0, 141)), (Other, Intact, end(1, 201))];
+        let replicas = [
+            (InSync, Intact, Absent),
+            (Eligible, Unclean, end(0, 141)),
+            (Other, Intact, end(1, 201)),
+        ];
         assert_eq!(decide(replicas, RecordLoss::Accepted), Ok((2, false)));
     }
 }

@@ -124,7 +124,8 @@ fn broker_records(
                 in_controlled_shutdown: false,
                 log_dirs: known.map_or(Vec::new(), |known| known.log_dirs.clone()),
                 is_migrating_zk_broker: false,
-                min_insync_replicas: None, compares_logs: false,
+                min_insync_replicas: None,
+                compares_logs: false,
             }));
         }
     }

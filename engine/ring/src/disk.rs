@@ -36,9 +36,10 @@ pub enum DiskCallKind {
     /// Syncs and allocation. In any order: concurrent syncs share the device's flushes.
     Sync,
     /// Closing and unmapping files. In any order.
-Release,
-/// Truncations of logs, which may wait for the space that changes free. In order.
-Truncation, }
+    Release,
+    /// Truncations of logs, which may wait for the space that changes free. In order.
+    Truncation,
+}
 
 /// Name and maximum number of the threads for each [`DiskCallKind`], in the order of its variants.
 const THREADS: [(&str, usize); 11] = [
@@ -51,7 +52,8 @@ const THREADS: [(&str, usize); 11] = [
     ("read-ahead", 4),
     ("file-writes", 16),
     ("file-syncs", 16),
-    ("file-closes", 4), ("truncations", 1),
+    ("file-closes", 4),
+    ("truncations", 1),
 ];
 
 /// The pace of removals. Freeing pages and discarding blocks takes a CPU and the device for a part of that time.

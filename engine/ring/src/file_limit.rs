@@ -7,7 +7,9 @@ use std::os::fd::AsRawFd;
 use crate::descriptor::owned_or_errno;
 
 /// The present soft limit.
-pub fn current() -> u64 { limits().map_or(u64::MAX, |it| it.rlim_cur) }
+pub fn current() -> u64 {
+    limits().map_or(u64::MAX, |it| it.rlim_cur)
+}
 
 fn limits() -> io::Result<libc::rlimit> {
     let mut limit = libc::rlimit {
@@ -18,11 +20,12 @@ fn limits() -> io::Result<libc::rlimit> {
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } != 0 {
         return Err(io::Error::last_os_error());
     }
-Ok(limit) }
+    Ok(limit)
+}
 
 /// Raises the soft limit to the hard one, which needs no privilege, and returns it.
 pub fn raise() -> io::Result<u64> {
-let mut limit = limits()?;
+    let mut limit = limits()?;
     if limit.rlim_cur < limit.rlim_max {
         limit.rlim_cur = limit.rlim_max;
         // SAFETY: the kernel reads one rlimit.
@@ -40,13 +43,22 @@ pub fn has_free(wanted: u64) -> bool {
     let mut free = 0;
     while free < wanted {
         let next = numbers.by_ref().take(wanted as usize);
-        let mut polled = Vec::from_iter(next.map(|fd| libc::pollfd { fd, events: 0, revents: 0 }));
-        if polled.is_empty() { return false; }
+        let mut polled = Vec::from_iter(next.map(|fd| libc::pollfd {
+            fd,
+            events: 0,
+            revents: 0,
+        }));
+        if polled.is_empty() {
+            return false;
+        }
         // SAFETY: the pointer and the length are those of `polled`.
         if unsafe { libc::poll(polled.as_mut_ptr(), polled.len() as libc::nfds_t, 0) } < 0 {
             return true; // The attempt to open one will show it.
         }
-        free += polled.iter().filter(|it| it.revents & libc::POLLNVAL != 0).count() as u64;
+        free += polled
+            .iter()
+            .filter(|it| it.revents & libc::POLLNVAL != 0)
+            .count() as u64;
     }
     true
 }

@@ -41,7 +41,9 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let name = refresh(host, REUSE_MAX);
     let ended = poll_fn(|context| {
         let mut name = locked(&name);
-        if !name.is_in_flight { return Poll::Ready(()); }
+        if !name.is_in_flight {
+            return Poll::Ready(());
+        }
         name.waiting.push(context.waker().clone());
         Poll::Pending
     });
@@ -56,12 +58,16 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 
 /// Keeps the addresses of a host that may be needed while the name server is down. To be called periodically.
 pub fn prefetch(host: &str) {
-    if host.parse::<IpAddr>().is_err() { refresh(host, PREFETCH_INTERVAL); }
+    if host.parse::<IpAddr>().is_err() {
+        refresh(host, PREFETCH_INTERVAL);
+    }
 }
 
 fn refresh(host: &str, age_max: Duration) -> Arc<Mutex<Name>> {
     let mut names = locked(&NAMES);
-    if names.len() > NAMES_MAX { names.clear(); }
+    if names.len() > NAMES_MAX {
+        names.clear();
+    }
     let shared = names.entry(host.to_owned()).or_default().clone();
     let mut name = locked(&shared);
     if !name.is_in_flight && name.began_at.is_none_or(|at| at.elapsed() >= age_max) {
@@ -92,10 +98,15 @@ impl Name {
 
     fn next_addresses(&mut self, port: u16) -> io::Result<Vec<SocketAddr>> {
         let Some(first) = self.addresses.first() else {
-            return Err(io::Error::other(self.failure.as_deref().unwrap_or("the name has no address")));
+            return Err(io::Error::other(
+                self.failure.as_deref().unwrap_or("the name has no address"),
+            ));
         };
         let mut addresses = self.addresses.clone();
-        let preferred = addresses.iter().take_while(|it| it.is_ipv4() == first.is_ipv4()).count();
+        let preferred = addresses
+            .iter()
+            .take_while(|it| it.is_ipv4() == first.is_ipv4())
+            .count();
         addresses[..preferred].rotate_left(self.uses % preferred);
         addresses.iter_mut().for_each(|it| it.set_port(port));
         self.uses += 1;
@@ -103,4 +114,6 @@ impl Name {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> { mutex.lock().expect("lock poisoned") }
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("lock poisoned")
+}

@@ -91,7 +91,8 @@ pub fn offload_concurrent<T: Send + 'static>(
 
 /// Runs `call`, which waits for another machine, on a thread for such calls. Calls may run in any
 /// order.
-pub(crate) fn start_lookup(call: impl FnOnce() + Send + 'static) { LOOKUPS.start(Box::new(call));
+pub(crate) fn start_lookup(call: impl FnOnce() + Send + 'static) {
+    LOOKUPS.start(Box::new(call));
 }
 
 /// Runs the long computation `call` on a computing thread. It is queued immediately and runs to

@@ -36,7 +36,8 @@ use std::task::{Context, Poll, Waker};
 #[derive(Debug)]
 #[must_use = "a write must be run and given to finish_write"]
 pub struct PlannedLogWrite {
-    directory: Arc<Path>, priority: Priority,
+    directory: Arc<Path>,
+    priority: Priority,
     epochs: Option<Vec<EpochStart>>,
     roll: Option<Box<PlannedSegmentRoll>>,
     /// After a roll it goes to the new file.
@@ -138,7 +139,8 @@ impl PlannedLogWrite {
     /// One that changes nothing but the active segment's file.
     pub(super) fn of_file(log: &Log, write: FileWrite) -> Self {
         Self {
-            directory: log.directory.clone(), priority: Priority::of(&log.topic_partition.topic),
+            directory: log.directory.clone(),
+            priority: Priority::of(&log.topic_partition.topic),
             epochs: None,
             roll: None,
             write,
@@ -268,13 +270,17 @@ impl Caller {
     async fn write(self, write: &mut FileWrite, priority: Priority) -> Result<(), LogWriteFailure> {
         let pieces = std::mem::take(&mut write.pieces);
         let written = match self {
-// As after a failure, the cut frees the blocks that the file has reserved.
-_ if let Err(error) = space::require(write.file.disk(), priority) => Err(error),
+            // As after a failure, the cut frees the blocks that the file has reserved.
+            _ if let Err(error) = space::require(write.file.disk(), priority) => Err(error),
             // Only blocking calls get blocks of the reserve.
-Self::Shard(on) if priority == Priority::Metadata && space::is_full(on) => {
-let (file, position) = (write.file.clone(), write.position);
-Box::pin(self.call(DiskCallKind::Write, move || write_blocking(&file, &pieces, position))).await }
-Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await,
+            Self::Shard(on) if priority == Priority::Metadata && space::is_full(on) => {
+                let (file, position) = (write.file.clone(), write.position);
+                Box::pin(self.call(DiskCallKind::Write, move || {
+                    write_blocking(&file, &pieces, position)
+                }))
+                .await
+            }
+            Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await,
             Self::Blocking => write_blocking(&write.file, &pieces, write.position),
         };
         match written {
@@ -286,7 +292,7 @@ Self::Shard(_) => disk::write_in_ring(&write.file, pieces, write.position).await
     /// Removes what `write` has added to its file.
     async fn cut_back(self, write: &FileWrite, error: io::Error) -> LogWriteFailure {
         space::on_error(write.file.disk(), &error);
-let cut = match self {
+        let cut = match self {
             Self::Shard(_) => disk::set_length_in_ring(&write.file, write.position).await,
             Self::Blocking => disk::set_length(&write.file, write.position),
         };

@@ -61,11 +61,20 @@ pub(super) fn retry<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T>
     let mut pauses = 0;
     loop {
         let error = match call() {
-            Err(error) if space::is_lacking(&error) || matches!(errno(&error), Some(Errno::MFILE | Errno::NFILE)) => error,
+            Err(error)
+                if space::is_lacking(&error)
+                    || matches!(errno(&error), Some(Errno::MFILE | Errno::NFILE)) =>
+            {
+                error
+            }
             result => return result,
         };
         let (is_essential, is_stopping) = (IS_ESSENTIAL.get(), IS_STOPPING.load(Ordering::Relaxed));
-        let priority = if is_essential || is_stopping { Priority::Metadata } else { Priority::Records };
+        let priority = if is_essential || is_stopping {
+            Priority::Metadata
+        } else {
+            Priority::Records
+        };
         let full = DiskError::in_error(&error).filter(|_| space::is_lacking(&error));
         if full.is_some_and(|it| space::release_some(&it.path, priority)) {
             continue;

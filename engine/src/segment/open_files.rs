@@ -114,9 +114,12 @@ impl OpenSegmentCache {
     /// Registers an opened segment, and closes others if there are too many.
     pub(crate) fn opened(&self, segment: &Arc<SealedSegment>) {
         self.lock().push_back(Arc::downgrade(segment));
-let (max, open) = (self.max.load(Ordering::Relaxed), self.lock().len());
-// Partitions and connections may have taken the rest.
-self.close_beyond(match descriptors::allow(Use::Segment) { true => max, false => (open / 2).max(OPEN_MIN).min(max) });
+        let (max, open) = (self.max.load(Ordering::Relaxed), self.lock().len());
+        // Partitions and connections may have taken the rest.
+        self.close_beyond(match descriptors::allow(Use::Segment) {
+            true => max,
+            false => (open / 2).max(OPEN_MIN).min(max),
+        });
     }
 
     /// Calls `open`. If the process has no free descriptor, closes half of the segments and calls

@@ -29,6 +29,8 @@ pub struct BrokerHeartbeatRequest {
     pub chiplog_min_insync_replicas: i32,
     /// Versions 0 to 1 as tag 10001.
     pub chiplog_log_ends: Vec<ChiplogLogEnd>,
+    /// Versions 0 to 1 as tag 10002.
+    pub chiplog_compares_logs: bool,
 }
 
 impl Default for BrokerHeartbeatRequest {
@@ -42,6 +44,7 @@ impl Default for BrokerHeartbeatRequest {
             offline_log_dirs: Vec::new(),
             chiplog_min_insync_replicas: 0,
             chiplog_log_ends: Vec::new(),
+            chiplog_compares_logs: false,
         }
     }
 }
@@ -83,12 +86,14 @@ impl BrokerHeartbeatRequest {
         let mut offline_log_dirs = Vec::new();
         let mut chiplog_min_insync_replicas = 0;
         let mut chiplog_log_ends = Vec::new();
+        let mut chiplog_compares_logs = false;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 1 => offline_log_dirs = d.array(16, version, element::read_uuid),
                 10000 => chiplog_min_insync_replicas = d.i32(),
                 10001 => chiplog_log_ends = d.array(37, version, ChiplogLogEnd::read),
+                10002 => chiplog_compares_logs = d.bool(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -101,6 +106,7 @@ impl BrokerHeartbeatRequest {
             offline_log_dirs,
             chiplog_min_insync_replicas,
             chiplog_log_ends,
+            chiplog_compares_logs,
         }
     }
 
@@ -128,6 +134,11 @@ impl BrokerHeartbeatRequest {
             if !self.chiplog_log_ends.is_empty() {
                 let tag = e.begin_tag(&mut tags, 10001);
                 e.array(&self.chiplog_log_ends, version, ChiplogLogEnd::write);
+                e.end_tag(tag);
+            }
+            if self.chiplog_compares_logs {
+                let tag = e.begin_tag(&mut tags, 10002);
+                e.bool(self.chiplog_compares_logs);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

@@ -35,8 +35,8 @@ pub struct BrokerRegistrationRequest<'a> {
     pub previous_broker_epoch: i64,
     /// Versions 0 to 4 as tag 10000.
     pub chiplog_min_insync_replicas: i32,
-    /// Versions 0 to 4 as tag 10001.
-    pub chiplog_without_power_loss: bool,
+    /// Versions 0 to 4 as tag 10002.
+    pub chiplog_compares_logs: bool,
 }
 
 impl Default for BrokerRegistrationRequest<'_> {
@@ -52,7 +52,7 @@ impl Default for BrokerRegistrationRequest<'_> {
             log_dirs: Vec::new(),
             previous_broker_epoch: -1,
             chiplog_min_insync_replicas: 0,
-            chiplog_without_power_loss: false,
+            chiplog_compares_logs: false,
         }
     }
 }
@@ -98,7 +98,7 @@ impl<'a> BrokerRegistrationRequest<'a> {
             log_dirs: self.log_dirs,
             previous_broker_epoch: self.previous_broker_epoch,
             chiplog_min_insync_replicas: self.chiplog_min_insync_replicas,
-            chiplog_without_power_loss: self.chiplog_without_power_loss,
+            chiplog_compares_logs: self.chiplog_compares_logs,
         }
     }
 
@@ -117,12 +117,12 @@ impl<'a> BrokerRegistrationRequest<'a> {
         };
         let previous_broker_epoch = if version >= 3 { d.i64() } else { -1 };
         let mut chiplog_min_insync_replicas = 0;
-        let mut chiplog_without_power_loss = false;
+        let mut chiplog_compares_logs = false;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 10000 => chiplog_min_insync_replicas = d.i32(),
-                10001 => chiplog_without_power_loss = d.bool(),
+                10002 => chiplog_compares_logs = d.bool(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -137,7 +137,7 @@ impl<'a> BrokerRegistrationRequest<'a> {
             log_dirs,
             previous_broker_epoch,
             chiplog_min_insync_replicas,
-            chiplog_without_power_loss,
+            chiplog_compares_logs,
         }
     }
 
@@ -166,9 +166,9 @@ impl<'a> BrokerRegistrationRequest<'a> {
                 e.i32(self.chiplog_min_insync_replicas);
                 e.end_tag(tag);
             }
-            if self.chiplog_without_power_loss {
-                let tag = e.begin_tag(&mut tags, 10001);
-                e.bool(self.chiplog_without_power_loss);
+            if self.chiplog_compares_logs {
+                let tag = e.begin_tag(&mut tags, 10002);
+                e.bool(self.chiplog_compares_logs);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

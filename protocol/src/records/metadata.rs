@@ -36,6 +36,8 @@ pub struct RegisterBrokerRecord<'a> {
     pub log_dirs: Vec<Uuid>,
     /// Versions 0 to 3 as tag 10000.
     pub chiplog_min_insync_replicas: i32,
+    /// Versions 0 to 3 as tag 10002.
+    pub chiplog_compares_logs: bool,
 }
 
 impl Default for RegisterBrokerRecord<'_> {
@@ -52,6 +54,7 @@ impl Default for RegisterBrokerRecord<'_> {
             in_controlled_shutdown: false,
             log_dirs: Vec::new(),
             chiplog_min_insync_replicas: 0,
+            chiplog_compares_logs: false,
         }
     }
 }
@@ -98,6 +101,7 @@ impl<'a> RegisterBrokerRecord<'a> {
             in_controlled_shutdown: self.in_controlled_shutdown,
             log_dirs: self.log_dirs,
             chiplog_min_insync_replicas: self.chiplog_min_insync_replicas,
+            chiplog_compares_logs: self.chiplog_compares_logs,
         }
     }
 
@@ -113,11 +117,13 @@ impl<'a> RegisterBrokerRecord<'a> {
         let in_controlled_shutdown = if version >= 1 { d.bool() } else { false };
         let mut log_dirs = Vec::new();
         let mut chiplog_min_insync_replicas = 0;
+        let mut chiplog_compares_logs = false;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 3 => log_dirs = d.array(16, version, element::read_uuid),
                 10000 => chiplog_min_insync_replicas = d.i32(),
+                10002 => chiplog_compares_logs = d.bool(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -133,6 +139,7 @@ impl<'a> RegisterBrokerRecord<'a> {
             in_controlled_shutdown,
             log_dirs,
             chiplog_min_insync_replicas,
+            chiplog_compares_logs,
         }
     }
 
@@ -167,6 +174,11 @@ impl<'a> RegisterBrokerRecord<'a> {
             if self.chiplog_min_insync_replicas != 0 {
                 let tag = e.begin_tag(&mut tags, 10000);
                 e.i32(self.chiplog_min_insync_replicas);
+                e.end_tag(tag);
+            }
+            if self.chiplog_compares_logs {
+                let tag = e.begin_tag(&mut tags, 10002);
+                e.bool(self.chiplog_compares_logs);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

@@ -92,8 +92,10 @@ impl InvariantChecker {
         }
     }
 
-/// The epoch of the last committed record.
-pub fn committed_epoch(&self) -> Option<LeaderEpoch> { self.committed.last().map(|it| it.epoch) }
+    /// The epoch of the last committed record.
+    pub fn committed_epoch(&self) -> Option<LeaderEpoch> {
+        self.committed.last().map(|it| it.epoch)
+    }
 
     /// Whether a broker's log has all committed records.
     pub fn is_complete(&mut self, broker: &Broker) -> bool {

@@ -8,10 +8,11 @@
 
 mod active_controller;
 mod backups;
-mod cluster; mod progress;
+mod cluster;
 mod lifecycle;
 mod metadata;
 mod network;
+mod progress;
 mod quorum;
 mod random_schedule;
 mod replicas;

@@ -168,18 +168,23 @@ impl ConnectionRegistry {
         }
     }
 
-/// Idle connections must not lock out other brokers and operators, nor keep partitions offline.
-fn close_spare(&self, shard: &Shard, now: Instant) {
-    let all = self.all.borrow();
-    if all.len() * shard.count() <= KEPT_CONNECTIONS || descriptors::allow(Use::IdleConnection) { return; }
-    let mut idle = Vec::from_iter(all.values().map(|served| &served.connection));
-    idle.retain(|it| it.is_idle() && it.silent_since() + SPARE_IDLE_MIN < now);
-    idle.sort_by_key(|it| it.silent_since());
-    for connection in idle.iter().take(SPARE_CLOSED_MAX) {
-        tracing::warn!("closing idle connections, since few descriptors are left. Raise the limit (ulimit -n)");
-        connection.close("it is idle, and few descriptors are left");
+    /// Idle connections must not lock out other brokers and operators, nor keep partitions offline.
+    fn close_spare(&self, shard: &Shard, now: Instant) {
+        let all = self.all.borrow();
+        if all.len() * shard.count() <= KEPT_CONNECTIONS || descriptors::allow(Use::IdleConnection)
+        {
+            return;
+        }
+        let mut idle = Vec::from_iter(all.values().map(|served| &served.connection));
+        idle.retain(|it| it.is_idle() && it.silent_since() + SPARE_IDLE_MIN < now);
+        idle.sort_by_key(|it| it.silent_since());
+        for connection in idle.iter().take(SPARE_CLOSED_MAX) {
+            tracing::warn!(
+                "closing idle connections, since few descriptors are left. Raise the limit (ulimit -n)"
+            );
+            connection.close("it is idle, and few descriptors are left");
+        }
     }
-}
 
     /// Closes connections above `max.connections`, the least recently used first.
     fn close_surplus(&self, shard: &Shard) {
@@ -197,14 +202,18 @@ fn close_spare(&self, shard: &Shard, now: Instant) {
 }
 
 /// Closes stalled and surplus connections for as long as the shard runs.
-pub async fn close_forever(shard: Rc<Shard>) { let mut closes_all_from = ring::timer::now();
+pub async fn close_forever(shard: Rc<Shard>) {
+    let mut closes_all_from = ring::timer::now();
     loop {
         ring::timer::sleep(CHECK_INTERVAL).await;
         let connections = ConnectionRegistry::of(&shard);
         connections.close_stalled(&shard, ring::timer::now());
-        connections.close_surplus(&shard); if shard.node.is_cut_off() && ring::timer::now() >= closes_all_from {
-closes_all_from = ring::timer::now() + CUT_OFF_INTERVAL;
-connections.close_all("the broker is cut off from its cluster"); } connections.close_spare(&shard, ring::timer::now());
+        connections.close_surplus(&shard);
+        if shard.node.is_cut_off() && ring::timer::now() >= closes_all_from {
+            closes_all_from = ring::timer::now() + CUT_OFF_INTERVAL;
+            connections.close_all("the broker is cut off from its cluster");
+        }
+        connections.close_spare(&shard, ring::timer::now());
     }
 }
 

@@ -151,15 +151,24 @@ impl LogDirectories {
         self.create_log(partition, topic_id, config)
     }
 
-/// The disk of a log that could not be opened. The start has renamed those of other topic ids.
-pub fn disk_of_unopened(&self, partition: &TopicPartition) -> Option<ring::MountedFileSystem> {
- Some(self.all[self.missing.unopened().get(partition)?.directory].disk()) }
+    /// The disk of a log that could not be opened. The start has renamed those of other topic ids.
+    pub fn disk_of_unopened(&self, partition: &TopicPartition) -> Option<ring::MountedFileSystem> {
+        Some(self.all[self.missing.unopened().get(partition)?.directory].disk())
+    }
 
-/// Deletes such a log. Blocks.
-pub fn delete_unopened(&self, partition: &TopicPartition) -> io::Result<()> {
- let directory = self.missing.unopened().get(partition).map(|it| it.directory);
- if let Some(n) = directory { self.all[n].remove_closed_log(partition)?; self.missing.forget(partition); }
- Ok(()) }
+    /// Deletes such a log. Blocks.
+    pub fn delete_unopened(&self, partition: &TopicPartition) -> io::Result<()> {
+        let directory = self
+            .missing
+            .unopened()
+            .get(partition)
+            .map(|it| it.directory);
+        if let Some(n) = directory {
+            self.all[n].remove_closed_log(partition)?;
+            self.missing.forget(partition);
+        }
+        Ok(())
+    }
 
     /// Opens a log that could not be opened, if its pause is over, or creates a log that is
     /// missing.

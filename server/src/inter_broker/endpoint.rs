@@ -19,7 +19,9 @@ pub fn endpoint_of(shard: &Shard, broker: BrokerId) -> Option<AdvertisedEndpoint
 pub async fn prefetch_forever(shard: Rc<Shard>) {
     while !shard.is_stopping() {
         for broker in shard.image().brokers().filter(|it| !it.fenced) {
-            if let Some(endpoint) = endpoint_of(&shard, broker.id) { ring::net::prefetch(&endpoint.host); }
+            if let Some(endpoint) = endpoint_of(&shard, broker.id) {
+                ring::net::prefetch(&endpoint.host);
+            }
         }
         ring::timer::sleep(Duration::from_secs(1)).await;
     }

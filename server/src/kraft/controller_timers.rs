@@ -45,7 +45,8 @@ pub fn start(
 ) {
     ring::spawn(publish_forever(shard.clone(), settings.clone()));
     ring::spawn(register(shard.clone(), endpoints));
-    ring::spawn(fence_forever(shard.clone())); ring::spawn(super::describe_voters::serve_forever(status_of(shard)));
+    ring::spawn(fence_forever(shard.clone()));
+    ring::spawn(super::describe_voters::serve_forever(status_of(shard)));
     ring::spawn(super::watch_log_comparisons::watch_forever(shard.clone()));
     let no_op = |_: &KraftDecisionContext<'_>| vec![MetadataRecord::NoOp(NoOpRecord {})];
     let preferred =
@@ -151,9 +152,12 @@ async fn fence_forever(shard: Rc<Shard>) {
             Ok(status.with_sessions(|it| heartbeat::fence_expired(context, it)))
         });
         let now = match fenced.await {
-            Ok(brokers) => { for broker in brokers {
+            Ok(brokers) => {
+                for broker in brokers {
                     tracing::warn!(%broker, "fenced a broker that has sent no heartbeat for broker.session.timeout.ms");
-} ring::timer::read_clock() }
+                }
+                ring::timer::read_clock()
+            }
             Err(_) => ring::timer::read_clock() + PAUSE_MIN,
         };
         let image = KraftVoterHandle::of(&shard).committed().image;

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
-use protocol::messages::describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse, ReplicaState, RequestPartitionData, RequestTopicData};
+use protocol::messages::describe_quorum::{
+    DescribeQuorumRequest, DescribeQuorumResponse, ReplicaState, RequestPartitionData,
+    RequestTopicData,
+};
 use protocol::topic_name::CLUSTER_METADATA;
 
 use crate::inter_broker::broker_connection::error_of;
@@ -27,13 +30,26 @@ pub async fn serve_forever(status: Arc<KraftControllerStatus>) {
 }
 
 async fn describe(node: &KraftBrokerStatus) -> Result<Vec<ReplicaState>, ControllerRequestError> {
-    let request = DescribeQuorumRequest { topics: vec![RequestTopicData { topic_name: CLUSTER_METADATA.into(), partitions: vec![RequestPartitionData { partition_index: 0 }] }] };
+    let request = DescribeQuorumRequest {
+        topics: vec![RequestTopicData {
+            topic_name: CLUSTER_METADATA.into(),
+            partitions: vec![RequestPartitionData { partition_index: 0 }],
+        }],
+    };
     let connection = KraftControllerConnection::open(node, TIMEOUT).await?;
     let encode = |out: &mut _, version| request.encode(out, version);
-    let received = connection.send_request(node, ApiKey::DescribeQuorum, VERSION, TIMEOUT, encode).await?;
+    let received = connection
+        .send_request(node, ApiKey::DescribeQuorum, VERSION, TIMEOUT, encode)
+        .await?;
     let response = received.decode(DescribeQuorumResponse::decode)?;
-    let partition = response.topics.into_iter().flat_map(|it| it.partitions).next();
-    let partition = partition.ok_or(ControllerRequestError::Rejected(error_of(response.error_code)))?;
+    let partition = response
+        .topics
+        .into_iter()
+        .flat_map(|it| it.partitions)
+        .next();
+    let partition = partition.ok_or(ControllerRequestError::Rejected(error_of(
+        response.error_code,
+    )))?;
     match error_of(partition.error_code) {
         ErrorCode::None => Ok(partition.current_voters),
         code => Err(ControllerRequestError::Rejected(code)),

@@ -168,7 +168,7 @@ async fn send(
             offline_log_dirs: state.failed_directories.clone(),
             chiplog_min_insync_replicas: registration.min_insync_replicas,
             chiplog_compares_logs: !registration.is_migrating(),
-chiplog_log_ends: status.log_ends(),
+            chiplog_log_ends: status.log_ends(),
         };
         request.encode(encoder, version)
     });

@@ -33,11 +33,16 @@ enum Peer {
 
 /// Runs on the metadata shard. The next accepted heartbeat ends the state.
 pub async fn watch_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
-    let Some(session) = shard.config.kraft.as_ref().map(|it| it.session_timeout) else { return; };
+    let Some(session) = shard.config.kraft.as_ref().map(|it| it.session_timeout) else {
+        return;
+    };
     let has_expired = || status.since_last_heartbeat() > Some(session);
     while !shard.is_stopping() {
         ring::timer::sleep(INTERVAL).await;
-        let cause = match has_expired() { true => find_cause(&shard).await, false => None };
+        let cause = match has_expired() {
+            true => find_cause(&shard).await,
+            false => None,
+        };
         let cause = cause.filter(|_| has_expired());
         if let Some(cause) = cause {
             tracing::error!(
@@ -50,15 +55,21 @@ pub async fn watch_forever(shard: Rc<Shard>, status: Arc<KraftBrokerStatus>) {
 
 async fn find_cause(shard: &Rc<Shard>) -> Option<&'static str> {
     let image = shard.image();
-    let others = image.brokers().filter(|it| !it.fenced && it.id != shard.node.broker_id);
-    let endpoints = others.filter_map(|it| endpoint_of(shard, it.id)).take(ASKED_BROKERS_MAX);
+    let others = image
+        .brokers()
+        .filter(|it| !it.fenced && it.id != shard.node.broker_id);
+    let endpoints = others
+        .filter_map(|it| endpoint_of(shard, it.id))
+        .take(ASKED_BROKERS_MAX);
     let asked = Vec::from_iter(endpoints.map(|endpoint| {
         let (shard, (done, result)) = (shard.clone(), oneshot());
         ring::spawn(async move { done.send(ask(&shard, &endpoint).await) });
         result
     }));
     let mut peers = Vec::new();
-    for result in asked { peers.extend(result.await); }
+    for result in asked {
+        peers.extend(result.await);
+    }
     if peers.contains(&Peer::HasFencedThis) {
         return Some("another broker no longer lists it");
     }
@@ -74,11 +85,29 @@ async fn ask(shard: &Shard, endpoint: &AdvertisedEndpoint) -> Peer {
     }
 }
 
-async fn is_listed_by(shard: &Shard, endpoint: &AdvertisedEndpoint) -> Result<bool, BrokerConnectionError> {
+async fn is_listed_by(
+    shard: &Shard,
+    endpoint: &AdvertisedEndpoint,
+) -> Result<bool, BrokerConnectionError> {
     let me = shard.node.broker_id.0;
-    let connection = BrokerConnection::open(&shard.node.listener_security, endpoint, format!("broker-{me}-isolation"), TIMEOUT).await?;
-    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
-    let sent = connection.send_request(ApiKey::Metadata, METADATA_VERSION, |out, version| request.encode(out, version))?;
+    let connection = BrokerConnection::open(
+        &shard.node.listener_security,
+        endpoint,
+        format!("broker-{me}-isolation"),
+        TIMEOUT,
+    )
+    .await?;
+    let request = MetadataRequest {
+        topics: Some(Vec::new()),
+        ..Default::default()
+    };
+    let sent = connection.send_request(ApiKey::Metadata, METADATA_VERSION, |out, version| {
+        request.encode(out, version)
+    })?;
     let received = sent.response(TIMEOUT).await?;
-    Ok(received.decode(MetadataResponse::decode)?.brokers.iter().any(|it| it.node_id == me))
+    Ok(received
+        .decode(MetadataResponse::decode)?
+        .brokers
+        .iter()
+        .any(|it| it.node_id == me))
 }

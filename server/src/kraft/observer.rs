@@ -95,12 +95,15 @@ impl SharedKraftMetadataLogCopy {
         found.await.ok().flatten()
     }
 
-/// The controller knows which logs are from a backup (`start/restored_directories`).
-pub async fn remove_unverified_end(&self) {
-let removed = self.with_copy(DiskCallKind::Write, |it| Ok(unverified_end::remove(it.directory())?));
-if let Err(error) = removed.await {
+    /// The controller knows which logs are from a backup (`start/restored_directories`).
+    pub async fn remove_unverified_end(&self) {
+        let removed = self.with_copy(DiskCallKind::Write, |it| {
+            Ok(unverified_end::remove(it.directory())?)
+        });
+        if let Err(error) = removed.await {
             tracing::warn!(%error, "could not remove a file; the next start may take the logs for a backup");
-} }
+        }
+    }
 
     pub(super) async fn with_copy<T: Send + 'static>(
         &self,
@@ -115,7 +118,9 @@ if let Err(error) = removed.await {
             copy.as_mut()
                 .map_or(Err(KraftMetadataLogCopyError::Closed), call)
         };
-        self.disk.offload(kind, || engine::reserves::essential(locked)).await
+        self.disk
+            .offload(kind, || engine::reserves::essential(locked))
+            .await
     }
 }
 
@@ -219,7 +224,9 @@ impl KraftMetadataObserverTask {
             Ok(response) => self.on_response(&request, &response).await?,
             Err(error) => self.on_failure(&request.destination, &error),
         }
-for voter in self.raft.voters() { ring::net::prefetch(&voter.endpoint.host); }
+        for voter in self.raft.voters() {
+            ring::net::prefetch(&voter.endpoint.host);
+        }
         // After an installed snapshot, the figures differ from those before the actions.
         self.report_state();
         Ok(())

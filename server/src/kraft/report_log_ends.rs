@@ -47,8 +47,15 @@ impl ShardRequest for LogEndsShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let end_of = |key: &TopicIdPartition| {
-if shard.owns(key) && shard.node.offline.contains(key) {
-return Some(ChiplogLogEnd { topic_id: key.topic_id, partition_index: key.partition.0, leader_epoch: key.state_in(&shard.image())?.leader_epoch.0, last_epoch: -1, end_offset: -1 }); }
+            if shard.owns(key) && shard.node.offline.contains(key) {
+                return Some(ChiplogLogEnd {
+                    topic_id: key.topic_id,
+                    partition_index: key.partition.0,
+                    leader_epoch: key.state_in(&shard.image())?.leader_epoch.0,
+                    last_epoch: -1,
+                    end_offset: -1,
+                });
+            }
             let partition = shard.partition(key)?;
             if partition.leader().is_ok() || partition.followed_leader().is_some() {
                 return None;

@@ -339,9 +339,7 @@ impl KraftVoterTask {
                 id,
                 destination,
                 request,
-            } => self
-                .connections
-                .send(id, &self.raft, destination, request),
+            } => self.connections.send(id, &self.raft, destination, request),
             RaftReplicaAction::Respond { token, response } => {
                 let content = match response.source() {
                     Some(source) => copy.with_copy(DISK_CALL, move |it| it.read(source)).await?,
@@ -356,7 +354,9 @@ impl KraftVoterTask {
                     done.send(result);
                 }
             }
-            RaftReplicaAction::Report(report @ (RaftReplicaReport::Superseded(..) | RaftReplicaReport::SecondQuorum(..))) => {
+            RaftReplicaAction::Report(
+                report @ (RaftReplicaReport::Superseded(..) | RaftReplicaReport::SecondQuorum(..)),
+            ) => {
                 tracing::error!("{report}");
                 let directory = self.store_checkpoint(KraftVoterCheckpoint::Superseded);
                 return Err(KraftObserverError::Superseded(directory.await?));

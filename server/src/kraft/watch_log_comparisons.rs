@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::kraft_control::leaderless::{
-    Wait, drop_outdated_eligible, waiting,
-};
+use controller::kraft_control::leaderless::{Wait, drop_outdated_eligible, waiting};
 use controller::{MetadataImage, MetadataRecord, MetadataRecordsAndResponse};
 use protocol::ids::{BrokerId, PartitionIndex};
 
@@ -66,7 +64,8 @@ pub fn elected_by(image: &MetadataImage, records: &[MetadataRecord]) -> BTreeMap
             && change.leader >= 0
             && let Some(topic) = image.topic_by_id(change.topic_id)
             && let Some(before) = topic.partition(PartitionIndex(change.partition_id))
-            && before.awaits_log_ends() && (!before.unclean.is_empty() || !before.isr.contains(&BrokerId(change.leader)))
+            && before.awaits_log_ends()
+            && (!before.unclean.is_empty() || !before.isr.contains(&BrokerId(change.leader)))
         {
             let names = elected.entry(change.leader).or_default();
             names.push(format!("{}-{}", topic.name, change.partition_id));
@@ -91,8 +90,14 @@ pub fn report_elected(elected: &BTreeMap<i32, Vec<String>>) {
 
 fn report_wait(wait: &Wait, names: &[String]) {
     let (brokers, awaited) = match wait {
-        Wait::Absent(ids) => (ids, "to return, since the running replicas may lack records"),
-        Wait::MissingLogs(ids) => (ids, "to get its newest logs back, which had all committed records"),
+        Wait::Absent(ids) => (
+            ids,
+            "to return, since the running replicas may lack records",
+        ),
+        Wait::MissingLogs(ids) => (
+            ids,
+            "to get its newest logs back, which had all committed records",
+        ),
         Wait::Reports(ids) => (ids, "to report the ends of its logs"),
     };
     let brokers = Vec::from_iter(brokers.iter().map(|id| id.0.to_string())).join(", ");

@@ -178,10 +178,17 @@ pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) 
 }
 
 async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
-let purpose = if shard.node.is_kraft_controller() { Use::ControllerConnection } else { Use::Connection };
+    let purpose = if shard.node.is_kraft_controller() {
+        Use::ControllerConnection
+    } else {
+        Use::Connection
+    };
     while !shard.is_stopping() && !from.is_closed.get() {
         match from.socket.accept().await {
-Ok((stream, _)) if !descriptors::allow(purpose) => { drop(stream); wait_for_descriptors(&shard, &from, purpose).await; }
+            Ok((stream, _)) if !descriptors::allow(purpose) => {
+                drop(stream);
+                wait_for_descriptors(&shard, &from, purpose).await;
+            }
 
             Ok((stream, peer)) => {
                 if let Some(stream) = from.address_throttle.admit(&shard, peer, stream)
@@ -203,7 +210,10 @@ Ok((stream, _)) if !descriptors::allow(purpose) => { drop(stream); wait_for_desc
 async fn wait_for_descriptors(shard: &Shard, from: &SocketAcceptor, purpose: Use) {
     let _turn = from.admission.lock().await;
     while !shard.is_stopping() && !from.is_closed.get() && !descriptors::allow(purpose) {
-        tracing::error!(limit = ring::file_limit::current(), "Too many open files: new connections wait. Raise the limit (ulimit -n)");
+        tracing::error!(
+            limit = ring::file_limit::current(),
+            "Too many open files: new connections wait. Raise the limit (ulimit -n)"
+        );
         wait_for_limit(from, REST_AFTER_ERROR).await;
     }
 }

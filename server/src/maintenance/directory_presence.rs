@@ -15,8 +15,8 @@ use protocol::ids::Uuid;
 use ring::{DiskCallKind, MountedFileSystem};
 
 use crate::directories::LogDirectories;
-use crate::node::kraft_status::KraftBrokerStatus;
 use crate::logging::rate_limit::LineLimit;
+use crate::node::kraft_status::KraftBrokerStatus;
 use crate::shard::Shard;
 
 const INTERVAL_MAX: Duration = Duration::from_secs(5);
@@ -27,20 +27,42 @@ const REPETITIONS_MAX: u32 = 6;
 pub fn start(shard: &Rc<Shard>) {
     for (directory, disk) in shard.node.directories.disks() {
         let shard = shard.clone();
-ring::spawn(async move {
-let interval = INTERVAL_MAX.min(shard.config.replica_high_watermark_checkpoint_interval);
-check_until_offline(&shard.node.directories, directory, disk, interval, Some(&shard)).await;
-}); } }
-
-/// Ends a node that is only a controller when the directory of its metadata log is gone.
-pub async fn check_for_controller(directories: Arc<LogDirectories>, id: Uuid, status: Arc<KraftBrokerStatus>) {
-let mut disks = directories.disks().into_iter();
-if let Some((_, disk)) = disks.find(|it| it.0 == id) {
-check_until_offline(&directories, id, disk, INTERVAL_MAX, None).await; }
-if let Some(reason) = directories.fatal_failure() { status.fail(reason.to_string()); }
+        ring::spawn(async move {
+            let interval =
+                INTERVAL_MAX.min(shard.config.replica_high_watermark_checkpoint_interval);
+            check_until_offline(
+                &shard.node.directories,
+                directory,
+                disk,
+                interval,
+                Some(&shard),
+            )
+            .await;
+        });
+    }
 }
 
-async fn check_until_offline(directories: &Arc<LogDirectories>, id: Uuid, disk: MountedFileSystem, interval: Duration, shard: Option<&Shard>) {
+/// Ends a node that is only a controller when the directory of its metadata log is gone.
+pub async fn check_for_controller(
+    directories: Arc<LogDirectories>,
+    id: Uuid,
+    status: Arc<KraftBrokerStatus>,
+) {
+    if let Some((_, disk)) = directories.disks().find(|it| it.0 == id) {
+        check_until_offline(&directories, id, disk, INTERVAL_MAX, None).await;
+    }
+    if let Some(reason) = directories.fatal_failure() {
+        status.fail(reason.to_string());
+    }
+}
+
+async fn check_until_offline(
+    directories: &Arc<LogDirectories>,
+    id: Uuid,
+    disk: MountedFileSystem,
+    interval: Duration,
+    shard: Option<&Shard>,
+) {
     let mut failures = 0;
     loop {
         ring::timer::sleep(interval).await;
@@ -53,7 +75,9 @@ async fn check_until_offline(directories: &Arc<LogDirectories>, id: Uuid, disk: 
             if std::mem::take(&mut failures) > 0 {
                 tracing::info!(directory_id = %id, "the log directory has returned");
             }
-            if let Some(shard) = shard { record_run(shard, id, disk).await; }
+            if let Some(shard) = shard {
+                record_run(shard, id, disk).await;
+            }
             continue;
         };
         let shared = directories.clone();

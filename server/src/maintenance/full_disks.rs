@@ -22,7 +22,9 @@ async fn check_until_offline(directories: Arc<LogDirectories>, id: Uuid, disk: M
     let mut was_full = false;
     while !directories.has_failed(id) {
         let shared = directories.clone();
-        let checked = disk.offload(DiskCallKind::Read, move || space::check(disk, shared.path_of(id)));
+        let checked = disk.offload(DiskCallKind::Read, move || {
+            space::check(disk, shared.path_of(id))
+        });
         // `directory_presence` reports a directory that cannot be read.
         let is_full = checked.await.unwrap_or(was_full);
         let directory = directories.path_of(id).display();
@@ -31,7 +33,9 @@ async fn check_until_offline(directories: Arc<LogDirectories>, id: Uuid, disk: M
                 %directory,
                 "the disk is full, and takes no records until space is freed. Reading, retention and deleting topics go on"
             ),
-            (true, false) => tracing::info!(%directory, "the disk has free space, and takes records again"),
+            (true, false) => {
+                tracing::info!(%directory, "the disk has free space, and takes records again")
+            }
             _ => {}
         }
         was_full = is_full;

@@ -13,7 +13,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use controller::image::{MetadataImage, PartitionImage};
-use controller::replica_directories::{self, AssignedDirectory, directory_of, directory_of_incomplete_log};
+use controller::replica_directories::{
+    self, AssignedDirectory, directory_of, directory_of_incomplete_log,
+};
 use engine::log::Log;
 use protocol::ids::{BrokerId, Offset, Uuid};
 use ring::event::LocalNotify;
@@ -150,8 +152,12 @@ pub fn replaces_last_in_sync(node: &SharedNodeState, state: &PartitionImage, log
         return directories.deleted_logs().contains(partition);
     };
     if let Some(more) = LINES.due(partition) {
-        let role = if state.isr == [node.broker_id] { "last in-sync" } else { "eligible" };
-let cause = match recorded {
+        let role = if state.isr == [node.broker_id] {
+            "last in-sync"
+        } else {
+            "eligible"
+        };
+        let cause = match recorded {
             DIRECTORY_OF_DELETED_LOGS => {
                 "has lost its log. Put that back in place of the empty one while the broker is stopped"
             }
@@ -177,7 +183,9 @@ pub fn is_candidate(broker: BrokerId, state: &PartitionImage) -> bool {
     (state.isr == [broker] || state.eligible_leaders.contains(&broker)) && state.replicas.len() > 1
 }
 
-fn waits_for(broker: BrokerId, state: &PartitionImage) -> bool { state.leader.is_none() && is_candidate(broker, state) }
+fn waits_for(broker: BrokerId, state: &PartitionImage) -> bool {
+    state.leader.is_none() && is_candidate(broker, state)
+}
 
 /// Returns when the controller cannot elect the replicas whose logs the start has found deleted. The broker must be
 /// fenced until then.

@@ -238,16 +238,26 @@ async fn remove_partitions(shard: &Rc<Shard>, topic: &TopicImage) {
         let key = TopicIdPartition::new(topic.id, *index);
         // A failure is logged, and the next start renames the log.
         let _ = shard.delete_partition(&key).await;
-if shard.owns(&key) { delete_unopened(shard, TopicPartition::new(&topic.name, *index)).await; }
+        if shard.owns(&key) {
+            delete_unopened(shard, TopicPartition::new(&topic.name, *index)).await;
+        }
     }
 }
 
 async fn delete_unopened(shard: &Shard, partition: TopicPartition) {
-let directories = shard.node.directories.clone();
-let Some(disk) = directories.disk_of_unopened(&partition) else { return };
-if let Err(error) = disk.offload(ring::DiskCallKind::Change, move || directories.delete_unopened(&partition)).await {
+    let directories = shard.node.directories.clone();
+    let Some(disk) = directories.disk_of_unopened(&partition) else {
+        return;
+    };
+    if let Err(error) = disk
+        .offload(ring::DiskCallKind::Change, move || {
+            directories.delete_unopened(&partition)
+        })
+        .await
+    {
         tracing::error!(%error, "could not delete the log of a deleted topic; the next start renames it to -stray");
-} }
+    }
+}
 
 async fn remove_moved_replica(shard: &Rc<Shard>, key: &TopicIdPartition) {
     static LINES: LineLimit = LineLimit::new(1000, 1);

@@ -63,9 +63,9 @@ pub enum NodeNotReadyReason {
     /// The directory of its metadata log is gone, or the last one for partitions. The text names it.
     #[error("{0}")]
     NoLogDirectory(String),
-/// Its metadata is probably outdated, and other brokers lead its partitions.
-#[error("the node is cut off from its cluster; its log has the details")]
-CutOff,
+    /// Its metadata is probably outdated, and other brokers lead its partitions.
+    #[error("the node is cut off from its cluster; its log has the details")]
+    CutOff,
     /// It has received the signal to stop.
     #[error("the node is shutting down")]
     Stopping,

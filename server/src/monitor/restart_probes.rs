@@ -32,9 +32,9 @@ pub enum NodeMetadataNotCurrentError {
     /// The controller has not yet learnt of its new session, or has fenced it.
     #[error("the controller does not count the node as a live broker")]
     NotAlive,
-/// The state of the other voters is not known.
-#[error("the leader of the metadata quorum does not describe it: {0}")]
-UnknownVoters(String),
+    /// The state of the other voters is not known.
+    #[error("the leader of the metadata quorum does not describe it: {0}")]
+    UnknownVoters(String),
 }
 
 impl NodeHealthAndMetricsSource {
@@ -65,9 +65,13 @@ impl NodeHealthAndMetricsSource {
         &self,
     ) -> Result<BrokerSafeToStopReport, NodeMetadataNotCurrentError> {
         let (node, image) = self.current_metadata()?;
-        let mut report = BrokerSafeToStopReport::default(); if let Some(voter) = self.voter.get() {
-let voters = voter.describe_voters(describe_voters::TIMEOUT).map_err(NodeMetadataNotCurrentError::UnknownVoters)?;
-report.add_quorum(node.broker_id.0, &voters); }
+        let mut report = BrokerSafeToStopReport::default();
+        if let Some(voter) = self.voter.get() {
+            let voters = voter
+                .describe_voters(describe_voters::TIMEOUT)
+                .map_err(NodeMetadataNotCurrentError::UnknownVoters)?;
+            report.add_quorum(node.broker_id.0, &voters);
+        }
         // Deriving the settings of a topic takes much longer than checking its partitions.
         let mut default_min = None;
         for topic in image.topics() {
@@ -90,9 +94,14 @@ report.add_quorum(node.broker_id.0, &voters); }
     fn current_metadata(
         &self,
     ) -> Result<(&SharedNodeState, Arc<MetadataImage>), NodeMetadataNotCurrentError> {
-        self.readiness()?; if let Some((node, voter)) = self.controller.get().zip(self.voter.get()) {
-voter.node.responding_controller().ok_or(NodeMetadataNotCurrentError::NoKraftQuorum)?;
-return Ok((node, node.published.image())); }
+        self.readiness()?;
+        if let Some((node, voter)) = self.controller.get().zip(self.voter.get()) {
+            voter
+                .node
+                .responding_controller()
+                .ok_or(NodeMetadataNotCurrentError::NoKraftQuorum)?;
+            return Ok((node, node.published.image()));
+        }
         let node = self.node().ok_or(NodeNotReadyReason::Starting)?;
         if node.zk_broker().is_some() {
             let task_of = |_| async |shard: Rc<Shard>| zk::is_disconnected(&shard);

@@ -20,9 +20,9 @@ pub type VotersQuery = mpsc::Sender<Result<Vec<ReplicaState>, String>>;
 pub struct KraftControllerStatus {
     /// What the node knows of its quorum, and why it must end. A broker in the same process has it too.
     pub node: Arc<KraftBrokerStatus>,
-/// That of the controller's thread.
-pub heartbeat: RuntimeHeartbeat,
-voters_query: Mutex<Option<VotersQuery>>,
+    /// That of the controller's thread.
+    pub heartbeat: RuntimeHeartbeat,
+    voters_query: Mutex<Option<VotersQuery>>,
     session_timeout: Duration,
     allows_unclean_by_default: bool,
     led_epoch: AtomicI32,
@@ -40,7 +40,8 @@ impl KraftControllerStatus {
     ) -> Self {
         Self {
             node,
-heartbeat: RuntimeHeartbeat::default(), voters_query: Mutex::default(),
+            heartbeat: RuntimeHeartbeat::default(),
+            voters_query: Mutex::default(),
             session_timeout,
             allows_unclean_by_default,
             led_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
@@ -93,16 +94,21 @@ heartbeat: RuntimeHeartbeat::default(), voters_query: Mutex::default(),
         call(&mut self.sessions.lock().expect("lock poisoned"))
     }
 
-/// Has the controller's thread ask the leader (`kraft/describe_voters`). Blocks; for one caller at a time.
-pub fn describe_voters(&self, timeout: Duration) -> Result<Vec<ReplicaState>, String> {
-let (query, result) = mpsc::channel();
-*self.voters_query.lock().expect("lock poisoned") = Some(query);
-self.node.wake();
-result.recv_timeout(timeout).map_err(|_| format!("no response within {timeout:?}"))?
-}
+    /// Has the controller's thread ask the leader (`kraft/describe_voters`). Blocks; for one caller at a time.
+    pub fn describe_voters(&self, timeout: Duration) -> Result<Vec<ReplicaState>, String> {
+        let (query, result) = mpsc::channel();
+        *self.voters_query.lock().expect("lock poisoned") = Some(query);
+        self.node.wake();
+        result
+            .recv_timeout(timeout)
+            .map_err(|_| format!("no response within {timeout:?}"))?
+    }
 
-pub async fn next_voters_query(&self) -> VotersQuery {
-self.node.wait_until(|_| self.voters_query.lock().expect("lock poisoned").take()).await }
+    pub async fn next_voters_query(&self) -> VotersQuery {
+        self.node
+            .wait_until(|_| self.voters_query.lock().expect("lock poisoned").take())
+            .await
+    }
 
     /// Has the controller hand the lead over, and returns when it no longer uses the metadata log.
     pub async fn stop(&self) {

@@ -49,7 +49,8 @@ pub struct KraftBrokerStatus {
     heartbeat_requests: AtomicU64,
     is_registration_outdated: AtomicBool,
     is_ready_to_unfence: AtomicBool,
-    is_fenced: AtomicBool, is_cut_off: AtomicBool,
+    is_fenced: AtomicBool,
+    is_cut_off: AtomicBool,
     is_leaving: AtomicBool,
     may_shut_down: AtomicBool,
     fatal_error: Mutex<Option<String>>,
@@ -82,7 +83,8 @@ impl KraftBrokerStatus {
             heartbeat_requests: AtomicU64::new(0),
             is_registration_outdated: AtomicBool::new(false),
             is_ready_to_unfence: AtomicBool::new(false),
-            is_fenced: AtomicBool::new(true), is_cut_off: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(true),
+            is_cut_off: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),
             may_shut_down: AtomicBool::new(false),
             fatal_error: Mutex::default(),
@@ -262,13 +264,18 @@ impl KraftBrokerStatus {
     /// The controller has accepted a heartbeat, and responded with this `IsFenced`.
     pub fn on_heartbeat_accepted(&self, is_fenced: bool) {
         *locked(&self.last_heartbeat_at) = Some(Instant::now());
-        self.set_cut_off(false); self.set(&self.is_fenced, is_fenced);
+        self.set_cut_off(false);
+        self.set(&self.is_fenced, is_fenced);
     }
 
-/// Whether other brokers have probably taken over, which the image cannot show (`kraft/isolation`).
-pub fn is_cut_off(&self) -> bool { self.is_cut_off.load(Ordering::Acquire) }
+    /// Whether other brokers have probably taken over, which the image cannot show (`kraft/isolation`).
+    pub fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Acquire)
+    }
 
-pub fn set_cut_off(&self, is_cut_off: bool) { self.set(&self.is_cut_off, is_cut_off); }
+    pub fn set_cut_off(&self, is_cut_off: bool) {
+        self.set(&self.is_cut_off, is_cut_off);
+    }
 
     /// Whether the broker is about to stop.
     pub fn is_leaving(&self) -> bool {

@@ -79,7 +79,9 @@ impl ReplicaComparisons {
     }
 
     /// The end of a log at the start, if it lacks committed records.
-pub fn incomplete_end(&self, key: &TopicIdPartition) -> Option<Offset> { Some(self.lock().incomplete.get(key)?.end)    }
+    pub fn incomplete_end(&self, key: &TopicIdPartition) -> Option<Offset> {
+        Some(self.lock().incomplete.get(key)?.end)
+    }
 
     pub fn incomplete(&self) -> HashMap<TopicIdPartition, EpochEnd> {
         self.lock().incomplete.clone()

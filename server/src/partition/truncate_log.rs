@@ -50,13 +50,13 @@ impl Partition {
                     .and_then(|removed| log.continue_in_new_file(now).map(|()| removed)),
                 TruncationTarget::To(end) => log.truncate_to(end, now),
                 TruncationTarget::BeginAt(start) => log.truncate_fully_and_start_at(start, now),
-});
+            });
             (log, removed)
         };
         let watched = self.watch_write(disk);
-// Retention may still be renaming files of this log.
-disk.offload(ring::DiskCallKind::Change, || ()).await;
-let (log, removed) = disk.offload(ring::DiskCallKind::Truncation, truncate).await;
+        // Retention may still be renaming files of this log.
+        disk.offload(ring::DiskCallKind::Change, || ()).await;
+        let (log, removed) = disk.offload(ring::DiskCallKind::Truncation, truncate).await;
         drop(watched);
         self.log_loss(committed, log.log_end_offset());
         let sent_below = match truncation {

@@ -58,11 +58,17 @@ pub(super) fn note_log_ends(
     }
     let (me, mut replaced) = (node.broker_id, Vec::new());
     let is_compared = image.broker(me).is_some_and(|it| it.compares_logs);
-for ShardAssignedLog { key, log, is_put_back, .. } in logs.iter().flatten() {
+    for ShardAssignedLog {
+        key,
+        log,
+        is_put_back,
+        ..
+    } in logs.iter().flatten()
+    {
         // An unclean election has given up what the others have. Its mark stays until one of them is in sync.
-        let state = key
-            .state_in(image)
-            .filter(|state| is_candidate(me, state) && state.recovery == LeaderRecoveryState::Recovered);
+        let state = key.state_in(image).filter(|state| {
+            is_candidate(me, state) && state.recovery == LeaderRecoveryState::Recovered
+        });
         let Some(state) = state.filter(|state| !replaces_last_in_sync(node, state, log)) else {
             continue;
         };
@@ -83,8 +89,16 @@ for ShardAssignedLog { key, log, is_put_back, .. } in logs.iter().flatten() {
             .filter(|it| *it > end);
         let name = log.topic_partition();
         let is_older = match is_compared {
-            true => *is_put_back || committed.is_some() || (end == Offset::ZERO && directories.had_records(name)),
-            false => committed.is_some() && end > Offset::ZERO && without_power_loss.contains(&directories.id_of(log)),
+            true => {
+                *is_put_back
+                    || committed.is_some()
+                    || (end == Offset::ZERO && directories.had_records(name))
+            }
+            false => {
+                committed.is_some()
+                    && end > Offset::ZERO
+                    && without_power_loss.contains(&directories.id_of(log))
+            }
         };
         if is_older {
             node.comparisons.mark_incomplete(&comparison);
@@ -93,7 +107,9 @@ for ShardAssignedLog { key, log, is_put_back, .. } in logs.iter().flatten() {
                 None => format!("{name} (log end {end}, an older copy)"),
             });
         } else if state.isr == [me] {
-            for follower in state.replicas.iter().filter(|id| **id != me) { node.comparisons.add(*follower, comparison); }
+            for follower in state.replicas.iter().filter(|id| **id != me) {
+                node.comparisons.add(*follower, comparison);
+            }
         }
     }
     report_withheld(&replaced, "this broker had");
@@ -221,7 +237,8 @@ fn still_needed(shard: &Shard, follower: BrokerId) -> Vec<PendingReplicaComparis
     let mut pending = node.comparisons.pending_with(follower);
     pending.retain(|one| {
         let is_needed = one.key.state_in(&image).is_some_and(|state| {
-            state.isr.contains(&node.broker_id) && state.recovery == LeaderRecoveryState::Recovered
+            state.isr.contains(&node.broker_id)
+                && state.recovery == LeaderRecoveryState::Recovered
                 && state.replicas.contains(&follower)
                 && !state.isr.contains(&follower)
         });

@@ -34,7 +34,8 @@ use crate::inter_broker::dedicated_thread::DedicatedNonShardThread;
 use crate::kraft::observer::{KraftMetadataObserver, SharedKraftMetadataLogCopy};
 use crate::kraft::registration::KraftBrokerRegistration;
 use crate::kraft::{
-isolation, lifecycle, publish_images, reload_controller_stores, report_log_ends, watch_registrations,
+    isolation, lifecycle, publish_images, reload_controller_stores, report_log_ends,
+    watch_registrations,
 };
 use crate::listeners::accept::{self, BoundListener, ListenerBindError};
 use crate::listeners::advertised;
@@ -59,8 +60,8 @@ pub struct KraftThreadHandles {
     pub status: Arc<KraftBrokerStatus>,
     pub feed: Arc<CommittedMetadataImageFeed>,
     pub log_copy: SharedKraftMetadataLogCopy,
-/// With the controller role.
-pub controller: Option<Arc<KraftControllerStatus>>,
+    /// With the controller role.
+    pub controller: Option<Arc<KraftControllerStatus>>,
 }
 
 /// What the thread `kraft` begins with.
@@ -127,7 +128,9 @@ pub fn prepare(
             return Err(error);
         }
     };
-if let Some(controller) = &kraft.controller { monitor.attach_voter(controller.clone()); }
+    if let Some(controller) = &kraft.controller {
+        monitor.attach_voter(controller.clone());
+    }
     let (handles, grace) = (kraft.clone(), settings.request_timeout);
     let joined = thread.block_on(move || await_own_registration(handles, incarnation, grace));
     let CommittedMetadataImage { image, offset } = match joined {
@@ -161,8 +164,10 @@ if let Some(controller) = &kraft.controller { monitor.attach_voter(controller.cl
             return Err(BrokerStartOrRunError::Kraft(error.to_string()));
         }
     };
-    let is_compared = image.broker(config.node_id).is_some_and(|it| it.compares_logs);
-copy_end.accept(if is_compared { &put_back } else { &[] });
+    let is_compared = image
+        .broker(config.node_id)
+        .is_some_and(|it| it.compares_logs);
+    copy_end.accept(if is_compared { &put_back } else { &[] });
     restored_directories::begin_run(&opener, kraft.status.epoch(), offset);
     let security = match load_listener_security::load_named(&config, &image, ports.keys()) {
         Ok(security) => security,
@@ -234,7 +239,8 @@ pub(super) fn start_thread(
             let handles = KraftThreadHandles {
                 status: status.clone(),
                 feed: observer.feed(),
-                log_copy: observer.log_copy(), controller: None,
+                log_copy: observer.log_copy(),
+                controller: None,
             };
             thread.spawn(move || observer.run());
             handles
@@ -338,7 +344,7 @@ fn abandon(
     kraft: &KraftThreadHandles,
     opener: KraftLogDirOpener,
 ) {
-engine::reserves::begin_stop();
+    engine::reserves::begin_stop();
     kraft.status.allow_shutdown();
     let log_copy = kraft.log_copy.clone();
     let log = thread.block_on(async move || log_copy.take_log().await);
@@ -398,7 +404,7 @@ pub async fn follow_and_unfence(shard: &Rc<Shard>, kraft: &KraftThreadHandles) {
         compared,
     )
     .await;
-kraft.log_copy.remove_unverified_end().await;
+    kraft.log_copy.remove_unverified_end().await;
     // A reason to stop may have come up while the logs were loaded. The caller finds it.
     if status.fatal_error().is_none() {
         status.set_ready_to_unfence();
@@ -408,5 +414,6 @@ kraft.log_copy.remove_unverified_end().await;
         let own = image.broker(status.broker_id)?;
         (own.epoch == status.epoch() && !own.fenced).then_some(())
     });
-    reporting(status, "the controller to unfence it", unfenced).await; ring::spawn(isolation::watch_forever(shard.clone(), status.clone()));
+    reporting(status, "the controller to unfence it", unfenced).await;
+    ring::spawn(isolation::watch_forever(shard.clone(), status.clone()));
 }

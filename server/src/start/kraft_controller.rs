@@ -71,14 +71,19 @@ pub(super) fn run_alone(
         }
     };
     let id = config.node_id;
-    let (metadata_directory, directories) = (opener.metadata_directory_id(), Arc::new(opener.finish()));
-monitor.attach_controller(node, directories.clone());
-monitor.attach_voter(kraft.controller.clone().expect("it has the role"));
+    let (metadata_directory, directories) =
+        (opener.metadata_directory_id(), Arc::new(opener.finish()));
+    monitor.attach_controller(node, directories.clone());
+    monitor.attach_voter(kraft.controller.clone().expect("it has the role"));
     monitor.set_state(BrokerLifecycleState::Running);
     tracing::info!("[KafkaServer id={id}] started (only as a controller)");
     let (result, log) = new_runtime(interface, 0, None)?.block_on(async {
-full_disks::start(&directories);
-ring::spawn(directory_presence::check_for_controller(directories.clone(), metadata_directory, kraft.status.clone()));
+        full_disks::start(&directories);
+        ring::spawn(directory_presence::check_for_controller(
+            directories.clone(),
+            metadata_directory,
+            kraft.status.clone(),
+        ));
         let failed = kraft.status.wait_until(KraftBrokerStatus::fatal_error);
         let result = match first_of(failed, ring::signal::terminated()).await {
             FirstFinishedFutureOutput::A(reason) => Err(BrokerStartOrRunError::Kraft(reason)),
@@ -147,7 +152,8 @@ pub(super) fn start(
     let handles = KraftThreadHandles {
         status,
         feed: voter.feed(),
-        log_copy: voter.log_copy(), controller: Some(controller.clone()),
+        log_copy: voter.log_copy(),
+        controller: Some(controller.clone()),
     };
     let args = KraftControllerThreadArgs {
         node: node.clone(),
@@ -173,11 +179,17 @@ fn read_bootstrap(log_directory: &Path) -> Result<Vec<MetadataRecord>, BrokerSta
 
 fn spawn_thread(
     args: KraftControllerThreadArgs,
-interface: ring::KernelIoInterfaceKind, heartbeat: ring::RuntimeHeartbeat) -> Result<(), BrokerStartOrRunError> {
+    interface: ring::KernelIoInterfaceKind,
+    heartbeat: ring::RuntimeHeartbeat,
+) -> Result<(), BrokerStartOrRunError> {
     let (started, start) = mpsc::channel();
     let spawned = ring::affinity::spawn_unpinned("controller", move || {
         // The receiver waits for the result.
-        match new_runtime(interface, args.node.memory_budget.requests_bytes, Some(heartbeat)) {
+        match new_runtime(
+            interface,
+            args.node.memory_budget.requests_bytes,
+            Some(heartbeat),
+        ) {
             Ok(mut runtime) => runtime.block_on(async {
                 let _ = started.send(Ok(()));
                 run_shard(args).await;
@@ -194,12 +206,14 @@ interface: ring::KernelIoInterfaceKind, heartbeat: ring::RuntimeHeartbeat) -> Re
 
 pub(super) fn new_runtime(
     interface: ring::KernelIoInterfaceKind,
-    buffer_bytes: usize, heartbeat: Option<ring::RuntimeHeartbeat>,
+    buffer_bytes: usize,
+    heartbeat: Option<ring::RuntimeHeartbeat>,
 ) -> Result<ring::Runtime, BrokerStartOrRunError> {
     const CACHED_BYTES_MAX: usize = 1 << 20;
     Ok(ring::Runtime::new(ring::RuntimeOptions {
         interface,
-        entries: 256, heartbeat,
+        entries: 256,
+        heartbeat,
         buffer_bytes_max: buffer_bytes.max(CACHED_BYTES_MAX),
         buffer_bytes_cached_max: CACHED_BYTES_MAX,
         ..ring::RuntimeOptions::default()

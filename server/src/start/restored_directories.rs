@@ -82,12 +82,16 @@ impl MetadataLogEndAtStart {
     }
 
     /// The start has accepted the directories, and is about to replace the files that show a backup. If one was
-/// `put_back`, the next start has to find that until the controller knows it.
-pub(super) fn accept(self, put_back: &[Uuid]) {
-let stored = unverified_end::remove(&self.directory).and_then(|()| match put_back {
-[] => Ok(()), _ => unverified_end::read_or_write(&self.directory, Offset(1)).map(drop) });
-if let Err(error) = stored { tracing::warn!(%error, "could not record whether the logs are from a backup"); }
-}
+    /// `put_back`, the next start has to find that until the controller knows it.
+    pub(super) fn accept(self, put_back: &[Uuid]) {
+        let stored = unverified_end::remove(&self.directory).and_then(|()| match put_back {
+            [] => Ok(()),
+            _ => unverified_end::read_or_write(&self.directory, Offset(1)).map(drop),
+        });
+        if let Err(error) = stored {
+            tracing::warn!(%error, "could not record whether the logs are from a backup");
+        }
+    }
 }
 
 /// `last` is the last registration of this broker that is known to have been unfenced. Returns the ids of the
@@ -108,10 +112,14 @@ pub(super) fn check(
     // Kafka does not replace the file, so only one from the last run shows that the others should be.
     let has_last_run = (directories.iter().filter_map(|(_, run)| *run))
         .any(|found| found.run.broker_epoch == served.epoch);
-let is_compared = are_recorded(image) && image.broker(served.id).is_some_and(|it| it.compares_logs);
+    let is_compared =
+        are_recorded(image) && image.broker(served.id).is_some_and(|it| it.compares_logs);
     for ((id, path, closed), run) in directories {
         let run = run.filter(|_| has_last_run && closed.is_none());
-let run = run.map(|it| FoundRunCheckpoint { is_copy: it.is_copy && !is_compared, ..it });
+        let run = run.map(|it| FoundRunCheckpoint {
+            is_copy: it.is_copy && !is_compared,
+            ..it
+        });
         let evidence = [
             evidence_of_shutdown(path, closed, last, copy),
             run.and_then(|found| evidence_of_run(path, found, last)),
@@ -119,10 +127,15 @@ let run = run.map(|it| FoundRunCheckpoint { is_copy: it.is_copy && !is_compared,
         let evidence: Vec<_> = evidence.into_iter().flatten().collect();
         if !evidence.is_empty() && served.log_dirs.contains(&id) {
             let mut found = last_in_sync(image, served, id);
-if is_compared {
-                tracing::warn!("the log directory {} {}", path.display(), evidence[0].finding);
-found.with_followers.clear(); }
-refuse_or_report(found, path, &evidence)?;
+            if is_compared {
+                tracing::warn!(
+                    "the log directory {} {}",
+                    path.display(),
+                    evidence[0].finding
+                );
+                found.with_followers.clear();
+            }
+            refuse_or_report(found, path, &evidence)?;
         }
         put_back.extend(evidence.first().map(|_| id));
     }

@@ -95,7 +95,9 @@ pub fn liveness(monitor: &NodeHealthAndMetricsSource, timeout: Duration) -> Heal
     };
     let text = format!(
         "not live: {} has completed no turn for {} s (chiplog.liveness.timeout.ms)",
-stalled.shard.map_or("the controller".to_owned(), |it| format!("shard {it}")),
+        stalled
+            .shard
+            .map_or("the controller".to_owned(), |it| format!("shard {it}")),
         stalled.since_last_turn.as_secs()
     );
     if let Some(more) = STALLS.due(stalled.shard) {

@@ -16,7 +16,9 @@ const LOCAL: &str = "127.0.0.1 localhost machine\n";
 
 #[test]
 fn a_leader_is_replaced_while_the_name_server_is_silent() {
-    let Some(mut cluster) = start("a_leader_is_replaced_while_the_name_server_is_silent") else { return; };
+    let Some(mut cluster) = start("a_leader_is_replaced_while_the_name_server_is_silent") else {
+        return;
+    };
     let active = cluster.active_controller();
     let (second, third) = (active % 3 + 1, (active + 1) % 3 + 1);
     cluster.create_topic_on("t", &[active, second, third], 2);
@@ -30,7 +32,9 @@ fn a_leader_is_replaced_while_the_name_server_is_silent() {
 
 #[test]
 fn all_hosts_get_new_names_while_they_are_stopped() {
-    let Some(mut cluster) = start("all_hosts_get_new_names_while_they_are_stopped") else { return; };
+    let Some(mut cluster) = start("all_hosts_get_new_names_while_they_are_stopped") else {
+        return;
+    };
     cluster.create_topic_on("t", &[1, 2, 3], 2);
     write(&cluster[1], "t", 0..5);
     rename(&mut cluster, "new");
@@ -38,10 +42,16 @@ fn all_hosts_get_new_names_while_they_are_stopped() {
 }
 
 fn start(test: &str) -> Option<Cluster> {
-    if !own_network::enter(&format!("kraft::host_names::{test}"), "machine", LOCAL) { return None; }
+    if !own_network::enter(&format!("kraft::host_names::{test}"), "machine", LOCAL) {
+        return None;
+    }
     let settings = tempfile::NamedTempFile::new().unwrap();
     fs::write(&settings, "nameserver 127.0.0.1\n").unwrap();
-    let mounted = Command::new("mount").arg("--bind").arg(settings.path()).arg("/etc/resolv.conf").status();
+    let mounted = Command::new("mount")
+        .arg("--bind")
+        .arg(settings.path())
+        .arg("/etc/resolv.conf")
+        .status();
     assert!(mounted.unwrap().success());
     let mut cluster = Cluster::start(combined(KraftVoterSource::Dynamic));
     rename(&mut cluster, "old");
@@ -51,10 +61,22 @@ fn start(test: &str) -> Option<Cluster> {
 /// Restarts all nodes under names that begin with `prefix`. No others can be resolved.
 fn rename(cluster: &mut Cluster, prefix: &str) {
     cluster.stop_all_by(Signal::KILL);
-    fs::write("/etc/hosts", format!("{LOCAL}127.0.0.1 {prefix}1 {prefix}2 {prefix}3\n")).unwrap();
-    let addresses = [1, 2, 3].map(|id| cluster.quorum().address(id).replace("127.0.0.1", &format!("{prefix}{id}")));
+    fs::write(
+        "/etc/hosts",
+        format!("{LOCAL}127.0.0.1 {prefix}1 {prefix}2 {prefix}3\n"),
+    )
+    .unwrap();
+    let addresses = [1, 2, 3].map(|id| {
+        cluster
+            .quorum()
+            .address(id)
+            .replace("127.0.0.1", &format!("{prefix}{id}"))
+    });
     for (id, address) in (1..).zip(&addresses) {
-        cluster[id].set("advertised.listeners", &format!("PLAINTEXT://{prefix}{id}:{{port}},CONTROLLER://{address}"));
+        cluster[id].set(
+            "advertised.listeners",
+            &format!("PLAINTEXT://{prefix}{id}:{{port}},CONTROLLER://{address}"),
+        );
         cluster[id].set("controller.quorum.bootstrap.servers", &addresses.join(","));
     }
     cluster.start_all_again();

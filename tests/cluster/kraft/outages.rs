@@ -29,7 +29,9 @@ fn each_pair_serves_after_all_were_killed() {
 fn nodes_that_were_copied_after_a_kill_serve() {
     let mut cluster = start(2);
     cluster.stop_all_by(Signal::KILL);
-    for node in cluster.brokers() { put_back(&back_up(node), node); }
+    for node in cluster.brokers() {
+        put_back(&back_up(node), node);
+    }
     cluster.start_all_again();
     assert_nothing_is_lost(&cluster, &[1, 2, 3]);
 }
@@ -40,7 +42,8 @@ fn an_eligible_replica_whose_log_was_deleted_does_not_lead() {
     stop_in_order(&mut cluster, [3, 2, 1]);
     fs::remove_dir_all(cluster.log(2, "a-0")).unwrap();
     start_together(&mut cluster, &[2, 3]);
-    cluster[cluster.active_controller()].wait_for_line(&["no leader: waiting for broker 1 ", "a-0"]);
+    cluster[cluster.active_controller()]
+        .wait_for_line(&["no leader: waiting for broker 1 ", "a-0"]);
     cluster[1].start_again();
     assert_nothing_is_lost(&cluster, &[1, 2, 3]);
 }
@@ -51,15 +54,14 @@ mod long {
     #[test]
     fn each_pair_serves_after_stops_in_any_order() {
         for [first, second, absent] in TOPICS.map(|it| it.1) {
-            
-                let mut cluster = start(2);
-                // With `TOPICS`, that covers all orders of leader and followers.
-                for order in [[1, 2, 3], [3, 2, 1]] {
-                    stop_in_order(&mut cluster, order);
-                    assert_pair_serves(&mut cluster, [first, second], absent);
-                }
-                cluster.stop_all_by(Signal::TERM);
+            let mut cluster = start(2);
+            // With `TOPICS`, that covers all orders of leader and followers.
+            for order in [[1, 2, 3], [3, 2, 1]] {
+                stop_in_order(&mut cluster, order);
                 assert_pair_serves(&mut cluster, [first, second], absent);
+            }
+            cluster.stop_all_by(Signal::TERM);
+            assert_pair_serves(&mut cluster, [first, second], absent);
         }
     }
 
@@ -91,7 +93,9 @@ mod long {
         start_together(&mut cluster, &[2, 3]);
         cluster[cluster.active_controller()].wait_for_line(&["no leader: waiting for broker 1 "]);
         let elect = "leader-election --election-type unclean --all-topic-partitions";
-        reach_in_steps(POLL, "both have reported their logs", SOON, || (cluster.run(2, elect).exit == 0).then_some(()));
+        reach_in_steps(POLL, "both have reported their logs", SOON, || {
+            (cluster.run(2, elect).exit == 0).then_some(())
+        });
         assert_nothing_is_lost(&cluster, &[2, 3]);
     }
 
@@ -99,7 +103,9 @@ mod long {
     fn the_longest_log_leads_when_all_lack_committed_records() {
         let mut cluster = start(2);
         cluster.stop_all_by(Signal::TERM);
-        for id in 1..=3 { cut_logs(&cluster, id, 2 * id as usize); }
+        for id in 1..=3 {
+            cut_logs(&cluster, id, 2 * id as usize);
+        }
         cluster.start_all_again();
         cluster.wait_until_settled();
         for (topic, [leader, ..]) in TOPICS {
@@ -118,11 +124,15 @@ fn start(in_sync_min: usize) -> Cluster {
 }
 
 fn stop_in_order(cluster: &mut Cluster, order: [i32; 3]) {
-    for id in order { cluster[id].stop(); }
+    for id in order {
+        cluster[id].stop();
+    }
 }
 
 fn cut_logs(cluster: &Cluster, id: i32, kept: usize) {
-    for (topic, _) in TOPICS { cut_log(cluster, id, topic, kept); }
+    for (topic, _) in TOPICS {
+        cut_log(cluster, id, topic, kept);
+    }
 }
 
 fn assert_pair_serves(cluster: &mut Cluster, mut pair: [i32; 2], absent: i32) {
@@ -139,8 +149,13 @@ fn assert_nothing_is_lost(cluster: &Cluster, running: &[i32]) {
             let described = cluster[running[0]].describe()?;
             let state = described.first_of(topic)?;
             let stays = state.leader == preferred || !running.contains(&preferred);
-            (stays && running.contains(&state.leader) && state.in_sync.len() == running.len()).then_some(state.leader)
+            (stays && running.contains(&state.leader) && state.in_sync.len() == running.len())
+                .then_some(state.leader)
         });
-        assert_eq!(count_missing(&cluster[leader], topic, RECORDS), 0, "{topic}");
+        assert_eq!(
+            count_missing(&cluster[leader], topic, RECORDS),
+            0,
+            "{topic}"
+        );
     }
 }

@@ -24,9 +24,15 @@ fn a_topic_that_has_filled_all_disks_can_be_deleted() {
     let mut cluster = start_on(&disks);
     cluster.create_topic_on("large", &[1, 2, 3], 1);
     let (mut client, records) = (cluster[1].connect(), batch(&[&vec![7; 1_000_000]]));
-    reach("the disk is full", 2 * SOON, || (produce_to(&mut client, "large", &records).unwrap().0 == KAFKA_STORAGE_ERROR).then_some(()));
+    reach("the disk is full", 2 * SOON, || {
+        (produce_to(&mut client, "large", &records).unwrap().0 == KAFKA_STORAGE_ERROR).then_some(())
+    });
     cluster[1].wait_for_line(&["the disk is full"]);
-    assert!(!fetch(&mut client, "t", 0, Isolation::ReadUncommitted, 1 << 20).records.is_empty());
+    assert!(
+        !fetch(&mut client, "t", 0, Isolation::ReadUncommitted, 1 << 20)
+            .records
+            .is_empty()
+    );
     restart(&mut cluster);
     cluster.run(1, "topics --delete --topic large").succeeded();
     assert_recovers(&mut cluster);
@@ -35,7 +41,9 @@ fn a_topic_that_has_filled_all_disks_can_be_deleted() {
 #[test]
 fn idle_connections_do_not_use_up_the_descriptors() {
     let mut cluster = start_with_512_files();
-    let connect = |port| TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), Duration::from_secs(20)).unwrap();
+    let connect = |port| {
+        TcpStream::connect_timeout(&([127, 0, 0, 1], port).into(), Duration::from_secs(20)).unwrap()
+    };
     let _idle = Vec::from_iter((0..500).map(|_| connect(cluster[1].port())));
     cluster[1].wait_for_line(&["few descriptors are left"]);
     // An election needs files.
@@ -51,23 +59,39 @@ mod long {
     #[test]
     fn a_topic_with_more_partitions_than_descriptors_can_be_deleted() {
         let mut cluster = start_with_512_files();
-        cluster.run(1, "topics --create --topic large --partitions 700").succeeded();
-        for node in cluster.brokers() { node.wait_for_line(&["Too many open files"]); }
+        cluster
+            .run(1, "topics --create --topic large --partitions 700")
+            .succeeded();
+        for node in cluster.brokers() {
+            node.wait_for_line(&["Too many open files"]);
+        }
         restart(&mut cluster);
         cluster.run(1, "topics --delete --topic large").succeeded();
-assert_recovers(&mut cluster);
-assert!((0..700).all(|it| !cluster.log(1, &format!("large-{it}")).exists())); }
+        assert_recovers(&mut cluster);
+        assert!((0..700).all(|it| !cluster.log(1, &format!("large-{it}")).exists()));
+    }
 
     #[test]
     fn metadata_changes_while_another_program_takes_all_free_space() {
         let Some(disks) = disks() else { return };
         let mut cluster = start_on(&disks);
-        let paths = Vec::from_iter(disks.iter().map(|it| it.log_directory().with_file_name("other")));
+        let paths = Vec::from_iter(
+            disks
+                .iter()
+                .map(|it| it.log_directory().with_file_name("other")),
+        );
         let files = Vec::from_iter(paths.iter().map(|it| File::create(it).unwrap()));
         for round in 0..3 {
-            for mut file in &files { while file.write_all(&[1; 4096]).is_ok() {} }
+            for mut file in &files {
+                while file.write_all(&[1; 4096]).is_ok() {}
+            }
             let name = "c".repeat(8000 + round);
-            cluster.run(1, &format!("configs --alter --client {name} --add-config request_percentage=5")).succeeded();
+            cluster
+                .run(
+                    1,
+                    &format!("configs --alter --client {name} --add-config request_percentage=5"),
+                )
+                .succeeded();
             cluster[1].wait_for_line(&["the disk is full"]);
         }
         drop(files);
@@ -76,13 +100,17 @@ assert!((0..700).all(|it| !cluster.log(1, &format!("large-{it}")).exists())); }
     }
 }
 
-fn disks() -> Option<Vec<LoopDisk>> { (0..3).map(|_| LoopDisk::mount()).collect() }
+fn disks() -> Option<Vec<LoopDisk>> {
+    (0..3).map(|_| LoopDisk::mount()).collect()
+}
 
 fn start_on(disks: &[LoopDisk]) -> Cluster {
     start(ClusterOptions {
         adapt: &|id, setup| {
             let directory = disks[id as usize - 1].log_directory();
-            setup.set("log.dirs", &directory.to_string_lossy()).set("log.segment.delete.delay.ms", "100")
+            setup
+                .set("log.dirs", &directory.to_string_lossy())
+                .set("log.segment.delete.delay.ms", "100")
         },
         ..combined(KraftVoterSource::Static)
     })
@@ -90,7 +118,13 @@ fn start_on(disks: &[LoopDisk]) -> Cluster {
 
 fn start_with_512_files() -> Cluster {
     start(ClusterOptions {
-        adapt: &|_, setup| setup.set("num.shards", "2").through(&["sh", "-c", "ulimit -n 512 && exec \"$0\" \"$@\""]),
+        adapt: &|_, setup| {
+            setup.set("num.shards", "2").through(&[
+                "sh",
+                "-c",
+                "ulimit -n 512 && exec \"$0\" \"$@\"",
+            ])
+        },
         ..combined(KraftVoterSource::Static)
     })
 }
@@ -109,7 +143,9 @@ fn restart(cluster: &mut Cluster) {
 }
 
 fn assert_recovers(cluster: &mut Cluster) {
-    reach_in_steps(POLL, "node 1 accepts connections", SOON, || cluster[1].describe());
+    reach_in_steps(POLL, "node 1 accepts connections", SOON, || {
+        cluster[1].describe()
+    });
     cluster.create_topic_on("later", &[1, 2, 3], 3);
     cluster.wait_until_settled();
     write(&cluster[1], "later", 0..1);

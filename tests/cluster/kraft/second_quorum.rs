@@ -33,7 +33,9 @@ mod long {
         start_together(&mut cluster, &others);
         cluster[node].wait_for_line(&["leads a quorum of its own"]);
         cluster[node].wait_for_line(&["formatted as a second quorum"]);
-        cluster.wait_until_says(others[0], "the others serve", |it| it.first_of("t").is_some_and(|it| it.in_sync.len() == 2));
+        cluster.wait_until_says(others[0], "the others serve", |it| {
+            it.first_of("t").is_some_and(|it| it.in_sync.len() == 2)
+        });
     }
 }
 

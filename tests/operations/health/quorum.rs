@@ -3,7 +3,10 @@
 use std::fs;
 
 use chiplog_tests::cluster::BrokerKind::Chiplog;
-use chiplog_tests::cluster::{Cluster, ClusterOptions, DroppedPackets, Host, KraftQuorumOptions, KraftRoles, KraftVoterSource, MetadataService, Network, NetworkCut};
+use chiplog_tests::cluster::{
+    Cluster, ClusterOptions, DroppedPackets, Host, KraftQuorumOptions, KraftRoles,
+    KraftVoterSource, MetadataService, Network, NetworkCut,
+};
 use chiplog_tests::own_network;
 use chiplog_tests::records::count_missing;
 use chiplog_tests::state::SOON;
@@ -15,8 +18,13 @@ use super::{assert_health, wait_for_probe};
 use crate::http::{HttpTestClient, with_http_port};
 
 fn combined() -> ClusterOptions<'static> {
-    let quorum = KraftQuorumOptions::three_of_chiplog(KraftRoles::Combined, KraftVoterSource::Dynamic);
-    ClusterOptions { metadata: MetadataService::Kraft(quorum), adapt: &|_, setup| with_http_port(setup), ..ClusterOptions::replicated([Chiplog; 3]) }
+    let quorum =
+        KraftQuorumOptions::three_of_chiplog(KraftRoles::Combined, KraftVoterSource::Dynamic);
+    ClusterOptions {
+        metadata: MetadataService::Kraft(quorum),
+        adapt: &|_, setup| with_http_port(setup),
+        ..ClusterOptions::replicated([Chiplog; 3])
+    }
 }
 
 #[test]
@@ -31,12 +39,29 @@ fn no_voter_is_safe_to_stop_until_a_new_disk_votes() {
     cluster[3].start_again();
     let reason = "the voters [3] are not caught up";
     wait_for_probe(port, "/safe-to-stop", 503, reason);
-    assert_health(&format!("safe-to-stop --bootstrap-server {} --broker 2", cluster[1].bootstrap()), 1, reason);
-    wait_for_probe(HttpTestClient::of(&cluster[3]), "/safe-to-stop", 200, "safe to stop");
+    assert_health(
+        &format!(
+            "safe-to-stop --bootstrap-server {} --broker 2",
+            cluster[1].bootstrap()
+        ),
+        1,
+        reason,
+    );
+    wait_for_probe(
+        HttpTestClient::of(&cluster[3]),
+        "/safe-to-stop",
+        200,
+        "safe to stop",
+    );
 
     let remove = "metadata-quorum remove-controller --controller-id 3 --controller-directory-id controller00000000003A";
     cluster.run(1, remove).succeeded();
-    wait_for_probe(port, "/safe-to-stop", 503, "quorum of 2 would lose its majority");
+    wait_for_probe(
+        port,
+        "/safe-to-stop",
+        503,
+        "quorum of 2 would lose its majority",
+    );
 }
 
 #[test]
@@ -45,16 +70,28 @@ fn a_pure_controller_has_true_probes() {
         properties: "chiplog.http.listener=127.0.0.1:0\nchiplog.liveness.timeout.ms=2000\n".into(),
         ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
     };
-    let cluster = Cluster::start(ClusterOptions { brokers: Chiplog.with_ids([1]), metadata: MetadataService::Kraft(quorum), ..ClusterOptions::default() });
+    let cluster = Cluster::start(ClusterOptions {
+        brokers: Chiplog.with_ids([1]),
+        metadata: MetadataService::Kraft(quorum),
+        ..ClusterOptions::default()
+    });
     let node = &cluster.quorum()[101];
-    let (port, other) = (HttpTestClient::of(node), HttpTestClient::of(&cluster.quorum()[102]));
+    let (port, other) = (
+        HttpTestClient::of(node),
+        HttpTestClient::of(&cluster.quorum()[102]),
+    );
     wait_for_probe(port, "/safe-to-stop", 200, "safe to stop");
     wait_for_probe(port, "/in-sync", 200, "in sync");
     let Some(holder) = NodeThreadHolder::hold(node, "controller") else {
         return test_support::skip("this user may not use ptrace");
     };
     wait_for_probe(port, "/livez", 503, "the controller has completed no turn");
-    wait_for_probe(other, "/safe-to-stop", 503, "the voters [101] are not caught up");
+    wait_for_probe(
+        other,
+        "/safe-to-stop",
+        503,
+        "the voters [101] are not caught up",
+    );
     drop(holder);
     wait_for_probe(other, "/safe-to-stop", 200, "safe to stop");
 
@@ -67,25 +104,43 @@ fn a_pure_controller_has_true_probes() {
 #[test]
 fn a_node_that_is_cut_off_sends_its_clients_to_the_others() {
     let test = "health::quorum::a_node_that_is_cut_off_sends_its_clients_to_the_others";
-    if !own_network::enter(test, "router", "127.0.0.1 localhost router\n") { return; }
+    if !own_network::enter(test, "router", "127.0.0.1 localhost router\n") {
+        return;
+    }
     let cluster = Cluster::start(ClusterOptions {
         network: Network::Namespaces,
-        adapt: &|id, setup| setup.set("chiplog.http.listener", &format!("{}:9404", Host::Broker(id).address())),
+        adapt: &|id, setup| {
+            setup.set(
+                "chiplog.http.listener",
+                &format!("{}:9404", Host::Broker(id).address()),
+            )
+        },
         ..combined()
     });
     cluster.create_topic_on("t", &[1, 2, 3], 2);
-    let producer: BaseProducer = ClientConfig::new().set("bootstrap.servers", cluster[1].bootstrap()).create().unwrap();
+    let producer: BaseProducer = ClientConfig::new()
+        .set("bootstrap.servers", cluster[1].bootstrap())
+        .create()
+        .unwrap();
     let produce = |value| {
-        producer.send(BaseRecord::<str, str>::to("t").payload(value)).unwrap();
+        producer
+            .send(BaseRecord::<str, str>::to("t").payload(value))
+            .unwrap();
         producer.flush(2 * SOON).unwrap();
     };
     produce("0");
     let port = HttpTestClient::of(&cluster[1]);
-    let cuts = [(1, 2), (2, 1), (1, 3), (3, 1)].map(|(from, to)| NetworkCut { from: Host::Broker(from), to: Host::Broker(to), dropped: DroppedPackets::Everything });
+    let cuts = [(1, 2), (2, 1), (1, 3), (3, 1)].map(|(from, to)| NetworkCut {
+        from: Host::Broker(from),
+        to: Host::Broker(to),
+        dropped: DroppedPackets::Everything,
+    });
     cluster.namespaces().with_cuts(&cuts, || {
         produce("1");
         wait_for_probe(port, "/readyz", 503, "cut off");
-        cluster.wait_until_says(1, "it names no leader", |it| it.leader("t", 0).is_none_or(|id| id < 0) && !it.brokers.contains(&1));
+        cluster.wait_until_says(1, "it names no leader", |it| {
+            it.leader("t", 0).is_none_or(|id| id < 0) && !it.brokers.contains(&1)
+        });
     });
     wait_for_probe(port, "/readyz", 200, "ready");
     cluster.wait_until_settled();

@@ -24,8 +24,8 @@ pub struct ContainerTestImage {
     pub root: OverlayRootFileSystem,
     /// As `UID:GID`.
     pub user: String,
-/// The file of the network namespace for the next containers.
-pub network: Option<PathBuf>,
+    /// The file of the network namespace for the next containers.
+    pub network: Option<PathBuf>,
     command: Vec<String>,
 }
 
@@ -59,7 +59,8 @@ impl ContainerTestImage {
         let mut image = ContainerTestImage {
             root,
             user: "0:0".to_owned(),
-            network: None, command: Vec::new(),
+            network: None,
+            command: Vec::new(),
         };
         for line in last_stage.lines().skip(1) {
             match line.split_once(' ') {
@@ -108,15 +109,11 @@ impl ContainerTestImage {
         let (user, group) = self.user.split_once(':').expect("UID:GID");
         let mut command = Command::new("setpriv");
         command.env_clear().env("PATH", PATH).stdin(Stdio::null());
-command.arg("--pdeathsig=KILL");
-if let Some(network) = &self.network { command.args(["nsenter", &format!("--net={}", network.display())]); }
-command.args([
-            "unshare",
-            "--pid",
-            "--fork",
-            "--mount-proc",
-            "--root",
-        ]);
+        command.arg("--pdeathsig=KILL");
+        if let Some(network) = &self.network {
+            command.args(["nsenter", &format!("--net={}", network.display())]);
+        }
+        command.args(["unshare", "--pid", "--fork", "--mount-proc", "--root"]);
         command.arg(self.root.path("/"));
         command.args([
             "setpriv",

@@ -11,7 +11,9 @@ use crate::http::HttpTestClient;
 
 const VOLUME: &str = "/var/lib/kafka/data";
 
-struct StatefulSet { image: ContainerTestImage, networks: Namespaces,
+struct StatefulSet {
+    image: ContainerTestImage,
+    networks: Namespaces,
     /// The network of each pod that has an address.
     hosts: [Option<i32>; 3],
 }
@@ -19,18 +21,27 @@ struct StatefulSet { image: ContainerTestImage, networks: Namespaces,
 #[test]
 fn pods_return_at_other_addresses_and_without_a_volume() {
     let test = "package::stateful_set::pods_return_at_other_addresses_and_without_a_volume";
-    let Some(image) = ContainerTestImage::enter(test) else { return; };
+    let Some(image) = ContainerTestImage::enter(test) else {
+        return;
+    };
     let networks = Namespaces::create(&[1, 2, 3, 4, 5, 6]);
-    let mut set = StatefulSet { image, networks, hosts: [None; 3] };
+    let mut set = StatefulSet {
+        image,
+        networks,
+        hosts: [None; 3],
+    };
     let mut pods = [0, 1, 2].map(|index| set.start(index, index as i32 + 1));
-    pods.iter_mut().for_each(TestContainerProcess::wait_until_ready);
-    let options = "--bootstrap-server chiplog-0.chiplog-nodes.shop.svc.cluster.local:9092 --topic t";
+    pods.iter_mut()
+        .for_each(TestContainerProcess::wait_until_ready);
+    let options =
+        "--bootstrap-server chiplog-0.chiplog-nodes.shop.svc.cluster.local:9092 --topic t";
     set.shell(&format!("echo first | kafka-console-producer {options}"));
 
     for index in [2, 1, 0] {
         set.image.network = set.hosts[index].map(|it| set.networks.namespace(it));
         let pre_stop = &commands(&manifest(index))[1];
-        set.image.execute(&Vec::from_iter(pre_stop.iter().map(String::as_str)));
+        set.image
+            .execute(&Vec::from_iter(pre_stop.iter().map(String::as_str)));
         assert_eq!(pods[index].stop(), Some(0));
         if index == 1 {
             fs::remove_dir_all(set.image.root.path(&format!("{VOLUME}/1"))).unwrap();
@@ -41,8 +52,15 @@ fn pods_return_at_other_addresses_and_without_a_volume() {
         for probe in manifest(index).split("httpGet: { path: ").skip(1) {
             let (path, rest) = probe.split_once(", port: ").unwrap();
             let port = rest.split_once(' ').unwrap().0.parse().unwrap();
-            let client = HttpTestClient { address: (Host::Broker(network).address(), port).into() };
-            assert_eq!(client.try_request("GET", path, &[], b"").unwrap().status, 200, "{path}");
+            let client = HttpTestClient {
+                address: (Host::Broker(network).address(), port).into(),
+                from: None,
+            };
+            assert_eq!(
+                client.try_request("GET", path, &[], b"").unwrap().status,
+                200,
+                "{path}"
+            );
         }
     }
     set.shell(&format!("echo second | kafka-console-producer {options}"));
@@ -58,7 +76,14 @@ impl StatefulSet {
         self.shell(&format!("mkdir -p {VOLUME}/{index}/lost+found"));
         let manifest = manifest(index);
         let (variables, commands) = (variables(&manifest, index), commands(&manifest));
-        let mut pod = self.image.start_with(&Vec::from_iter(variables.iter().map(|(name, value)| (*name, value.as_str()))), &Vec::from_iter(commands[0].iter().map(String::as_str)));
+        let mut pod = self.image.start_with(
+            &Vec::from_iter(
+                variables
+                    .iter()
+                    .map(|(name, value)| (*name, value.as_str())),
+            ),
+            &Vec::from_iter(commands[0].iter().map(String::as_str)),
+        );
         pod.wait_for_line("the controller listens");
         self.publish(index, Some(network));
         pod
@@ -66,15 +91,27 @@ impl StatefulSet {
 
     fn publish(&mut self, index: usize, network: Option<i32>) {
         self.hosts[index] = network;
-        let lines = self.hosts.iter().enumerate().filter_map(|(index, network)| {
-            let address = Host::Broker((*network)?).address();
-            Some(format!("{address} chiplog-{index}.chiplog-nodes.shop.svc.cluster.local\n"))
-        });
-        self.image.root.write("/etc/hosts", lines.collect::<String>(), 0o644);
-        self.image.root.write("/etc/resolv.conf", "nameserver 127.0.0.1\n", 0o644);
+        let lines = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter_map(|(index, network)| {
+                let address = Host::Broker((*network)?).address();
+                Some(format!(
+                    "{address} chiplog-{index}.chiplog-nodes.shop.svc.cluster.local\n"
+                ))
+            });
+        self.image
+            .root
+            .write("/etc/hosts", lines.collect::<String>(), 0o644);
+        self.image
+            .root
+            .write("/etc/resolv.conf", "nameserver 127.0.0.1\n", 0o644);
     }
 
-    fn shell(&self, script: &str) -> String { self.image.execute(&["sh", "-ec", script]) }
+    fn shell(&self, script: &str) -> String {
+        self.image.execute(&["sh", "-ec", script])
+    }
 }
 
 fn manifest(index: usize) -> String {
@@ -83,7 +120,9 @@ fn manifest(index: usize) -> String {
 
 /// That of the container, and that of its hook.
 fn commands(manifest: &str) -> Vec<Vec<String>> {
-    let lists = manifest.lines().filter_map(|it| it.trim().strip_prefix("command: "));
+    let lists = manifest
+        .lines()
+        .filter_map(|it| it.trim().strip_prefix("command: "));
     lists.map(|it| serde_json::from_str(it).unwrap()).collect()
 }
 
@@ -95,12 +134,16 @@ fn variables(manifest: &str, index: usize) -> Vec<(&str, String)> {
         let name = lines.next().unwrap();
         let value = match lines.next().and_then(|it| it.split_once(": ")) {
             Some(("value", text)) => text.trim_matches('"').to_owned(),
-            Some(("valueFrom", field)) if field.contains("metadata.name ") => format!("chiplog-{index}"),
+            Some(("valueFrom", field)) if field.contains("metadata.name ") => {
+                format!("chiplog-{index}")
+            }
             Some(("valueFrom", field)) if field.contains("metadata.namespace") => "shop".to_owned(),
             Some(("valueFrom", field)) if field.contains("pod-index") => index.to_string(),
             _ => continue,
         };
-        let expanded = found.iter().fold(value, |text, (name, value)| text.replace(&format!("$({name})"), value));
+        let expanded = found.iter().fold(value, |text, (name, value)| {
+            text.replace(&format!("$({name})"), value)
+        });
         found.push((name, expanded));
     }
     found

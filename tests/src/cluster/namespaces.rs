@@ -118,7 +118,7 @@ impl Namespaces {
     }
 
     /// The file of a broker's namespace, for `nsenter`.
-pub fn namespace(&self, id: i32) -> PathBuf {
+    pub fn namespace(&self, id: i32) -> PathBuf {
         self.directory.path().join(id.to_string())
     }
 

@@ -75,23 +75,29 @@ impl MetadataBasedBrokerHealthChecker {
 
     pub fn safe_to_stop(&mut self) -> ToolResult<HealthCommandCheckResult> {
         let metadata = self.metadata()?;
-let voters = match self.voters() {
-Ok(voters) => voters,
-Err(error) => { let text = format!("not safe to stop: the metadata quorum does not respond: {error}"); return Ok(HealthCommandCheckResult::No(text)); }
-};
-let partitions = self.partitions(&metadata);
-let is_only_controller = partitions.is_empty() && voters.iter().any(|it| it.replica_id == self.broker);
-// A misspelt id has no partitions, and would be safe.
-if let Some(reason) = self.absence(&metadata).filter(|_| !is_only_controller) {
+        let voters = match self.voters() {
+            Ok(voters) => voters,
+            Err(error) => {
+                let text =
+                    format!("not safe to stop: the metadata quorum does not respond: {error}");
+                return Ok(HealthCommandCheckResult::No(text));
+            }
+        };
+        let partitions = self.partitions(&metadata);
+        let is_only_controller =
+            partitions.is_empty() && voters.iter().any(|it| it.replica_id == self.broker);
+        // A misspelt id has no partitions, and would be safe.
+        if let Some(reason) = self.absence(&metadata).filter(|_| !is_only_controller) {
             return Ok(HealthCommandCheckResult::No(format!(
                 "not safe to stop: {reason}"
             )));
         }
-let mut topics: Vec<&str> = partitions.iter().map(|it| it.topic).collect();
+        let mut topics: Vec<&str> = partitions.iter().map(|it| it.topic).collect();
         topics.dedup();
         let minimums = self.min_insync_replicas(&topics)?;
         let is_alive = |id| metadata.brokers.iter().any(|it| it.node_id == id);
-        let mut report = BrokerSafeToStopReport::default(); report.add_quorum(self.broker, &voters);
+        let mut report = BrokerSafeToStopReport::default();
+        report.add_quorum(self.broker, &voters);
         for it in &partitions {
             let min = minimums.get(it.topic);
             if let Some(risk) = min.and_then(|min| it.state.stop_risk(self.broker, *min, is_alive))
@@ -105,17 +111,20 @@ let mut topics: Vec<&str> = partitions.iter().map(|it| it.topic).collect();
         })
     }
 
-/// None with ZooKeeper. An only voter is left out: that may be a standalone node.
-fn voters(&mut self) -> ClientResult<Vec<ReplicaState>> {
- match self.client.retry(ToolClusterClient::describe_quorum) {
-  Ok(quorum) if quorum.voters.len() > 1 => Ok(quorum.voters),
-  Err(error) if error.is_temporary() => Err(error),
-  Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
-                note!("WARN The metadata quorum is not checked, which needs Describe on the cluster.");
-   Ok(Vec::new()) }
-  Ok(_) | Err(_) => Ok(Vec::new()),
- }
-}
+    /// None with ZooKeeper. An only voter is left out: that may be a standalone node.
+    fn voters(&mut self) -> ClientResult<Vec<ReplicaState>> {
+        match self.client.retry(ToolClusterClient::describe_quorum) {
+            Ok(quorum) if quorum.voters.len() > 1 => Ok(quorum.voters),
+            Err(error) if error.is_temporary() => Err(error),
+            Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
+                note!(
+                    "WARN The metadata quorum is not checked, which needs Describe on the cluster."
+                );
+                Ok(Vec::new())
+            }
+            Ok(_) | Err(_) => Ok(Vec::new()),
+        }
+    }
 
     /// Begins an attempt.
     fn metadata(&mut self) -> ToolResult<MetadataResponse<'static>> {

@@ -120,12 +120,12 @@ pub enum RaftReplicaReport {
         .0.id, .0.endpoint, .0.epoch, .1
     )]
     Superseded(RaftLeader, RaftLogConflict),
-/// This node was formatted as the only voter, and has begun to lead while its quorum was down. It must end for good.
+    /// This node was formatted as the only voter, and has begun to lead while its quorum was down. It must end for good.
     #[error(
         "this controller leads a quorum of its own, but controller {0} leads the cluster's, with this node's former \
          disk as the voter {1}. Changes that were made here since it was formatted are not in the cluster"
     )]
-SecondQuorum(BrokerId, RaftReplicaKey),
+    SecondQuorum(BrokerId, RaftReplicaKey),
     /// A node that doubts its log has not heard from these voters.
     #[error(
         "not voting while the voters {1:?} are silent: this controller's metadata log {0}, so only they may have all \
@@ -211,7 +211,8 @@ impl RaftReplicaReport {
             Self::RefusedLeader(..)
             | Self::NoMajority { .. }
             | Self::RefusedByVoter(..)
-            | Self::Superseded(..) | Self::SecondQuorum(..)
+            | Self::Superseded(..)
+            | Self::SecondQuorum(..)
             | Self::Abstaining(..)
             | Self::AwaitingLongerLog { .. }
             | Self::VoterLostRecords { .. }

@@ -22,14 +22,19 @@ impl RaftReplica {
     /// Whether the leader or a voter has this address.
     pub fn is_known_address(&self, address: &RaftEndpoint) -> bool {
         let mut listeners = self.voters.iter().flat_map(|it| &it.listeners);
-        listeners.any(|it| it.endpoint == *address) || self.leader().is_some_and(|it| it.endpoint == *address)
+        listeners.any(|it| it.endpoint == *address)
+            || self.leader().is_some_and(|it| it.endpoint == *address)
     }
 
     /// Where the next request for a voter goes.
     pub(super) fn next_address(&mut self, voter: BrokerId, listed: RaftEndpoint) -> RaftEndpoint {
         let mut addresses = vec![listed];
         if self.log().voter_set().kraft_version > 0 {
-            addresses.extend(self.other_bootstrap_servers().filter(|it| !self.is_known_address(it)).cloned());
+            addresses.extend(
+                self.other_bootstrap_servers()
+                    .filter(|it| !self.is_known_address(it))
+                    .cloned(),
+            );
         }
         let search = self.searches.entry(voter).or_default();
         if search.unanswered == REQUESTS_PER_ADDRESS {
@@ -51,6 +56,11 @@ impl RaftReplica {
 
     pub(super) fn other_bootstrap_servers(&self) -> impl Iterator<Item = &RaftEndpoint> {
         let servers = self.settings.node.bootstrap_servers.iter();
-        servers.filter(|it| self.settings.listeners.iter().all(|own| own.endpoint != **it))
+        servers.filter(|it| {
+            self.settings
+                .listeners
+                .iter()
+                .all(|own| own.endpoint != **it)
+        })
     }
 }

@@ -57,7 +57,7 @@ impl RaftReplica {
             RaftRole::Unattached => self.deadline = self.now + self.election_timer(),
             RaftRole::Follower(follower) => {
                 // A leader that was never reached may have another address, which only a search finds.
-let endpoint = follower.has_fetched.then(|| follower.endpoint.clone());
+                let endpoint = follower.has_fetched.then(|| follower.endpoint.clone());
                 self.state
                     .leader
                     .into_iter()
@@ -97,7 +97,8 @@ let endpoint = follower.has_fetched.then(|| follower.endpoint.clone());
     ) {
         let leader = leader.filter(|id| *id != self.key().id);
         let found = leader.and_then(|id| Some((id, endpoint.or_else(|| self.address_of(id))?)));
-        if epoch > self.state.epoch { self.note_existing_quorum();
+        if epoch > self.state.epoch {
+            self.note_existing_quorum();
             self.enter_epoch(epoch);
             return match found {
                 Some((id, endpoint)) => self.follow(id, endpoint),
@@ -204,7 +205,7 @@ let endpoint = follower.has_fetched.then(|| follower.endpoint.clone());
         if end.offset < Offset::ZERO || end.epoch.0 < 0 || is_too_new || request.sender.id.0 < 0 {
             return Err(ErrorCode::InvalidRequest);
         }
-self.check_addressee(vote.voter)?;
+        self.check_addressee(vote.voter)?;
         self.check_candidate(request.sender.id);
         self.note_log_end(request.sender.id, end);
         if epoch < self.state.epoch {
@@ -254,12 +255,15 @@ self.check_addressee(vote.voter)?;
             return Err(ErrorCode::InvalidRequest);
         };
         let (epoch, leader) = (request.epoch, request.sender.id);
-let endpoint = address_on(listeners, &self.settings.node.listener_name).cloned();
-if let RaftRequestBody::BeginEpoch { voter, .. } = request.body {
-self.check_for_second_quorum(voter, leader, epoch);
-// An empty node may know no other address.
-if self.log_end().offset == Offset::ZERO { self.learn(epoch, Some(leader).filter(|id| id.0 >= 0), endpoint.clone()); }
-self.check_addressee(voter)?; }
+        let endpoint = address_on(listeners, &self.settings.node.listener_name).cloned();
+        if let RaftRequestBody::BeginEpoch { voter, .. } = request.body {
+            self.check_for_second_quorum(voter, leader, epoch);
+            // An empty node may know no other address.
+            if self.log_end().offset == Offset::ZERO {
+                self.learn(epoch, Some(leader).filter(|id| id.0 >= 0), endpoint.clone());
+            }
+            self.check_addressee(voter)?;
+        }
         if epoch < self.state.epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
         }
@@ -267,7 +271,11 @@ self.check_addressee(voter)?; }
         if self.state.leader == Some(leader) {
             self.hear_from_leader(endpoint);
         }
-        if let RaftRequestBody::EndEpoch { successors, .. } = &request.body && self.state.leader == Some(leader) { self.on_leader_resigned(successors); }
+        if let RaftRequestBody::EndEpoch { successors, .. } = &request.body
+            && self.state.leader == Some(leader)
+        {
+            self.on_leader_resigned(successors);
+        }
         Ok(RaftResponseBody::Empty)
     }
 
@@ -276,13 +284,15 @@ self.check_addressee(voter)?; }
         let (epoch, lane) = (self.state.epoch, RaftRequestLane::Voter(voter));
         let pause = self.short_timer();
         self.pause(lane, pause);
-if head.error == ErrorCode::InvalidVoterKey && self.is_searching_for(voter) { return; }
+        if head.error == ErrorCode::InvalidVoterKey && self.is_searching_for(voter) {
+            return;
+        }
         if !head.is_about_elections() {
             self.report(RaftReplicaReport::RefusedByVoter(voter, head.error));
             self.pause(lane, self.settings.election_timeout / 2);
             return self.on_vote(voter, false);
         }
-self.on_voter_found(voter);
+        self.on_voter_found(voter);
         self.learn(head.epoch, head.leader, head.leader_endpoint.clone());
         if (head.epoch, self.state.epoch) != (epoch, epoch) {
             return;
@@ -376,7 +386,8 @@ self.on_voter_found(voter);
 
     /// A voter whose removal is not committed stands too: the others may need its vote, and its log may be the longest.
     fn may_stand(&self) -> bool {
-        !self.is_stopping && !self.would_found_second_quorum()
+        !self.is_stopping
+            && !self.would_found_second_quorum()
             && self.state.epoch.0 < i32::MAX
             && (self.is_voter(self.key()) || self.log().may_be_voter(self.key()))
     }

@@ -3,27 +3,47 @@
 use super::{RaftReplica, RaftReplicaAction, RaftRole};
 
 /// The simulation has to find an injected defect by its own checks.
-const HAS_DEFECT: bool = cfg!(any(feature = "bug-second-vote", feature = "bug-respond-before-store"));
+const HAS_DEFECT: bool = cfg!(any(
+    feature = "bug-second-vote",
+    feature = "bug-respond-before-store"
+));
 
 impl RaftReplica {
     /// Before `state` replaces `stored`.
     pub(super) fn assert_may_store(&self) {
         let (next, stored) = (&self.state, &self.stored);
-        assert!(next.epoch >= stored.epoch, "the epoch falls: {next:?} after {stored:?}");
+        assert!(
+            next.epoch >= stored.epoch,
+            "the epoch falls: {next:?} after {stored:?}"
+        );
         // At the highest epoch a node that has led or voted cannot enter another.
         if next.epoch == stored.epoch && next.epoch.0 < i32::MAX && !HAS_DEFECT {
-            let keeps_vote = stored.voted.is_none_or(|it| next.voted.is_some_and(|next| it.id == next.id));
-            assert!(keeps_vote, "a second vote in one epoch: {next:?} after {stored:?}");
-            assert!(stored.leader.is_none() || next.leader == stored.leader, "a second leader in one epoch: {next:?} after {stored:?}");
+            let keeps_vote = stored
+                .voted
+                .is_none_or(|it| next.voted.is_some_and(|next| it.id == next.id));
+            assert!(
+                keeps_vote,
+                "a second vote in one epoch: {next:?} after {stored:?}"
+            );
+            assert!(
+                stored.leader.is_none() || next.leader == stored.leader,
+                "a second leader in one epoch: {next:?} after {stored:?}"
+            );
         }
     }
 
     pub(super) fn assert_may_act(&self, action: &RaftReplicaAction) {
         let (end, committed, state) = (self.log_end(), self.committed(), &self.state);
-        assert!(committed <= end.offset, "{committed} is committed, and the log ends at {end}");
+        assert!(
+            committed <= end.offset,
+            "{committed} is committed, and the log ends at {end}"
+        );
         if let RaftRole::Leader(_) = self.role {
             let own = Some(self.key().id);
-            assert!(state.leader == own && state.voted.map(|it| it.id) == own, "leading without an election: {state:?}");
+            assert!(
+                state.leader == own && state.voted.map(|it| it.id) == own,
+                "leading without an election: {state:?}"
+            );
         }
         let is_allowed = match (action, &self.role) {
             (RaftReplicaAction::Truncate(to), RaftRole::Follower(_)) => *to >= committed,
@@ -33,6 +53,10 @@ impl RaftReplica {
             (RaftReplicaAction::Commit(to), _) => *to == committed,
             _ => true,
         };
-        assert!(is_allowed, "{action:?} as {} with {state:?}, log end {end}, committed {committed}", self.state_name());
+        assert!(
+            is_allowed,
+            "{action:?} as {} with {state:?}, log end {end}, committed {committed}",
+            self.state_name()
+        );
     }
 }

@@ -51,11 +51,20 @@ impl RaftReplica {
         })
     }
 
-    pub(super) fn send(&mut self, lane: RaftRequestLane, destination: RaftEndpoint, body: RaftRequestBody) {
+    pub(super) fn send(
+        &mut self,
+        lane: RaftRequestLane,
+        destination: RaftEndpoint,
+        body: RaftRequestBody,
+    ) {
         let destination = match (lane, &body) {
-(RaftRequestLane::Voter(id), RaftRequestBody::Vote(_) | RaftRequestBody::BeginEpoch { .. }) => self.next_address(id, destination),
-_ => destination };
-self.next_request += 1;
+            (
+                RaftRequestLane::Voter(id),
+                RaftRequestBody::Vote(_) | RaftRequestBody::BeginEpoch { .. },
+            ) => self.next_address(id, destination),
+            _ => destination,
+        };
+        self.next_request += 1;
         let request = RaftRequest {
             cluster_id: Some(self.settings.node.cluster_id.clone()),
             sender: self.key(),
@@ -71,5 +80,4 @@ self.next_request += 1;
             request,
         });
     }
-
 }

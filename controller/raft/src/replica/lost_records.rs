@@ -37,8 +37,8 @@ pub enum RaftLogDoubt {
 #[derive(Debug)]
 pub(super) struct RaftDoubtedLog {
     cause: RaftLogDoubt,
-/// Whether another node has shown that the quorum has run before.
-has_seen_quorum: bool,
+    /// Whether another node has shown that the quorum has run before.
+    has_seen_quorum: bool,
     /// The log's end in the last request for a vote of each other voter, or the own one if it has granted a vote since.
     ends: BTreeMap<BrokerId, RaftOffsetAndEpoch>,
 }
@@ -55,10 +55,16 @@ impl RaftReplica {
     /// To be called after [`Self::new`]. The doubt ends when the node leads, or has all that a leader has committed.
     pub fn doubt_log(&mut self, cause: RaftLogDoubt) {
         let ends = BTreeMap::new();
-        self.doubt = Some(RaftDoubtedLog { cause, has_seen_quorum: false, ends });
-if self.is_empty_only_voter() && self.other_bootstrap_servers().next().is_some() {
-// Until then the others have lost their leader, if it was this node, and have asked it for a vote.
-self.deadline = self.now + 2 * self.settings.fetch_timeout + self.settings.election_timeout; }
+        self.doubt = Some(RaftDoubtedLog {
+            cause,
+            has_seen_quorum: false,
+            ends,
+        });
+        if self.is_empty_only_voter() && self.other_bootstrap_servers().next().is_some() {
+            // Until then the others have lost their leader, if it was this node, and have asked it for a vote.
+            self.deadline =
+                self.now + 2 * self.settings.fetch_timeout + self.settings.election_timeout;
+        }
     }
 
     /// Whether the doubt of [`Self::doubt_log`] lasts.
@@ -66,34 +72,48 @@ self.deadline = self.now + 2 * self.settings.fetch_timeout + self.settings.elect
         self.doubt.is_some()
     }
 
-/// A request for a former disk of this node must not count as that voter's, nor change its epoch.
-pub(super) fn check_addressee(&mut self, voter: RaftReplicaKey) -> Result<(), ErrorCode> {
-    if voter.id.0 < 0 || voter.matches(self.key()) { return Ok(()); }
-    self.note_existing_quorum();
-    Err(ErrorCode::InvalidVoterKey)
-}
-
-pub(super) fn note_existing_quorum(&mut self) {
-    if let Some(doubt) = &mut self.doubt { doubt.has_seen_quorum = true; }
-}
-
-pub(super) fn would_found_second_quorum(&self) -> bool {
-    self.is_empty_only_voter() && self.doubt.as_ref().is_some_and(|it| it.has_seen_quorum)
-}
-
-/// This node leads alone, and a `leader` that others have elected has its former disk as a `voter`. After a recovery
-/// it is those others that have to end.
-pub(super) fn check_for_second_quorum(&mut self, voter: RaftReplicaKey, leader: BrokerId, epoch: LeaderEpoch) {
-    let is_former_disk = voter.id == self.key().id && !voter.matches(self.key());
-    let has_recovered = is_after_recovery(self.state.epoch, epoch);
-    if is_former_disk && self.leader_state().is_some() && self.voters.len() == 1 && self.was_alone_at_start && !has_recovered {
-        self.report(RaftReplicaReport::SecondQuorum(leader, voter));
+    /// A request for a former disk of this node must not count as that voter's, nor change its epoch.
+    pub(super) fn check_addressee(&mut self, voter: RaftReplicaKey) -> Result<(), ErrorCode> {
+        if voter.id.0 < 0 || voter.matches(self.key()) {
+            return Ok(());
+        }
+        self.note_existing_quorum();
+        Err(ErrorCode::InvalidVoterKey)
     }
-}
 
-fn is_empty_only_voter(&self) -> bool {
-    self.log_end().offset == Offset::ZERO && self.voters.len() == 1 && self.is_voter(self.key())
-}
+    pub(super) fn note_existing_quorum(&mut self) {
+        if let Some(doubt) = &mut self.doubt {
+            doubt.has_seen_quorum = true;
+        }
+    }
+
+    pub(super) fn would_found_second_quorum(&self) -> bool {
+        self.is_empty_only_voter() && self.doubt.as_ref().is_some_and(|it| it.has_seen_quorum)
+    }
+
+    /// This node leads alone, and a `leader` that others have elected has its former disk as a `voter`. After a recovery
+    /// it is those others that have to end.
+    pub(super) fn check_for_second_quorum(
+        &mut self,
+        voter: RaftReplicaKey,
+        leader: BrokerId,
+        epoch: LeaderEpoch,
+    ) {
+        let is_former_disk = voter.id == self.key().id && !voter.matches(self.key());
+        let has_recovered = is_after_recovery(self.state.epoch, epoch);
+        if is_former_disk
+            && self.leader_state().is_some()
+            && self.voters.len() == 1
+            && self.was_alone_at_start
+            && !has_recovered
+        {
+            self.report(RaftReplicaReport::SecondQuorum(leader, voter));
+        }
+    }
+
+    fn is_empty_only_voter(&self) -> bool {
+        self.log_end().offset == Offset::ZERO && self.voters.len() == 1 && self.is_voter(self.key())
+    }
 
     pub(super) fn note_log_end(&mut self, candidate: BrokerId, end: RaftOffsetAndEpoch) {
         let is_known = self.voters.iter().any(|it| it.key.id == candidate);

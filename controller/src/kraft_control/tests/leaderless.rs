@@ -4,9 +4,9 @@ use protocol::messages::broker_heartbeat::ChiplogLogEnd;
 
 use super::*;
 use crate::elect_leaders::{ElectLeadersType, elect, elect_with_log_ends};
-use crate::replica_directories::directory_of_incomplete_log;
 use crate::kraft_control::leaderless::{Wait, drop_outdated_eligible, waiting};
 use crate::record::PartitionChangeRecord;
+use crate::replica_directories::directory_of_incomplete_log;
 use crate::unregister_broker::unregister;
 
 impl TestController {
@@ -15,7 +15,8 @@ impl TestController {
         let mut this = Self::new(level, &[&[0, 1, 2]]);
         for id in 0..4 {
             this.beat(id, |it| {
-                it.chiplog_min_insync_replicas = min_insync_replicas; it.chiplog_compares_logs = true;
+                it.chiplog_min_insync_replicas = min_insync_replicas;
+                it.chiplog_compares_logs = true;
             });
         }
         this
@@ -31,12 +32,15 @@ impl TestController {
         request.chiplog_min_insync_replicas =
             self.broker(id).min_insync_replicas.unwrap_or(0) as i32;
         request.chiplog_compares_logs = true;
-change(&mut request);
+        change(&mut request);
         self.beat(id, |it| it.want_fence = true);
         self.register(&request).unwrap();
     }
 
-pub(super) fn restart_cleanly(&mut self, id: i32) { let epoch = self.broker(id).epoch; self.restart(id, |it| it.previous_broker_epoch = epoch.0); }
+    pub(super) fn restart_cleanly(&mut self, id: i32) {
+        let epoch = self.broker(id).epoch;
+        self.restart(id, |it| it.previous_broker_epoch = epoch.0);
+    }
 
     /// A heartbeat with the end of the log of partition 0.
     pub(super) fn report(&mut self, id: i32, last_epoch: i32, end_offset: i64) {
@@ -105,21 +109,15 @@ fn replicas_are_eligible_while_the_isr_is_below_the_minimum() {
 fn the_longest_log_leads_after_a_power_loss() {
     for (level, end, leader) in [(21, 100, 1), (7, 100, 1), (21, 50, 0)] {
         let mut controller = after_power_loss(level);
-        
-        assert_eq!(
-            controller.wait(),
-            Some(Wait::Absent(broker_ids(&[1])))
-        );
+
+        assert_eq!(controller.wait(), Some(Wait::Absent(broker_ids(&[1]))));
         controller.commit(&leadership::elect_preferred_leaders(&controller.image));
         controller
             .finish(elect(&controller.image, ElectLeadersType::Preferred, &None))
             .unwrap();
         controller.fail_over();
         controller.report(1, 0, end);
-        assert_eq!(
-            controller.wait(),
-            Some(Wait::Reports(broker_ids(&[0])))
-        );
+        assert_eq!(controller.wait(), Some(Wait::Reports(broker_ids(&[0]))));
         let mut loaded = MetadataImage::new("c");
         apply(&mut loaded, &controller.replayed.records());
         assert_eq!(loaded, controller.image);
@@ -151,7 +149,7 @@ fn a_broker_that_lost_nothing_or_cannot_report_leads_at_once() {
         let epoch = controller.broker(0).epoch;
         controller.restart(0, |it| match case {
             "closed" => it.previous_broker_epoch = epoch.0,
-            
+
             _ => it.chiplog_min_insync_replicas = 0,
         });
         controller.beat(0, |_| {});
@@ -165,16 +163,15 @@ fn a_later_clean_start_or_an_earlier_report_does_not_end_the_wait() {
     controller.restart_cleanly(0);
     controller.beat(0, |_| {});
     controller.report(1, 0, 50);
-    assert_eq!(
-        controller.wait(),
-        Some(Wait::Reports(broker_ids(&[0])))
-    );
+    assert_eq!(controller.wait(), Some(Wait::Reports(broker_ids(&[0]))));
 }
 
 #[test]
 fn an_eligible_replica_replaces_an_incomplete_log() {
     let mut controller = after_power_loss(21);
-    controller.assign(0, 0, directory_of_incomplete_log(Offset(60))).unwrap();
+    controller
+        .assign(0, 0, directory_of_incomplete_log(Offset(60)))
+        .unwrap();
     controller.report(2, 0, 10);
     assert_eq!(controller.leader_and_isr(0).0, -1);
     controller.report(1, 0, 100);
@@ -212,7 +209,7 @@ fn an_unclean_election_takes_the_longest_available_candidate() {
     controller.restart(0, |_| {});
     controller.report(0, 0, 60);
     controller.restart(2, |_| {});
-controller.report(2, 0, 100);
+    controller.report(2, 0, 100);
     assert_eq!(controller.leader_and_isr(0).0, -1);
     let sessions = Some(&controller.sessions);
     let elected = elect_with_log_ends(
@@ -278,7 +275,9 @@ fn brokers_that_fall_silent_together_all_stay_candidates() {
 fn a_second_reassignment_is_cancelled_to_the_first_replicas() {
     let mut controller = TestController::new(21, &[&[0, 1]]);
     controller.reassign(0, Some(&[2, 3])).unwrap();
-    controller.alter(0, 0, controller.proposal(0, &[0, 1, 2])).unwrap();
+    controller
+        .alter(0, 0, controller.proposal(0, &[0, 1, 2]))
+        .unwrap();
     controller.reassign(0, Some(&[0, 3])).unwrap();
     controller.reassign(0, None).unwrap();
     assert_eq!(raw_ids(&controller.partition(0).replicas), [0, 1]);

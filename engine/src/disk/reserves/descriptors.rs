@@ -39,5 +39,6 @@ pub(crate) fn require_for_log(topic: &str) -> io::Result<()> {
         Priority::Coordinator => Use::Connection,
         Priority::Metadata => return Ok(()),
     };
-    open_files::of_process().with_free_descriptor(|| allow(purpose).then_some(()).ok_or(Errno::MFILE.into()))
+    open_files::of_process()
+        .with_free_descriptor(|| allow(purpose).then_some(()).ok_or(Errno::MFILE.into()))
 }

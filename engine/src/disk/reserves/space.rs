@@ -23,8 +23,8 @@ static IS_ANY_FULL: AtomicBool = AtomicBool::new(false);
 struct Reserve {
     disk: MountedFileSystem,
     is_full: AtomicBool,
-/// The half for groups and transactions is used up too.
-is_exhausted: AtomicBool,
+    /// The half for groups and transactions is used up too.
+    is_exhausted: AtomicBool,
     /// Locked during blocking calls.
     blocks: Mutex<Blocks>,
 }
@@ -42,32 +42,50 @@ pub fn check(disk: MountedFileSystem, directory: &Path) -> io::Result<bool> {
     let reserve = find_or_add(disk);
     let mut blocks = reserve.blocks.lock().expect("lock poisoned");
     let space = DiskSpace::of(directory)?;
-    let whole = (space.total_bytes / 64).clamp(4 << 20, 64 << 20).min(space.total_bytes / 8);
+    let whole = (space.total_bytes / 64)
+        .clamp(4 << 20, 64 << 20)
+        .min(space.total_bytes / 8);
     blocks.whole_bytes = whole;
     let free = space.usable_bytes.saturating_add(blocks.bytes);
-    let needed = if reserve.is_full.load(Ordering::Relaxed) { 2 * whole } else { whole + whole / 2 };
-    let kept = if free < needed { (free / 2).max(blocks.bytes).min(whole / 2) } else { whole };
+    let needed = if reserve.is_full.load(Ordering::Relaxed) {
+        2 * whole
+    } else {
+        whole + whole / 2
+    };
+    let kept = if free < needed {
+        (free / 2).max(blocks.bytes).min(whole / 2)
+    } else {
+        whole
+    };
     if blocks.file.is_none() {
         blocks.file = disk::create_unnamed(directory).ok().map(File::from_std);
     }
     // Not every file system can reserve blocks, and a quota does not show in the free space.
     let is_full = blocks.resize(kept).is_err_and(|it| is_lacking(&it)) || free < needed;
-reserve.is_exhausted.store(free.saturating_sub(blocks.bytes) < whole / 8, Ordering::Relaxed);
+    reserve.is_exhausted.store(
+        free.saturating_sub(blocks.bytes) < whole / 8,
+        Ordering::Relaxed,
+    );
     reserve.set_full(is_full);
     Ok(is_full)
 }
 
 pub(crate) fn is_full(disk: MountedFileSystem) -> bool {
-    IS_ANY_FULL.load(Ordering::Relaxed) && find(disk).is_some_and(|it| it.is_full.load(Ordering::Relaxed))
+    IS_ANY_FULL.load(Ordering::Relaxed)
+        && find(disk).is_some_and(|it| it.is_full.load(Ordering::Relaxed))
 }
 
 /// Fails if a log of this priority may take no more space.
 pub(crate) fn require(disk: MountedFileSystem, priority: Priority) -> io::Result<()> {
-    let is_refused = is_full(disk) && match priority {
-Priority::Records => true,
-Priority::Coordinator => find(disk).is_some_and(|it| it.is_exhausted.load(Ordering::Relaxed)),
-Priority::Metadata => false };
-match is_refused {
+    let is_refused = is_full(disk)
+        && match priority {
+            Priority::Records => true,
+            Priority::Coordinator => {
+                find(disk).is_some_and(|it| it.is_exhausted.load(Ordering::Relaxed))
+            }
+            Priority::Metadata => false,
+        };
+    match is_refused {
         true => Err(Errno::NOSPC.into()),
         false => Ok(()),
     }
@@ -86,10 +104,17 @@ pub(crate) fn on_error(disk: MountedFileSystem, error: &io::Error) {
 
 /// Returns whether blocks were freed for a call on `path`. The last quarter is only for metadata.
 pub(super) fn release_some(path: &Path, priority: Priority) -> bool {
-    let Some(reserve) = find(MountedFileSystem::holding(path)) else { return false; };
-    reserve.set_full(true); reserve.is_exhausted.store(true, Ordering::Relaxed);
+    let Some(reserve) = find(MountedFileSystem::holding(path)) else {
+        return false;
+    };
+    reserve.set_full(true);
+    reserve.is_exhausted.store(true, Ordering::Relaxed);
     let mut blocks = reserve.blocks.lock().expect("lock poisoned");
-    let kept_min = if priority == Priority::Metadata { 0 } else { blocks.whole_bytes / 4 };
+    let kept_min = if priority == Priority::Metadata {
+        0
+    } else {
+        blocks.whole_bytes / 4
+    };
     let kept = blocks.bytes.saturating_sub(STEP_BYTES);
     blocks.bytes > kept_min && blocks.resize(kept).is_ok()
 }
@@ -101,9 +126,17 @@ fn find(disk: MountedFileSystem) -> Option<Arc<Reserve>> {
 
 fn find_or_add(disk: MountedFileSystem) -> Arc<Reserve> {
     let mut all = RESERVES.lock().expect("lock poisoned");
-    let at = all.iter().position(|it| it.disk == disk).unwrap_or(all.len());
+    let at = all
+        .iter()
+        .position(|it| it.disk == disk)
+        .unwrap_or(all.len());
     if at == all.len() {
-        all.push(Arc::new(Reserve { disk, is_full: AtomicBool::new(false), is_exhausted: AtomicBool::new(false), blocks: Mutex::default() }));
+        all.push(Arc::new(Reserve {
+            disk,
+            is_full: AtomicBool::new(false),
+            is_exhausted: AtomicBool::new(false),
+            blocks: Mutex::default(),
+        }));
     }
     all[at].clone()
 }
@@ -112,15 +145,22 @@ impl Reserve {
     fn set_full(&self, is_full: bool) {
         let all = RESERVES.lock().expect("lock poisoned");
         self.is_full.store(is_full, Ordering::Relaxed);
-        IS_ANY_FULL.store(all.iter().any(|it| it.is_full.load(Ordering::Relaxed)), Ordering::Relaxed);
+        IS_ANY_FULL.store(
+            all.iter().any(|it| it.is_full.load(Ordering::Relaxed)),
+            Ordering::Relaxed,
+        );
     }
 }
 
 impl Blocks {
     fn resize(&mut self, bytes: u64) -> io::Result<()> {
-        let Some(file) = self.file.as_ref().filter(|_| bytes != self.bytes) else { return Ok(()); };
+        let Some(file) = self.file.as_ref().filter(|_| bytes != self.bytes) else {
+            return Ok(());
+        };
         disk::set_length(file, bytes)?;
-        if bytes > self.bytes && let Err(error) = disk::reserve(file, self.bytes..bytes) {
+        if bytes > self.bytes
+            && let Err(error) = disk::reserve(file, self.bytes..bytes)
+        {
             disk::set_length(file, self.bytes)?;
             return Err(error);
         }

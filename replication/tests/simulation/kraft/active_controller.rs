@@ -10,8 +10,8 @@ use controller::image::{
 };
 use controller::kraft_control::alter_partition::alter_partitions;
 use controller::kraft_control::{
-    self, KraftBrokerSessions, KraftDecisionContext, activation, heartbeat, leadership,
-    registration, leaderless,
+    self, KraftBrokerSessions, KraftDecisionContext, activation, heartbeat, leaderless, leadership,
+    registration,
 };
 use controller::record::NoOpRecord;
 use controller::replica_directories::AssignedDirectory;
@@ -325,14 +325,16 @@ impl KraftCluster {
             }
             KraftRequest::FenceExpired => {
                 let decision = heartbeat::fence_expired(context, sessions);
-                self.seen
-                    .extend(decision.outcome.first().map(|_| KraftCoverage::SessionExpired));
+                self.seen.extend(
+                    decision
+                        .outcome
+                        .first()
+                        .map(|_| KraftCoverage::SessionExpired),
+                );
                 done(decision.records)
             }
             KraftRequest::ElectPreferred => done(leadership::elect_preferred_leaders(image)),
-            KraftRequest::DropOutdatedEligible => {
-                done(leaderless::drop_outdated_eligible(image))
-            }
+            KraftRequest::DropOutdatedEligible => done(leaderless::drop_outdated_eligible(image)),
             KraftRequest::NoOp => done(vec![MetadataRecord::NoOp(NoOpRecord {})]),
             KraftRequest::CreateTopic => done(self.create_topic(image)?),
             KraftRequest::DeleteTopic => {

@@ -7,7 +7,9 @@ use super::cluster::{KraftCluster, KraftCoverage, id_of};
 impl KraftCluster {
     pub fn back_up(&mut self, node: usize) {
         for partition in &mut self.partitions {
-            partition.backups.insert(node, partition.replicas[node].log.clone());
+            partition
+                .backups
+                .insert(node, partition.replicas[node].log.clone());
         }
     }
 
@@ -15,13 +17,22 @@ impl KraftCluster {
     pub fn restore(&mut self, node: usize) {
         for partition in &mut self.partitions {
             let is_tolerated = partition.may_lose(node, self.options.min_insync_replicas);
-            let (backup, replica) = (partition.backups.get(&node).cloned().unwrap_or_default(), &mut partition.replicas[node]);
+            let (backup, replica) = (
+                partition.backups.get(&node).cloned().unwrap_or_default(),
+                &mut partition.replicas[node],
+            );
             // A documented limit: the backup ends with records that were truncated since, and no later epoch is committed.
             let has_diverged = backup.read(backup.range()) != replica.log.read(backup.range());
-            if !is_tolerated || (has_diverged && backup.epoch_of_last_record() >= partition.invariants.committed_epoch()) {
+            if !is_tolerated
+                || (has_diverged
+                    && backup.epoch_of_last_record() >= partition.invariants.committed_epoch())
+            {
                 continue;
             }
-            self.quorum.trace(node, format_args!("restores {:?} to {:?}", partition.key, backup.range()));
+            self.quorum.trace(
+                node,
+                format_args!("restores {:?} to {:?}", partition.key, backup.range()),
+            );
             (replica.flushed, replica.checkpoint) = (backup.end(), Offset::ZERO);
             replica.log.replace(backup);
             replica.has_lost_records = true;

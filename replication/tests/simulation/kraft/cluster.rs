@@ -47,15 +47,17 @@ pub enum KraftCoverage {
     LogsCompared,
     ReplicaMoved,
     TopicReplaced,
-/// A replica that could have been elected was replaced by a backup.
-CandidateRestored,
-/// Writes resumed after all nodes had ended, while a replica was still down.
-ResumedWithoutReplica,
+    /// A replica that could have been elected was replaced by a backup.
+    CandidateRestored,
+    /// Writes resumed after all nodes had ended, while a replica was still down.
+    ResumedWithoutReplica,
 }
 
 impl KraftCoverage {
     /// What the random schedules of the standard check must reach.
-    pub const EXPECTED: [Self; 16] = [Self::CandidateRestored, Self::ResumedWithoutReplica,
+    pub const EXPECTED: [Self; 16] = [
+        Self::CandidateRestored,
+        Self::ResumedWithoutReplica,
         Self::Acknowledged,
         Self::SessionExpired,
         Self::ControlledShutdown,
@@ -98,9 +100,9 @@ pub struct KraftCluster {
     pub quorum: SimulatedRaftCluster,
     pub processes: Vec<Option<KraftProcess>>,
     /// From each `.kafka_cleanshutdown`.
-pub clean_epochs: Vec<BrokerEpoch>,
-/// The nodes whose starts fail.
-pub kept_down: BTreeSet<usize>,
+    pub clean_epochs: Vec<BrokerEpoch>,
+    /// The nodes whose starts fail.
+    pub kept_down: BTreeSet<usize>,
     /// Of all topics that have ever existed.
     pub partitions: Vec<KraftPartition>,
     pub network: KraftNetwork,
@@ -128,7 +130,8 @@ impl KraftCluster {
             options,
             quorum,
             processes: (0..nodes).map(|_| None).collect(),
-            clean_epochs: vec![BrokerEpoch::NONE; nodes], kept_down: BTreeSet::new(),
+            clean_epochs: vec![BrokerEpoch::NONE; nodes],
+            kept_down: BTreeSet::new(),
             partitions: Vec::new(),
             network: KraftNetwork::default(),
             history: KraftImageHistory::default(),
@@ -180,7 +183,7 @@ impl KraftCluster {
     }
 
     /// Ends all faults, starts the nodes that are not kept down, and counts acknowledgements from now on.
-pub fn end_faults(&mut self) {
+    pub fn end_faults(&mut self) {
         let network = &mut self.quorum.network;
         network.cuts.clear();
         (
@@ -201,14 +204,14 @@ pub fn end_faults(&mut self) {
         self.partitions
             .iter_mut()
             .for_each(|it| it.acknowledged = 0);
-}
+    }
 
-/// Ends all faults. Returns when the topic exists, all its replicas are in sync and have a record that was
-/// acknowledged since, and all nodes have applied the whole metadata log.
-#[track_caller]
-pub fn converge(&mut self) {
-self.kept_down.clear();
-self.end_faults();
+    /// Ends all faults. Returns when the topic exists, all its replicas are in sync and have a record that was
+    /// acknowledged since, and all nodes have applied the whole metadata log.
+    #[track_caller]
+    pub fn converge(&mut self) {
+        self.kept_down.clear();
+        self.end_faults();
         let (write_percent, end_ms) = (self.write_percent, self.quorum.now_ms + PROGRESS_MS_MAX);
         while !self.has_converged() {
             assert!(
@@ -229,7 +232,9 @@ self.end_faults();
     /// Lets each node act on what has happened in the quorum: its start or end, commits, and changes of the lead.
     pub fn follow_quorum(&mut self) {
         for node in 0..self.processes.len() {
-if self.kept_down.contains(&node) && self.quorum.nodes[node].process.is_some() { self.kill(node); }
+            if self.kept_down.contains(&node) && self.quorum.nodes[node].process.is_some() {
+                self.kill(node);
+            }
             loop {
                 let run = self.quorum.nodes[node].process.as_ref().map(|it| it.run);
                 if run != self.processes[node].as_ref().map(|it| it.run) {

@@ -83,7 +83,8 @@ impl KraftCluster {
                     features: features.into(),
                     log_dirs: vec![directory_of(node, 0), directory_of(node, 1)],
                     previous_broker_epoch: broker.previous_epoch.0,
-                    chiplog_min_insync_replicas: 1, chiplog_compares_logs: true,
+                    chiplog_min_insync_replicas: 1,
+                    chiplog_compares_logs: true,
                     ..BrokerRegistrationRequest::default()
                 }))
             }
@@ -172,14 +173,14 @@ impl KraftCluster {
             !leads || is_replaced,
             "broker {node} may stop while it leads"
         );
-self.close(node);
-let delay_ms = self.quorum.rng.below(2000);
-self.start_after(node, delay_ms);
-self.note(KraftCoverage::ControlledShutdown);
-}
+        self.close(node);
+        let delay_ms = self.quorum.rng.below(2000);
+        self.start_after(node, delay_ms);
+        self.note(KraftCoverage::ControlledShutdown);
+    }
 
-/// Closes the logs and ends the process, also without the controller's consent.
-pub fn close(&mut self, node: usize) {
+    /// Closes the logs and ends the process, also without the controller's consent.
+    pub fn close(&mut self, node: usize) {
         self.partitions
             .iter_mut()
             .for_each(|it| it.replicas[node].flush());
@@ -187,4 +188,6 @@ pub fn close(&mut self, node: usize) {
         if node < self.options.controllers {
             self.quorum.step(node, RaftReplica::begin_stop);
         }
-self.kill(node); }}
+        self.kill(node);
+    }
+}

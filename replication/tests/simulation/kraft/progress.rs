@@ -9,26 +9,39 @@ impl KraftCluster {
     /// From any state that the faults have left. The replicas that the metadata shows to be complete count.
     pub fn require_progress_without(&mut self, absent: usize) {
         // The voters of a dynamic quorum may be changing.
-        if absent < self.options.controllers && !matches!(self.options.kind, SimulatedQuorumKind::Static) {
+        if absent < self.options.controllers
+            && !matches!(self.options.kind, SimulatedQuorumKind::Static)
+        {
             return;
         }
         self.kept_down.insert(absent);
         self.follow_quorum();
         self.end_faults();
-        self.run_until(|cluster| cluster.present_partitions().all(|it| {
-            let running = it.committed.candidates().filter(|id| *id != id_of(absent));
-            it.acknowledged > 0 || running.count() < cluster.options.min_insync_replicas
-        }));
+        self.run_until(|cluster| {
+            cluster.present_partitions().all(|it| {
+                let running = it.committed.candidates().filter(|id| *id != id_of(absent));
+                it.acknowledged > 0 || running.count() < cluster.options.min_insync_replicas
+            })
+        });
     }
 
     /// All nodes of a cluster that is in sync are killed at once, or stopped in a random order under load. All but
     /// `absent` return, and every partition must take writes, whatever the metadata shows.
     pub fn require_progress_after_outage(&mut self, absent: usize, rng: &mut Rng) {
-        let voters = self.quorum.replica(self.quorum.leader().expect("it has converged")).voters();
+        let voters = self
+            .quorum
+            .replica(self.quorum.leader().expect("it has converged"))
+            .voters();
         let has_majority = voters.len() > 2 || voters.iter().all(|it| it.key.id != id_of(absent));
-        let is_spare = has_majority && self.present_partitions().all(|it| {
-            it.committed.assigned.iter().filter(|id| **id != id_of(absent)).count() >= self.options.min_insync_replicas
-        });
+        let is_spare = has_majority
+            && self.present_partitions().all(|it| {
+                it.committed
+                    .assigned
+                    .iter()
+                    .filter(|id| **id != id_of(absent))
+                    .count()
+                    >= self.options.min_insync_replicas
+            });
         let mut running = Vec::from_iter(0..self.processes.len());
         let is_orderly = rng.one_in(2);
         while !running.is_empty() {
@@ -49,7 +62,8 @@ impl KraftCluster {
         self.kept_down.retain(|it| *it == absent && is_spare);
         self.end_faults();
         self.run_until(|cluster| cluster.present_partitions().all(|it| it.acknowledged > 0));
-        self.seen.extend(is_spare.then_some(KraftCoverage::ResumedWithoutReplica));
+        self.seen
+            .extend(is_spare.then_some(KraftCoverage::ResumedWithoutReplica));
     }
 
     /// Without a quorum, the controlled shutdown times out.

@@ -46,9 +46,9 @@ pub fn play(seed: u64, printing: StepPrinting) -> KraftCluster {
         let longest_ms = rng.one_of(&[10, 200, 1000, 1500_u64]);
         cluster.run_for(rng.below(longest_ms));
     }
-cluster.require_progress_without(cluster.any_broker(&mut rng));
+    cluster.require_progress_without(cluster.any_broker(&mut rng));
     cluster.converge();
-cluster.require_progress_after_outage(cluster.any_broker(&mut rng), &mut rng);
+    cluster.require_progress_after_outage(cluster.any_broker(&mut rng), &mut rng);
     cluster.converge();
     if cluster
         .quorum
@@ -96,8 +96,10 @@ impl KraftCluster {
             return;
         }
         let until_ms = self.quorum.now_ms + rng.below(2 * SESSION_MS);
-        if rng.one_in(3) { self.back_up(node); }
-let fault = rng.below(11_usize);
+        if rng.one_in(3) {
+            self.back_up(node);
+        }
+        let fault = rng.below(11_usize);
         self.quorum
             .trace(node, format_args!("has the fault {fault}"));
         match fault {
@@ -109,7 +111,9 @@ let fault = rng.below(11_usize);
             3 => self.shut_down(node),
             4 | 5 => {
                 self.kill(node);
-                if rng.one_in(4) { self.restore(node); } else if rng.percent(70) {
+                if rng.one_in(4) {
+                    self.restore(node);
+                } else if rng.percent(70) {
                     self.lose_unflushed(node, rng.one_of(&[0, 2, i64::MAX]));
                 }
                 let longest_ms = rng.one_of(&[50, 4000_u64]);

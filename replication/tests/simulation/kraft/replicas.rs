@@ -36,9 +36,9 @@ pub struct KraftPartition {
     /// The number of writes that were acknowledged.
     pub acknowledged: usize,
     states: BTreeMap<PartitionEpoch, PartitionState>,
-pub invariants: InvariantChecker,
-/// The backup of each node's log.
-pub backups: BTreeMap<usize, Log>,
+    pub invariants: InvariantChecker,
+    /// The backup of each node's log.
+    pub backups: BTreeMap<usize, Log>,
 }
 
 impl KraftPartition {
@@ -59,12 +59,16 @@ impl KraftPartition {
             && self.replicas.iter().all(is_equal)
     }
 
-/// Whether the guarantee still holds if this node loses records.
-pub fn may_lose(&self, node: usize, min_insync_replicas: usize) -> bool {
-let others = self.replicas.iter().filter(|it| it.has_lost_records && it.me != id_of(node));
-others.count() + 1 < min_insync_replicas }
+    /// Whether the guarantee still holds if this node loses records.
+    pub fn may_lose(&self, node: usize, min_insync_replicas: usize) -> bool {
+        let others = self
+            .replicas
+            .iter()
+            .filter(|it| it.has_lost_records && it.me != id_of(node));
+        others.count() + 1 < min_insync_replicas
+    }
 
-pub fn check(&mut self) {
+    pub fn check(&mut self) {
         if self.is_deleted {
             return;
         }
@@ -134,7 +138,8 @@ impl KraftCluster {
                         is_deleted: false,
                         acknowledged: 0,
                         states: BTreeMap::from([(state.partition_epoch, state_of(state))]),
-                        invariants: InvariantChecker::default(), backups: BTreeMap::new(),
+                        invariants: InvariantChecker::default(),
+                        backups: BTreeMap::new(),
                     });
                 }
             }
@@ -190,7 +195,7 @@ impl KraftCluster {
             return;
         }
         broker.installed_end = reader.end;
-        
+
         self.quorum.trace(
             node,
             format_args!("installs the image up to {}", reader.end),
@@ -381,7 +386,6 @@ impl KraftCluster {
     /// guarantee goes: fewer than `min.insync.replicas` replicas of a partition have lost records and are not in
     /// sync again.
     pub fn lose_unflushed(&mut self, node: usize, most: i64) {
-        
         for partition in &mut self.partitions {
             let is_tolerated = partition.may_lose(node, self.options.min_insync_replicas);
             let replica = &mut partition.replicas[node];

@@ -86,7 +86,9 @@ pub async fn handle(
         request.wait_for_room(&shard, response_bytes(&image)).await;
     }
     let mut brokers = shard.node.brokers_for(&image, request.listener);
-if shard.node.is_cut_off() { brokers.retain(|it| it.id != shard.node.broker_id); }
+    if shard.node.is_cut_off() {
+        brokers.retain(|it| it.id != shard.node.broker_id);
+    }
     // After a response without brokers, librdkafka 2.10 and later may never connect again.
     let itself = image.brokers().filter(|it| it.id == shard.node.broker_id);
     let itself = (brokers.is_empty()).then(|| shard.node.addresses_of(itself, request.listener));

@@ -213,6 +213,7 @@ fn a_broker_registers_is_unfenced_and_hands_over() {
         want_shut_down: true,
         offline_log_dirs: vec![DIRECTORY],
         chiplog_min_insync_replicas: 2,
+        chiplog_compares_logs: true,
         chiplog_log_ends: Vec::new(),
     };
     assert_eq!(controller.heartbeats.last(), Some(&expected));

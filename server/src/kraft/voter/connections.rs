@@ -37,12 +37,13 @@ impl KraftVoterConnections {
     pub fn send(
         self: &Rc<Self>,
         id: u64,
-        raft: &RaftReplica, destination: RaftEndpoint,
+        raft: &RaftReplica,
+        destination: RaftEndpoint,
         request: RaftRequest,
     ) {
         let (this, epoch) = (self.clone(), raft.epoch());
-// Any other name may stand for all controllers, and the next connection reaches another one.
-let is_of_one_node = raft.is_known_address(&destination);
+        // Any other name may stand for all controllers, and the next connection reaches another one.
+        let is_of_one_node = raft.is_known_address(&destination);
         ring::spawn(async move {
             let (api, node) = (request.api(), &this.handle.status.node);
             let key = (
@@ -70,7 +71,9 @@ let is_of_one_node = raft.is_known_address(&destination);
             if idle.len() >= IDLE_CONNECTIONS_MAX {
                 idle.clear();
             }
-            if is_of_one_node { idle.insert(key, (epoch, connection)); }
+            if is_of_one_node {
+                idle.insert(key, (epoch, connection));
+            }
             this.handle.push(KraftVoterEvent::Response(id, result));
         });
     }

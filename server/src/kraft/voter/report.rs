@@ -27,15 +27,18 @@ pub(super) fn log(node: &KraftBrokerStatus, report: &RaftReplicaReport) {
 
 pub(super) fn state(node: &KraftBrokerStatus, raft: &RaftReplica) {
     // Requests would only be refused until this node has applied the records before its epoch. Another
-// leader gets none until its log is known to continue this one.
-    let leader = raft
-        .leader()
-        .filter(|it| match it.id == node.broker_id { true => raft.established_epoch().is_some(), false => raft.is_in_contact() });
+    // leader gets none until its log is known to continue this one.
+    let leader = raft.leader().filter(|it| match it.id == node.broker_id {
+        true => raft.established_epoch().is_some(),
+        false => raft.is_in_contact(),
+    });
     node.set_active_controller(leader.map(|leader| KraftActiveController {
         id: leader.id,
         endpoint: node.controller_endpoint(&leader.endpoint.host, leader.endpoint.port),
     }));
-for listener in raft.voters().iter().flat_map(|it| &it.listeners) { ring::net::prefetch(&listener.endpoint.host); }
+    for listener in raft.voters().iter().flat_map(|it| &it.listeners) {
+        ring::net::prefetch(&listener.endpoint.host);
+    }
     if raft.is_in_contact() {
         node.set_quorum_problem(None);
     }

@@ -27,7 +27,9 @@ const OF_HEARTBEAT: &str = r#"
 pub fn added_to(path: &str, text: &str) -> String {
     let fields: &[&str] = match path.rsplit('/').next() {
         Some("PartitionRecord.json" | "PartitionChangeRecord.json") => &[OF_PARTITION],
-        Some("RegisterBrokerRecord.json" | "BrokerRegistrationRequest.json") => &[OF_BROKER, OF_COMPARISON],
+        Some("RegisterBrokerRecord.json" | "BrokerRegistrationRequest.json") => {
+            &[OF_BROKER, OF_COMPARISON]
+        }
         Some("BrokerHeartbeatRequest.json") => &[OF_BROKER, OF_HEARTBEAT, OF_COMPARISON],
         _ => &[],
     };
