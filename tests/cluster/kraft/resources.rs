@@ -68,7 +68,12 @@ mod long {
         restart(&mut cluster);
         cluster.run(1, "topics --delete --topic large").succeeded();
         assert_recovers(&mut cluster);
-        assert!((0..700).all(|it| !cluster.log(1, &format!("large-{it}")).exists()));
+        assert!((0..700).all(|it| {
+            !cluster[1]
+                .log_directory()
+                .join(format!("large-{it}"))
+                .exists()
+        }));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The probes of controllers and combined nodes.
 
 use std::fs;
+use std::net::SocketAddr;
 
 use chiplog_tests::cluster::BrokerKind::Chiplog;
 use chiplog_tests::cluster::{
@@ -8,6 +9,7 @@ use chiplog_tests::cluster::{
     KraftVoterSource, MetadataService, Network, NetworkCut,
 };
 use chiplog_tests::own_network;
+use chiplog_tests::paths::free_port;
 use chiplog_tests::records::count_missing;
 use chiplog_tests::state::SOON;
 use rdkafka::ClientConfig;
@@ -67,19 +69,28 @@ fn no_voter_is_safe_to_stop_until_a_new_disk_votes() {
 #[test]
 fn a_pure_controller_has_true_probes() {
     let quorum = KraftQuorumOptions {
-        properties: "chiplog.http.listener=127.0.0.1:0\nchiplog.liveness.timeout.ms=2000\n".into(),
+        properties: "chiplog.liveness.timeout.ms=2000\n".into(),
         ..KraftQuorumOptions::three_of_chiplog(KraftRoles::Separate, KraftVoterSource::Static)
     };
-    let cluster = Cluster::start(ClusterOptions {
+    let mut cluster = Cluster::start(ClusterOptions {
         brokers: Chiplog.with_ids([1]),
         metadata: MetadataService::Kraft(quorum),
         ..ClusterOptions::default()
     });
+    let [port, other] = [101, 102].map(|id| {
+        let (node, address) = (
+            &mut cluster.quorum_mut()[id],
+            SocketAddr::from(([127, 0, 0, 1], free_port())),
+        );
+        node.stop();
+        node.set("chiplog.http.listener", &address.to_string());
+        node.start_again();
+        HttpTestClient {
+            address,
+            from: None,
+        }
+    });
     let node = &cluster.quorum()[101];
-    let (port, other) = (
-        HttpTestClient::of(node),
-        HttpTestClient::of(&cluster.quorum()[102]),
-    );
     wait_for_probe(port, "/safe-to-stop", 200, "safe to stop");
     wait_for_probe(port, "/in-sync", 200, "in sync");
     let Some(holder) = NodeThreadHolder::hold(node, "controller") else {
@@ -129,7 +140,10 @@ fn a_node_that_is_cut_off_sends_its_clients_to_the_others() {
         producer.flush(2 * SOON).unwrap();
     };
     produce("0");
-    let port = HttpTestClient::of(&cluster[1]);
+    let port = HttpTestClient {
+        address: (Host::Broker(1).address(), 9404).into(),
+        from: None,
+    };
     let cuts = [(1, 2), (2, 1), (1, 3), (3, 1)].map(|(from, to)| NetworkCut {
         from: Host::Broker(from),
         to: Host::Broker(to),

@@ -100,6 +100,7 @@ fn a_new_process_leaves_the_isrs_of_the_former() {
             controller.commit(&[advance(BrokerId(0), epoch, RegisteredBrokerState::Stopped)]);
         }
         controller.now += SESSION;
+        controller.beat(1, |_| {});
         let epoch = controller.register(&registration_of(0, 2)).unwrap();
         assert_eq!(epoch.0, controller.next_offset.0 - 1);
         assert_eq!(controller.leader_and_isr(0), (1, vec![1]));
@@ -116,11 +117,15 @@ fn only_the_same_directories_replace_a_broker_that_was_not_heard() {
         controller.register(&elsewhere),
         Err(ErrorCode::DuplicateBrokerRegistration)
     );
+    // The others may have ended with it, until each is heard or replaced.
+    controller.beat(1, |_| {});
+    controller.beat(2, |_| {});
+    assert!(controller.register(&registration_of(3, 2)).is_err());
     assert!(controller.register(&registration_of(0, 2)).is_ok());
 }
 
 #[test]
-fn the_last_expired_broker_stays_in_the_isr() {
+fn the_leader_stays_in_the_isr_when_all_expire() {
     let mut controller = TestController::new(21, &[&[0, 1]]);
     assert_eq!(controller.pass(SESSION / 2), [0; 0]);
     controller.fail_over();
@@ -131,10 +136,10 @@ fn the_last_expired_broker_stays_in_the_isr() {
     );
     controller.beat(2, |_| {});
     assert_eq!(controller.pass(SESSION / 2), [0, 1, 3]);
-    controller.beat(0, |_| {});
-    assert_eq!(controller.leader_and_isr(0), (-1, vec![1]));
     controller.beat(1, |_| {});
-    assert_eq!(controller.leader_and_isr(0), (1, vec![1]));
+    assert_eq!(controller.leader_and_isr(0), (-1, vec![0]));
+    controller.beat(0, |_| {});
+    assert_eq!(controller.leader_and_isr(0), (0, vec![0]));
 }
 
 #[test]

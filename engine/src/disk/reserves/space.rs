@@ -6,6 +6,7 @@
 use super::Priority;
 use crate::directory::space::DiskSpace;
 use crate::disk;
+use crate::disk::error::errno;
 use ring::MountedFileSystem;
 use ring::file::File;
 use rustix::io::Errno;
@@ -30,7 +31,7 @@ struct Reserve {
 }
 
 #[derive(Default)]
-struct Blocks {
+pub(crate) struct Blocks {
     file: Option<File>,
     bytes: u64,
     whole_bytes: u64,
@@ -57,9 +58,7 @@ pub fn check(disk: MountedFileSystem, directory: &Path) -> io::Result<bool> {
     } else {
         whole
     };
-    if blocks.file.is_none() {
-        blocks.file = disk::create_unnamed(directory).ok().map(File::from_std);
-    }
+    blocks.open(directory);
     // Not every file system can reserve blocks, and a quota does not show in the free space.
     let is_full = blocks.resize(kept).is_err_and(|it| is_lacking(&it)) || free < needed;
     reserve.is_exhausted.store(
@@ -92,7 +91,7 @@ pub(crate) fn require(disk: MountedFileSystem, priority: Priority) -> io::Result
 }
 
 pub(super) fn is_lacking(error: &io::Error) -> bool {
-    matches!(disk::error::errno(error), Some(Errno::NOSPC | Errno::DQUOT))
+    matches!(errno(error), Some(Errno::NOSPC | Errno::DQUOT))
 }
 
 /// A write of batches has failed.
@@ -153,18 +152,24 @@ impl Reserve {
 }
 
 impl Blocks {
-    fn resize(&mut self, bytes: u64) -> io::Result<()> {
+    pub(crate) fn open(&mut self, directory: &Path) {
+        if self.file.is_none() {
+            self.file = disk::create_unnamed(directory).ok().map(File::from_std);
+        }
+    }
+
+    pub(crate) fn resize(&mut self, bytes: u64) -> io::Result<()> {
         let Some(file) = self.file.as_ref().filter(|_| bytes != self.bytes) else {
             return Ok(());
         };
-        disk::set_length(file, bytes)?;
-        if bytes > self.bytes
-            && let Err(error) = disk::reserve(file, self.bytes..bytes)
-        {
-            disk::set_length(file, self.bytes)?;
-            return Err(error);
-        }
-        self.bytes = bytes;
-        Ok(())
+        let reserved = match bytes > self.bytes {
+            true => disk::reserve(file, self.bytes..bytes),
+            false => Ok(()),
+        };
+        // A reservation that fails may have taken some blocks.
+        let kept = if reserved.is_ok() { bytes } else { self.bytes };
+        disk::set_length(file, kept)?;
+        self.bytes = kept;
+        reserved
     }
 }

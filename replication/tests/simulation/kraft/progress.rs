@@ -43,7 +43,8 @@ impl KraftCluster {
                     >= self.options.min_insync_replicas
             });
         let mut running = Vec::from_iter(0..self.processes.len());
-        let is_orderly = rng.one_in(2);
+        // With a minimum of one, the last to stop would commit alone.
+        let is_orderly = self.options.min_insync_replicas > 1 && rng.one_in(2);
         while !running.is_empty() {
             let node = running.swap_remove(rng.below(running.len()));
             let is_broker = self.options.brokers.contains(&node);
@@ -59,6 +60,8 @@ impl KraftCluster {
             }
             self.kept_down.insert(node);
         }
+// A connection does not outlast both of its processes, so late heartbeats must not arrive after the start.
+self.run_for(10_000);
         self.kept_down.retain(|it| *it == absent && is_spare);
         self.end_faults();
         self.run_until(|cluster| cluster.present_partitions().all(|it| it.acknowledged > 0));
