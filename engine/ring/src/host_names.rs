@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 const REUSE_MAX: Duration = Duration::from_millis(250);
 /// How long a lookup is waited for if there are earlier addresses.
 const WAIT_MAX: Duration = Duration::from_millis(100);
-const PREFETCH_INTERVAL: Duration = Duration::from_secs(10);
+const PREFETCH_INTERVAL: Duration = Duration::from_secs(5);
 const NAMES_MAX: usize = 4096;
 
 static NAMES: Mutex<BTreeMap<String, Arc<Mutex<Name>>>> = Mutex::new(BTreeMap::new());
@@ -61,6 +61,16 @@ pub fn prefetch(host: &str) {
     if host.parse::<IpAddr>().is_err() {
         refresh(host, PREFETCH_INTERVAL);
     }
+}
+
+/// Whether a host is known to have other addresses now. Another node may have got this one. To be called periodically.
+pub fn has_moved(host: &str, from: IpAddr) -> bool {
+    if host.parse::<IpAddr>().is_ok() {
+        return false;
+    }
+    let name = refresh(host, PREFETCH_INTERVAL);
+    let addresses = &locked(&name).addresses;
+    !addresses.is_empty() && addresses.iter().all(|it| it.ip() != from)
 }
 
 fn refresh(host: &str, age_max: Duration) -> Arc<Mutex<Name>> {

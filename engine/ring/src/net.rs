@@ -13,7 +13,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
-pub use crate::host_names::{prefetch, resolve};
+pub use crate::host_names::{has_moved, prefetch, resolve};
 pub use crate::send_chunks::BytesOrFileSliceToSend;
 
 /// A listening TCP socket.

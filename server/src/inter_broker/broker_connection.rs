@@ -13,8 +13,9 @@ mod negotiate_versions;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io;
+use std::net::IpAddr;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use controller::image::AdvertisedEndpoint;
@@ -70,6 +71,9 @@ pub struct BrokerConnection {
 struct BrokerConnectionState {
     transport: PlaintextOrTlsSocket,
     endpoint: AdvertisedEndpoint,
+    /// What its host was resolved to, and when that was last found to hold.
+    address: IpAddr,
+    address_checked_at: Cell<Instant>,
     client_id: String,
     next_correlation_id: Cell<i32>,
     /// One piece for each of the last requests of `in_flight`.
@@ -176,12 +180,14 @@ impl BrokerConnection {
         timeout: Duration,
     ) -> Result<BrokerConnection, BrokerConnectionError> {
         let stream = ring::timer::timeout(timeout, connect(endpoint, timeout)).await;
-        let stream = stream
+        let (stream, address) = stream
             .map_err(|_| BrokerConnectionError::ConnectTimeout(timeout))?
             .map_err(BrokerConnectionError::Connect)?;
         let shared = Rc::new(BrokerConnectionState {
             transport: PlaintextOrTlsSocket::new(stream),
             endpoint: endpoint.clone(),
+            address,
+            address_checked_at: Cell::new(ring::timer::now()),
             client_id,
             next_correlation_id: Cell::new(0),
             unsent: RefCell::default(),
@@ -208,6 +214,7 @@ impl BrokerConnection {
         encode: impl FnOnce(&mut WireEncoder, i16) -> Result<(), EncodeError>,
     ) -> Result<PendingInterBrokerResponse, BrokerConnectionError> {
         let shared = &self.shared;
+        shared.close_if_moved();
         if shared.is_closed.get() {
             return Err(shared.closed());
         }
@@ -264,7 +271,10 @@ pub fn error_of(code: i16) -> ErrorCode {
 }
 
 /// Tries the addresses of the host one after the other.
-pub async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result<TcpStream> {
+pub async fn connect(
+    endpoint: &AdvertisedEndpoint,
+    timeout: Duration,
+) -> io::Result<(TcpStream, IpAddr)> {
     let addresses = ring::net::resolve(&endpoint.host, endpoint.port).await?;
     let share = timeout / addresses.len() as u32;
     let mut failure = None;
@@ -272,7 +282,7 @@ pub async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Re
         match ring::timer::timeout(share, ring::net::connect(address)).await {
             Ok(Ok(stream)) => {
                 stream.set_nodelay()?;
-                return Ok(stream);
+                return Ok((stream, address.ip()));
             }
             Ok(Err(error)) => failure = Some(error),
             Err(_) => failure = Some(io::ErrorKind::TimedOut.into()),
@@ -282,6 +292,20 @@ pub async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Re
 }
 
 impl BrokerConnectionState {
+    /// Pods exchange addresses before the name server knows. The node that was reached instead would refuse every request.
+    fn close_if_moved(&self) {
+        const INTERVAL: Duration = Duration::from_secs(1);
+        let (host, address, now) = (&self.endpoint.host, self.address, ring::timer::now());
+        if now < self.address_checked_at.get() + INTERVAL {
+            return;
+        }
+        self.address_checked_at.set(now);
+        if ring::net::has_moved(host, address) {
+            tracing::warn!(host, %address, "closing a connection to an address that its host no longer has");
+            self.transport.shutdown();
+        }
+    }
+
     /// Completes the TLS handshake, starts the task of the connection, and logs in.
     async fn start(
         self: &Rc<Self>,

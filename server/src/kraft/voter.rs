@@ -89,6 +89,13 @@ impl KraftVoter {
             }
             opened => opened?,
         };
+        let first = config
+            .advertised_listeners
+            .first()
+            .zip(identity.listeners.first());
+        let machine_name = first
+            .filter(|(given, _)| given.host.is_empty())
+            .map(|(_, it)| it.endpoint.host.clone());
         let settings = RaftReplicaSettings {
             node: raft_settings(node, kraft, identity.directory_id),
             listeners: identity.listeners,
@@ -100,6 +107,7 @@ impl KraftVoter {
         let doubt = log_doubt::at_start(&directory, &quorum_state, &summary)?;
         let raft = RaftReplica::new(settings, quorum_state, summary, Instant::now());
         let mut raft = raft.ok_or(KraftObserverError::NoController)?;
+        raft.keep_listed_address(machine_name.as_deref());
         if let Some(cause) = doubt {
             raft.doubt_log(cause);
         }

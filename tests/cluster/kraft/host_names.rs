@@ -41,9 +41,87 @@ fn all_hosts_get_new_names_while_they_are_stopped() {
     assert_eq!(count_missing(&cluster[1], "t", 5), 0);
 }
 
-fn start(test: &str) -> Option<Cluster> {
+mod long {
+    use chiplog_tests::cluster::{ClusterOptions, Host, Network};
+
+    use super::*;
+
+    #[test]
+    fn a_controller_that_advertises_no_usable_host_keeps_its_listed_address() {
+        if !enter("long::a_controller_that_advertises_no_usable_host_keeps_its_listed_address") {
+            return;
+        }
+        let mut cluster = start_and_kill_in_namespaces();
+        for host in ["", "localhost"] {
+            for id in 1..=3 {
+                let own = Host::Broker(id).address().to_string();
+                let controller = cluster.quorum().address(id).replace(&own, host);
+                cluster[id].set(
+                    "advertised.listeners",
+                    &format!("PLAINTEXT://{own}:{{port}},CONTROLLER://{controller}"),
+                );
+            }
+            cluster.start_all_again();
+            cluster.wait_until_settled();
+            cluster.stop_all_by(Signal::KILL);
+        }
+    }
+
+    #[test]
+    fn followers_leave_the_broker_to_which_an_outdated_name_has_led() {
+        if !enter("long::followers_leave_the_broker_to_which_an_outdated_name_has_led") {
+            return;
+        }
+        let mut cluster = start_and_kill_in_namespaces();
+        for id in 1..=3 {
+            for (key, host) in [
+                ("listeners", String::new()),
+                ("advertised.listeners", format!("pod{id}")),
+            ] {
+                let listeners =
+                    format!("{},PEERS://{host}:9000", cluster[id].setting(key).unwrap());
+                cluster[id].set(key, &listeners);
+            }
+            cluster[id].set(
+                "listener.security.protocol.map",
+                "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,PEERS:PLAINTEXT",
+            );
+            cluster[id].set("inter.broker.listener.name", "PEERS");
+        }
+        let publish = |hosts: [i32; 3]| {
+            let lines = (1..)
+                .zip(hosts)
+                .map(|(id, host)| format!("{} pod{id}\n", Host::Broker(host).address()));
+            fs::write("/etc/hosts", String::from_iter(lines) + LOCAL).unwrap();
+        };
+        publish([2, 3, 1]);
+        cluster.start_all_again();
+        cluster
+            .run(
+                1,
+                "topics --create --topic later --replica-assignment 1:2:3",
+            )
+            .succeeded();
+        cluster.wait_for_isr(&[1], "later", 1, &[1]);
+        publish([1, 2, 3]);
+        cluster.wait_until_settled();
+    }
+
+    fn start_and_kill_in_namespaces() -> Cluster {
+        let mut cluster = Cluster::start(ClusterOptions {
+            network: Network::Namespaces,
+            ..combined(KraftVoterSource::Dynamic)
+        });
+        cluster.create_topic_on("t", &[1, 2, 3], 2);
+        cluster.stop_all_by(Signal::KILL);
+        cluster
+    }
+}
+
+/// Gives the test its own hosts file, and a name server that does not run.
+fn enter(test: &str) -> bool {
     if !own_network::enter(&format!("kraft::host_names::{test}"), "machine", LOCAL) {
-        return None;
+        return false;
     }
     let settings = tempfile::NamedTempFile::new().unwrap();
     fs::write(&settings, "nameserver 127.0.0.1\n").unwrap();
@@ -53,6 +131,11 @@ fn start(test: &str) -> Option<Cluster> {
         .arg("/etc/resolv.conf")
         .status();
     assert!(mounted.unwrap().success());
+    true
+}
+
+fn start(test: &str) -> Option<Cluster> {
+    enter(test).then_some(())?;
     let mut cluster = Cluster::start(combined(KraftVoterSource::Dynamic));
     rename(&mut cluster, "old");
     Some(cluster)

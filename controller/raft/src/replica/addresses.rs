@@ -3,6 +3,8 @@
 //! A request names the voter that it is for, and any other node refuses it. So after two requests without a response, the
 //! next go to a bootstrap server at which no voter is listed, and so on in turn.
 
+use core::net::IpAddr;
+
 use protocol::ids::BrokerId;
 
 use super::RaftReplica;
@@ -18,7 +20,35 @@ pub(super) struct AddressSearch {
     unanswered: usize,
 }
 
+fn is_only_local(host: &str) -> bool {
+    host == "localhost"
+        || host
+            .parse::<IpAddr>()
+            .is_ok_and(|it| it.is_loopback() || it.is_unspecified())
+}
+
 impl RaftReplica {
+    /// To be called after [`Self::new`]. Keeps the address at which both the voters and the settings have this node, if it
+    /// would otherwise announce one that only its machine can use, or the `machine_name` that nobody has configured.
+    pub fn keep_listed_address(&mut self, machine_name: Option<&str>) {
+        let Some(listed) = self.address_of(self.key().id) else {
+            return;
+        };
+        let node = &self.settings.node;
+        let is_configured = node.bootstrap_servers.contains(&listed)
+            || node.static_voters.iter().any(|it| it.endpoint == listed);
+        if let Some(own) = self
+            .settings
+            .listeners
+            .first_mut()
+            .map(|it| &mut it.endpoint)
+            && (machine_name == Some(&own.host) || is_only_local(&own.host))
+            && (is_configured && listed.port == own.port && !is_only_local(&listed.host))
+        {
+            *own = listed;
+        }
+    }
+
     /// Whether the leader or a voter has this address.
     pub fn is_known_address(&self, address: &RaftEndpoint) -> bool {
         let mut listeners = self.voters.iter().flat_map(|it| &it.listeners);

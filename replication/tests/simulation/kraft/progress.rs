@@ -60,8 +60,8 @@ impl KraftCluster {
             }
             self.kept_down.insert(node);
         }
-// A connection does not outlast both of its processes, so late heartbeats must not arrive after the start.
-self.run_for(10_000);
+        // A connection does not outlast both of its processes, so late heartbeats must not arrive after the start.
+        self.run_for(10_000);
         self.kept_down.retain(|it| *it == absent && is_spare);
         self.end_faults();
         self.run_until(|cluster| cluster.present_partitions().all(|it| it.acknowledged > 0));
