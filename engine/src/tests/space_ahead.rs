@@ -38,7 +38,7 @@ pub(super) fn roll_and_release(world: &mut World) -> Result<(), Stop> {
     release(&mut log);
     crate::append::reserve_blocks::release_all(world.path("busy").parent().unwrap());
     let mut reserve = crate::reserves::space::Blocks::default();
-    reserve.open(log.directory());
+    reserve.create_in(log.directory());
     // A log does not depend on it.
     let _ = reserve.resize(1 << 16);
     world.close(log).map(drop)

@@ -19,13 +19,14 @@ use std::time::Duration;
 use controller::image::{LeaderRecoveryState, MetadataImage};
 use controller::replica_directories::{are_recorded, directory_of, directory_of_incomplete_log};
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
+use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use replication::EpochEnd;
 use replication::missing_committed::missing_up_to;
 use ring::event::oneshot;
 
 use super::load_logs::ShardAssignedLog;
 use super::lost_logs::NAMED_MAX;
+use super::restored_directories::LastRun;
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::inter_broker::query_replica_logs::{ComparedReplicaLogs, query};
 use crate::metadata::assign_directories::{
@@ -50,7 +51,7 @@ pub(super) fn note_log_ends(
     node: &SharedNodeState,
     image: &MetadataImage,
     logs: &[Vec<ShardAssignedLog>],
-    without_power_loss: &[Uuid],
+    last_run: &LastRun,
 ) {
     // Without directories in the metadata, a single replica cannot be kept from being elected.
     if !are_recorded(image) {
@@ -88,23 +89,28 @@ pub(super) fn note_log_ends(
             .initial_high_watermark(log)
             .filter(|it| *it > end);
         let name = log.topic_partition();
+        // With a higher minimum, the controller compares a copy like any log that was not closed.
+        let is_lone_copy = last_run.copied.contains(&directories.id_of(log))
+            && (state.eligible_leaders.is_empty()
+                || node.topic_settings(image, &name.topic).min_insync_replicas < 2);
         let is_older = match is_compared {
             true => {
                 *is_put_back
+                    || is_lone_copy
                     || committed.is_some()
                     || (end == Offset::ZERO && directories.had_records(name))
             }
             false => {
                 committed.is_some()
                     && end > Offset::ZERO
-                    && without_power_loss.contains(&directories.id_of(log))
+                    && last_run.without_reboot.contains(&directories.id_of(log))
             }
         };
         if is_older {
             node.comparisons.mark_incomplete(&comparison);
             replaced.push(match committed {
                 Some(committed) => format!("{name} (log end {end}, committed up to {committed})"),
-                None => format!("{name} (log end {end}, an older copy)"),
+                None => format!("{name} (log end {end}, perhaps an older copy)"),
             });
         } else if state.isr == [me] {
             for follower in state.replicas.iter().filter(|id| **id != me) {

@@ -100,7 +100,7 @@ pub fn prepare(
     // the kernel has chosen must be kept.
     listeners.retain(|bound| bound.listener.port == 0);
     let opener = KraftLogDirOpener::begin(&config)?;
-    let without_power_loss = restored_directories::without_power_loss(&opener);
+    let last_run = restored_directories::LastRun::read(&opener);
     let log_dirs = opener.directories().usable_ids();
     let registration = KraftBrokerRegistration {
         incarnation: random_uuid(),
@@ -190,7 +190,7 @@ pub fn prepare(
     for assigned in logs.iter_mut().flatten() {
         assigned.is_put_back = put_back.contains(&node.directories.id_of(&assigned.log));
     }
-    compare_replicas::note_log_ends(&node, &image, &logs, &without_power_loss);
+    compare_replicas::note_log_ends(&node, &image, &logs, &last_run);
     Ok(Some(BrokerStateBeforeShardsStart {
         listeners: bind_others(&node.config, listeners)?,
         node: Arc::new(node),

@@ -177,6 +177,19 @@ impl<'a> KraftQuorumRecovery<'a> {
         })
     }
 
+    /// Lets an empty or copied voter vote with the log that it has, and releases the directories.
+    pub fn accept_log(self) -> RecoveryResult<()> {
+        let accepted = match self.config.is_kraft_controller() && !self.summary.is_superseded {
+            true => KraftVoterCheckpoint::Complete
+                .write(&self.summary.directory)
+                .map_err(error),
+            false => Err(error(
+                "this node is only a broker, or its quorum has gone on without its log",
+            )),
+        };
+        accepted.and(self.close())
+    }
+
     /// Releases the directories.
     pub fn close(self) -> RecoveryResult<()> {
         self.opener.abandon(Some(self.log)).map_err(unusable)

@@ -11,7 +11,7 @@
 //! A snapshot of a disk from the last minutes before a crash looks like a power loss. Only `compare_replicas`
 //! protects the followers then, which cannot keep a partition from taking new records while they are down.
 //!
-//! chiplog's controller compares such logs with the other replicas, and a mere copy needs no more than that. Under Kafka's,
+//! chiplog's controller compares such logs with the other replicas (`compare_replicas`). Under Kafka's,
 //! the whole start is refused: once the broker was unfenced, the newer directory would look restored too.
 
 use std::path::{Path, PathBuf};
@@ -142,12 +142,29 @@ pub(super) fn check(
     Ok(put_back)
 }
 
-/// The ids of the directories from which no power loss can have removed records. To be called before [`begin_run`].
-pub(super) fn without_power_loss(opener: &KraftLogDirOpener) -> Vec<Uuid> {
-    let directories = opener.clean_shutdown_epochs().filter(|(_, path, closed)| {
-        closed.is_some() || read_run(path).is_some_and(|found| found.is_of_this_boot)
-    });
-    directories.map(|(id, ..)| id).collect()
+/// What the files of the last run show of the directories, by their ids.
+#[derive(Default)]
+pub(super) struct LastRun {
+    /// They were closed, or their machine has run since. So a short log is no ordinary loss of power.
+    pub without_reboot: Vec<Uuid>,
+    /// They were copied while the broker ran, or after a crash.
+    pub copied: Vec<Uuid>,
+}
+
+impl LastRun {
+    /// To be called before [`begin_run`].
+    pub(super) fn read(opener: &KraftLogDirOpener) -> Self {
+        let mut last = Self::default();
+        for (id, path, closed) in opener.clean_shutdown_epochs() {
+            let run = closed.is_none().then(|| read_run(path)).flatten();
+            last.without_reboot.extend(
+                (closed.is_some() || run.is_some_and(|it| it.is_of_this_boot)).then_some(id),
+            );
+            last.copied
+                .extend(run.is_some_and(|it| it.is_copy).then_some(id));
+        }
+        last
+    }
 }
 
 /// Replaces the `chiplog.run` of the directories that a start has accepted.

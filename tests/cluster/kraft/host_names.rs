@@ -96,12 +96,8 @@ mod long {
         };
         publish([2, 3, 1]);
         cluster.start_all_again();
-        cluster
-            .run(
-                1,
-                "topics --create --topic later --replica-assignment 1:2:3",
-            )
-            .succeeded();
+        cluster.create_topic_on("later", &[1, 2, 3], 1);
+        write(&cluster[1], "later", 0..1);
         cluster.wait_for_isr(&[1], "later", 1, &[1]);
         publish([1, 2, 3]);
         cluster.wait_until_settled();

@@ -190,7 +190,7 @@ mod long {
     }
 }
 
-fn recover(node: &Node, flags: &[&str]) -> ToolOutput {
+pub(super) fn recover(node: &Node, flags: &[&str]) -> ToolOutput {
     let file = properties_file(node);
     let ended = chiplog(&[&["storage", "recover-quorum", "--config", &file], flags].concat());
     println!("{}{}", ended.output, ended.errors);

@@ -125,7 +125,7 @@ mod long {
         let newer = trial.restore_as_last_in_sync();
         for _ in 0..2 {
             let outcome = trial.attempt_start("restored as the last in-sync replica");
-            if BrokerKind::selected() == BrokerKind::Kafka {
+            if !refuses_backups() {
                 trial.cluster.leader_in_sync(SHARED);
                 trial.cluster[BROKER].stop();
                 break;
@@ -390,6 +390,13 @@ mod long {
                 assert!(missing == 0 || may_lose, "{topic} lacks {missing} records");
             }
         }
+    }
+
+    /// Kafka's broker does not look for them, and chiplog's controller compares the logs instead.
+    fn refuses_backups() -> bool {
+        let is_compared =
+            KraftQuorumOptions::selected().is_some_and(|it| it.kinds == [BrokerKind::Chiplog]);
+        BrokerKind::selected() == BrokerKind::Chiplog && !is_compared
     }
 
     fn observe_start(broker: &mut Node, patience: Duration) -> BrokerStartOutcome {

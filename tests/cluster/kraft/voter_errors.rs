@@ -64,6 +64,24 @@ mod long {
     }
 
     #[test]
+    fn an_empty_voter_votes_once_its_log_is_accepted() {
+        if BrokerKind::selected() == BrokerKind::Kafka {
+            return; // It votes at once.
+        }
+        let (mut cluster, [leader, voter, _]) = start(KraftVoterSource::Static);
+        cluster.quorum_mut()[leader].kill();
+        let node = &mut cluster.quorum_mut()[voter];
+        wipe(node);
+        node.format_again();
+        node.start_again();
+        node.wait_for_line(&["not voting", "--accept-log"]);
+        node.stop();
+        super::super::lost_majority::recover(node, &["--accept-log"]).succeeded();
+        node.start_again();
+        cluster.create_topic_on("later", &[1], 1);
+    }
+
+    #[test]
     fn voters_that_are_all_copies_elect_a_leader() {
         let (mut cluster, voters) = start(KraftVoterSource::Dynamic);
         cluster.quorum_mut().kill();

@@ -41,6 +41,9 @@ pub struct StorageRecoverQuorumOptions {
     /// Do so even if the address of another voter accepts connections, as that of a proxy does.
     #[arg(long, requires = "execute")]
     force: bool,
+    /// Only let this empty or copied voter vote while others are silent. Metadata that only those have may be lost.
+    #[arg(long, conflicts_with = "execute")]
+    accept_log: bool,
 }
 
 pub fn run(options: &StorageRecoverQuorumOptions, out: &mut dyn Write) -> ToolResult {
@@ -48,6 +51,13 @@ pub fn run(options: &StorageRecoverQuorumOptions, out: &mut dyn Write) -> ToolRe
     let config = ServerConfig::load(Some(&options.node.config), Vec::new());
     let config = config.map_err(ToolError::message_of)?;
     let recovery = KraftQuorumRecovery::open(&config).map_err(ToolError::message_of)?;
+    if options.accept_log {
+        recovery.accept_log().map_err(ToolError::message_of)?;
+        return Ok(writeln!(
+            out,
+            "This controller votes with the log that it has. Start it."
+        )?);
+    }
     let planned = plan(options, &recovery, out);
     if planned.is_err() || !options.execute {
         let closed = recovery.close().map_err(ToolError::message_of);

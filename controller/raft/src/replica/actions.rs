@@ -129,8 +129,8 @@ pub enum RaftReplicaReport {
     /// A node that doubts its log has not heard from these voters.
     #[error(
         "not voting while the voters {1:?} are silent: this controller's metadata log {0}, so only they may have all \
-         committed records. Start them. To accept a loss of metadata instead, stop this node and remove \
-         __cluster_metadata-0/chiplog.voter"
+         committed records. Start them. To accept a loss of metadata instead, stop this node and run \
+         `chiplog storage recover-quorum --accept-log`"
     )]
     Abstaining(RaftLogDoubt, Vec<i32>),
     /// A node that doubts its log has refused a candidate, which may be itself, because another voter has more.

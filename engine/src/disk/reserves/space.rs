@@ -58,7 +58,7 @@ pub fn check(disk: MountedFileSystem, directory: &Path) -> io::Result<bool> {
     } else {
         whole
     };
-    blocks.open(directory);
+    blocks.create_in(directory);
     // Not every file system can reserve blocks, and a quota does not show in the free space.
     let is_full = blocks.resize(kept).is_err_and(|it| is_lacking(&it)) || free < needed;
     reserve.is_exhausted.store(
@@ -152,7 +152,7 @@ impl Reserve {
 }
 
 impl Blocks {
-    pub(crate) fn open(&mut self, directory: &Path) {
+    pub(crate) fn create_in(&mut self, directory: &Path) {
         if self.file.is_none() {
             self.file = disk::create_unnamed(directory).ok().map(File::from_std);
         }

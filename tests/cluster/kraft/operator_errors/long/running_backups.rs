@@ -14,7 +14,7 @@ use rustix::process::Signal;
 
 use super::{
     BROKER, BrokerStartOutcome, CONTROLLER, ClusterWithStoppedBroker, RECORDS, SHARED, back_up,
-    move_aside, put_back,
+    move_aside, put_back, refuses_backups,
 };
 
 const RUN_CHECKPOINT: &str = "chiplog.run";
@@ -50,7 +50,7 @@ fn a_copy_from_after_the_crash_serves_once_it_is_accepted() {
     let mut trial = ClusterWithStoppedBroker::start();
     let newer = trial.restore_running_backup(Node::kill);
     put_back(&back_up(&newer), &trial.directory());
-    if BrokerKind::selected() != BrokerKind::Kafka {
+    if refuses_backups() {
         trial.assert_start_is_refused("copied to another disk after a crash");
         let file = trial.directory().join(RUN_CHECKPOINT);
         let advice = format!("remove {}.", file.display());
@@ -68,7 +68,7 @@ fn the_newer_directory_serves_again_after_a_recent_snapshot_has_led() {
     trial.cluster[BROKER].stop();
     put_back(&newer, &trial.directory());
     std::fs::remove_dir_all(trial.cluster[1].log_directory().join("shared-0")).expect("it exists");
-    if BrokerKind::selected() != BrokerKind::Kafka {
+    if refuses_backups() {
         trial.assert_start_is_refused("the newer directory, after a snapshot has led");
         let file = trial
             .directory()
@@ -188,10 +188,10 @@ fn a_follower_that_starts_later_keeps_its_records() {
     trial.cluster[1].stop();
     trial.cluster[BROKER].stop();
     trial.cluster[BROKER].start_again();
-    if BrokerKind::selected() != BrokerKind::Kafka {
+    if refuses_backups() {
         trial.cluster[BROKER].wait_for_line(&["shared-0", "Put the newer log back"]);
+        trial.assert_replica_is_withheld();
     }
-    trial.assert_replica_is_withheld();
     trial.cluster[BROKER].stop();
     put_back(&newer, &trial.directory());
     trial.assert_nothing_is_lost();
@@ -204,7 +204,7 @@ fn the_restored_replica_follows_after_an_election() {
     trial.cluster[1].start_again();
     trial.cluster[BROKER].start_again();
     trial.assert_replica_is_withheld();
-    if BrokerKind::selected() == BrokerKind::Kafka {
+    if !refuses_backups() {
         return; // The partition has a leader.
     }
     let cluster = &mut trial.cluster;
@@ -240,7 +240,7 @@ fn the_restored_replica_leads_once_it_is_the_only_one() {
 fn after_a_clean_stop_the_backup_is_refused_without_a_follower_until_it_is_accepted() {
     let mut trial = ClusterWithStoppedBroker::start();
     let newer = trial.restore_running_backup(|broker| _ = broker.stop());
-    if BrokerKind::selected() != BrokerKind::Kafka {
+    if refuses_backups() {
         for _ in 0..2 {
             trial.assert_start_is_refused("restored from a backup of the running broker");
         }
@@ -334,6 +334,12 @@ impl ClusterWithStoppedBroker {
             self.cluster[BROKER].stop();
             return;
         }
+        if !refuses_backups() {
+            self.cluster[BROKER].start_again();
+            self.assert_replica_is_withheld_for("an older copy");
+            self.cluster[BROKER].stop();
+            return;
+        }
         for attempts in 1..=2 {
             self.assert_start_is_refused(mistake);
             let output = self.cluster[BROKER].output();
@@ -342,6 +348,14 @@ impl ClusterWithStoppedBroker {
     }
 
     fn assert_replica_is_withheld(&self) {
+        if BrokerKind::selected() == BrokerKind::Chiplog
+            && !refuses_backups()
+            && self.cluster.kind(1) == BrokerKind::Chiplog
+        {
+            self.cluster
+                .wait_for_isr(&[1, BROKER], SHARED, 1, &[1, BROKER]);
+            return assert_eq!(count_missing(&self.cluster[1], SHARED, self.records), 0);
+        }
         self.assert_replica_is_withheld_for("that broker 1 has");
     }
 
