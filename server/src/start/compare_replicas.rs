@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::image::{LeaderRecoveryState, MetadataImage};
+use controller::image::{LeaderRecoveryState, MetadataImage, PartitionImage};
 use controller::replica_directories::{are_recorded, directory_of, directory_of_incomplete_log};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
@@ -46,7 +46,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// How long a follower that cannot be asked is kept from truncating its log.
 const HOLD_MAX: Duration = Duration::from_secs(30);
 
-/// Notes the last in-sync replicas among `logs`, before any of them can lead.
+/// Notes the last in-sync and the eligible replicas among `logs`, before any of them can lead.
 pub(super) fn note_log_ends(
     node: &SharedNodeState,
     image: &MetadataImage,
@@ -59,13 +59,7 @@ pub(super) fn note_log_ends(
     }
     let (me, mut replaced) = (node.broker_id, Vec::new());
     let is_compared = image.broker(me).is_some_and(|it| it.compares_logs);
-    for ShardAssignedLog {
-        key,
-        log,
-        is_put_back,
-        ..
-    } in logs.iter().flatten()
-    {
+    for assigned @ ShardAssignedLog { key, log, .. } in logs.iter().flatten() {
         // An unclean election has given up what the others have. Its mark stays until one of them is in sync.
         let state = key.state_in(image).filter(|state| {
             is_candidate(me, state) && state.recovery == LeaderRecoveryState::Recovered
@@ -84,26 +78,19 @@ pub(super) fn note_log_ends(
             },
             held_since: None,
         };
-        let (directories, end) = (&node.directories, log.log_end_offset());
-        let committed = directories
+        let (name, end) = (log.topic_partition(), log.log_end_offset());
+        let committed = node
+            .directories
             .initial_high_watermark(log)
             .filter(|it| *it > end);
-        let name = log.topic_partition();
-        // With a higher minimum, the controller compares a copy like any log that was not closed.
-        let is_lone_copy = last_run.copied.contains(&directories.id_of(log))
-            && (state.eligible_leaders.is_empty()
-                || node.topic_settings(image, &name.topic).min_insync_replicas < 2);
         let is_older = match is_compared {
-            true => {
-                *is_put_back
-                    || is_lone_copy
-                    || committed.is_some()
-                    || (end == Offset::ZERO && directories.had_records(name))
-            }
+            true => committed.is_some() || may_be_older(node, image, state, assigned, last_run),
             false => {
                 committed.is_some()
                     && end > Offset::ZERO
-                    && last_run.without_reboot.contains(&directories.id_of(log))
+                    && last_run
+                        .without_reboot
+                        .contains(&node.directories.id_of(log))
             }
         };
         if is_older {
@@ -119,6 +106,31 @@ pub(super) fn note_log_ends(
         }
     }
     report_withheld(&replaced, "this broker had");
+}
+
+/// Whether a log was deleted, or may be from a backup.
+fn may_be_older(
+    node: &SharedNodeState,
+    image: &MetadataImage,
+    state: &PartitionImage,
+    assigned: &ShardAssignedLog,
+    last_run: &LastRun,
+) -> bool {
+    let (log, directories) = (&assigned.log, &node.directories);
+    let (name, end) = (log.topic_partition(), log.log_end_offset());
+    // A newer directory that returns looks older than the run on its backup, which has not led.
+    let shorter_marks = directory_of_incomplete_log(Offset::ZERO)..directory_of_incomplete_log(end);
+    if directory_of(state, node.broker_id).is_some_and(|it| shorter_marks.contains(&it)) {
+        return false;
+    }
+    // With a higher minimum, the controller compares a copy like any log that was not closed.
+    let could_lead_alone = || {
+        state.eligible_leaders.is_empty()
+            || node.topic_settings(image, &name.topic).min_insync_replicas < 2
+    };
+    assigned.is_put_back
+        || (last_run.copied.contains(&directories.id_of(log)) && could_lead_alone())
+        || (end == Offset::ZERO && directories.had_records(name))
 }
 
 /// Returns when the running followers were asked, and the controller cannot elect the replicas that lack their
