@@ -13,7 +13,6 @@ use super::{
     RaftLaneState, RaftReplica, RaftReplicaReport, RaftRequest, RaftRequestFailure,
     RaftRequestLane, RaftRole,
 };
-use crate::log_summary::RaftOffsetAndEpoch;
 use crate::voter_set::{RaftEndpoint, RaftReplicaKey, address_on};
 
 /// A prospective node asks again after this share of the election time-out, and a starting one begins within it.
@@ -118,7 +117,7 @@ impl RaftReplica {
 
     /// A fetch has found a leader of an earlier epoch, which this node must not follow. A voter's own requests end
     /// that epoch, but the leader never hears of the epoch of an observer, or of a node whose voters were all removed.
-    /// So this node asks it for a vote that it cannot grant, and the quorum elects a leader in a later epoch.
+    /// So this node asks it for a vote that it will not count, and the quorum elects a leader in a later epoch.
     pub(super) fn on_leader_behind(&mut self, head: RaftResponseHead) {
         // A quorum that is behind the local log may have been formatted again.
         let is_behind = (self.log_end().epoch..self.state.epoch).contains(&head.epoch);
@@ -138,7 +137,8 @@ impl RaftReplica {
         {
             let vote = RaftVoteRequest {
                 voter: RaftReplicaKey::without_directory(leader),
-                log_end: RaftOffsetAndEpoch::default(),
+                // A node that doubts its log takes this end for true.
+                log_end: self.log_end(),
                 is_pre_vote: false,
             };
             self.send(lane, endpoint, RaftRequestBody::Vote(vote));

@@ -179,19 +179,14 @@ impl SimulatedRaftCluster {
                 let request = vote::VoteRequest::decode(&mut body, call.version).unwrap();
                 let (vote, end) = (&request.topics[0].partitions[0], disk.end().end);
                 assert_eq!(vote.candidate_epoch, disk.state.epoch.0);
-                // Such a request only ends a leader's epoch: no vote is counted for it.
-                if !vote.pre_vote
-                    && self.replica(call.from).state_name() != "candidate"
-                    && vote.last_offset == 0
-                {
-                    return;
-                }
                 assert_eq!(
                     (vote.last_offset, vote.last_offset_epoch),
                     (end.offset.0, end.epoch.0)
                 );
+                // That of any other node only ends a leader's epoch: no vote is counted for it.
+                let is_candidate = self.replica(call.from).state_name() == "candidate";
                 assert!(
-                    vote.pre_vote || disk.state.voted == Some(sender.key),
+                    vote.pre_vote || !is_candidate || disk.state.voted == Some(sender.key),
                     "its own vote is not stored"
                 );
             }
