@@ -66,6 +66,25 @@ mod long {
     }
 
     #[test]
+    fn no_epoch_is_used_again_after_all_have_lost_their_votes() {
+        let mut cluster = start(2);
+        cluster.stop_all_by(Signal::TERM);
+        for node in cluster.brokers() {
+            fs::remove_file(
+                node.log_directory()
+                    .join("__cluster_metadata-0/quorum-state"),
+            )
+            .unwrap();
+        }
+        assert_pair_serves(&mut cluster, [1, 2], 3);
+        let status = cluster.run(1, "metadata-quorum describe --status").output;
+        let epoch = status
+            .lines()
+            .find_map(|it| it.strip_prefix("LeaderEpoch:")?.trim().parse::<i32>().ok());
+        assert!(epoch > Some(1000), "{status}");
+    }
+
+    #[test]
     fn a_pair_serves_after_a_kill_with_the_default_minimum() {
         let mut cluster = start(1);
         cluster.stop_all_by(Signal::KILL);

@@ -19,6 +19,8 @@ use crate::voter_set::{RaftEndpoint, RaftReplicaKey, address_on};
 const SHORT_TIMER_SHARE: u32 = 20;
 /// After this number of elections without a leader, a node suspects that its voters are out of date.
 const CANDIDACIES_BEFORE_SEARCH: u32 = 3;
+/// A node whose `quorum-state` was removed skips this many epochs, in which it may have voted.
+const FORGOTTEN_EPOCHS_MAX: i32 = 1000;
 
 /// The responses in one election.
 #[derive(Debug, Default)]
@@ -34,7 +36,12 @@ impl RaftReplica {
     /// Takes the first role after a start. `last_epoch` is that of the log's end.
     pub(super) fn resume(&mut self, last_epoch: LeaderEpoch) {
         if self.state.epoch < last_epoch {
-            self.enter_epoch(last_epoch);
+            let skipped = if self.state.epoch == LeaderEpoch(0) {
+                FORGOTTEN_EPOCHS_MAX
+            } else {
+                0
+            };
+            self.enter_epoch(LeaderEpoch(last_epoch.0.saturating_add(skipped)));
         }
         let leader = self.state.leader;
         if leader == Some(self.key().id) {
