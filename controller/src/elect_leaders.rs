@@ -14,6 +14,9 @@ use crate::partition_rules::leader_election::ElectionStrategy;
 use crate::record::MetadataRecord;
 use crate::topics::within_limit;
 
+const LOG_ENDS_UNKNOWN: &str =
+    "Not all running replicas have reported where their logs end. Try again in a few seconds.";
+
 /// The type of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectLeadersType {
@@ -122,9 +125,13 @@ fn elect_one(
                 let elected =
                     target.compare_logs(image, partition, name, RecordLoss::Accepted, report);
                 elected.map_err(|wait| match wait {
-   Wait::Reports(_) => ApiError::new(ErrorCode::EligibleLeadersNotAvailable, "Not all running replicas have reported where their logs end. Try again in a few seconds."),
-   Wait::Absent(_) | Wait::MissingLogs(_) => ApiError::silent(ErrorCode::EligibleLeadersNotAvailable),
- })?;
+                    Wait::Reports(_) => {
+                        ApiError::new(ErrorCode::EligibleLeadersNotAvailable, LOG_ENDS_UNKNOWN)
+                    }
+                    Wait::Absent(_) | Wait::MissingLogs(_) => {
+                        ApiError::silent(ErrorCode::EligibleLeadersNotAvailable)
+                    }
+                })?;
             }
         }
     }
