@@ -24,6 +24,17 @@ mod long {
     use super::*;
 
     #[test]
+    fn it_joins_although_it_is_its_only_bootstrap_server() {
+        let (mut cluster, active) = start();
+        let node = active % 3 + 1;
+        format_standalone(&mut cluster, node);
+        let own = cluster.quorum().address(node).to_owned();
+        cluster[node].set("controller.quorum.bootstrap.servers", &own);
+        cluster[node].start_again();
+        assert!(cluster[node].describe().unwrap().first_of("t").is_some());
+    }
+
+    #[test]
     fn it_ends_when_the_quorum_returns() {
         let (mut cluster, node) = start();
         cluster.stop_all_by(Signal::KILL);

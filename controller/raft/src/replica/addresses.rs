@@ -84,7 +84,7 @@ impl RaftReplica {
         self.searches.get(&voter).is_some_and(|it| it.turn > 0)
     }
 
-    pub(super) fn other_bootstrap_servers(&self) -> impl Iterator<Item = &RaftEndpoint> {
+    fn other_bootstrap_servers(&self) -> impl Iterator<Item = &RaftEndpoint> {
         let servers = self.settings.node.bootstrap_servers.iter();
         servers.filter(|it| {
             self.settings

@@ -320,7 +320,12 @@ impl RaftReplica {
     pub(super) fn on_voter_failure(&mut self, voter: BrokerId, failure: RaftRequestFailure) {
         let pause = self.settings.node.retry_backoff + self.short_timer();
         self.pause(RaftRequestLane::Voter(voter), pause);
-        let lacks_pre_vote = failure == RaftRequestFailure::UnsupportedVersion;
+        // At any other address, that may be another node.
+        let lacks_pre_vote =
+            failure == RaftRequestFailure::UnsupportedVersion && !self.is_searching_for(voter);
+        if lacks_pre_vote {
+            self.on_voter_found(voter);
+        }
         match &mut self.role {
             RaftRole::Prospective(_) if lacks_pre_vote && self.is_starting => {
                 self.is_starting = false;
@@ -463,7 +468,8 @@ impl RaftReplica {
             }
             RaftRole::Candidate(ballot) if !ballot.refused.is_empty() => {
                 let against = ballot.refused.union(&ballot.unreachable).count();
-                if voters.saturating_sub(against) < majority {
+                // A removed voter that retries early would keep those that vote for it from ever standing.
+                if voters.saturating_sub(against) < majority && self.is_voter(self.key()) {
                     self.shorten_lost_election();
                 }
             }

@@ -60,7 +60,7 @@ impl RaftReplica {
             has_seen_quorum: false,
             ends,
         });
-        if self.is_empty_only_voter() && self.other_bootstrap_servers().next().is_some() {
+        if self.is_empty_only_voter() && self.log().voter_set().kraft_version > 0 {
             // Until then the others have lost their leader, if it was this node, and have asked it for a vote.
             self.deadline =
                 self.now + 2 * self.settings.fetch_timeout + self.settings.election_timeout;
