@@ -29,7 +29,7 @@ fn is_only_local(host: &str) -> bool {
 
 impl RaftReplica {
     /// To be called after [`Self::new`]. Keeps the address at which both the voters and the settings have this node, if it
-    /// would otherwise announce one that only its machine can use, or the `machine_name` that nobody has configured.
+    /// would otherwise announce one that only its machine can use, or the `machine_name` that stands for an empty host.
     pub fn keep_listed_address(&mut self, machine_name: Option<&str>) {
         let Some(listed) = self.address_of(self.key().id) else {
             return;
