@@ -5,13 +5,14 @@
 //! key in the dirty part; `group_segments` selects the segments that are merged; `filter_records`
 //! decides which records of a batch stay, with `transactions`, and `old_format` does so for messages of
 //! formats 0 and 1; `rewrite` writes them to new files beside the segments; `swap` replaces the
-//! segments. `run` calls these steps, `throttle` limits their speed.
+//! segments; `batch_list` notes what was kept. `run` calls these steps, `throttle` limits their speed.
 //!
 //! Records are read and written on the cleaner's threads, from immutable segments; the log itself
 //! is only used to plan, to replace a group and to finish. Reads in progress continue on the old
 //! files. Invariant: after a crash at any moment, the next start finds either the old segments or
 //! their replacement.
 
+pub(crate) mod batch_list;
 mod dirty_range;
 mod filter_records;
 mod group_segments;

@@ -1,6 +1,6 @@
 //! Repairs a stopped partition: every intact batch stays at its offset.
 //!
-//! Blocking. A [`Plan`] only reads. `merge` joins the intact batches with those of another replica, and `markers` ends
+//! Blocking. A [`Plan`] only reads. `merge` joins the intact batches, less the `moved` ones, with those of another replica, and `markers` ends
 //! the transactions whose markers are still missing. `rewrite` writes the new files, with empty batches for lost offsets,
 //! so that none is given out again. `staging` puts them in place.
 //!
@@ -8,6 +8,7 @@
 
 mod markers;
 mod merge;
+mod moved;
 mod rewrite;
 mod staging;
 
@@ -181,9 +182,13 @@ impl Plan {
                 "it belongs to another topic or partition",
             ));
         }
+        let both = [&self.partition, &replica];
+        if !self.report.lost.is_empty() {
+            moved::discard(both, &mut self.report, progress)?;
+        }
         let needed = self.report.lost.last().map(|it| it.end);
-        let conflict = first_difference([&self.partition, &replica], progress, |_, it| {
-            it == Some(Difference::Records)
+        let conflict = first_difference(both, progress, |offset, it| {
+            it == Some(Difference::Records) && !self.report.is_lost(offset)
         })?;
         if let Some((offset, _)) = conflict.filter(|(offset, _)| Some(*offset) <= needed) {
             return Err(refusal(

@@ -4,7 +4,8 @@
 //! invalid bytes, and `segment` checks their offsets. `partition` passes the batches to `indexes`, `epochs` and
 //! `transactions`. `compare` reads two replicas side by side, and `closed` serves a running node.
 //!
-//! A CRC does not cover a batch's offset, length, leader epoch and format. Those are checked against its neighbours.
+//! A CRC does not cover a batch's offset, length, leader epoch and format. Those are checked against its neighbours,
+//! and offsets in compacted segments against the cleaner's list (`listed`).
 
 pub mod closed;
 pub(crate) mod compare;
@@ -13,6 +14,7 @@ mod finding;
 pub(crate) mod frames;
 mod indexes;
 pub(crate) mod layout;
+mod listed;
 pub(crate) mod log_dir;
 pub(crate) mod partition;
 pub(crate) mod segment;

@@ -1,11 +1,14 @@
 //! Shows: `segments verify` accepts what Kafka writes, and chiplog and Kafka serve a partition that was repaired.
 
+mod random;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::{self, Tool};
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::{KafkaRelease, Node, Setup, Target};
+use chiplog_tests::paths::free_port;
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::producer::{BaseRecord, Producer};
 
@@ -27,24 +30,11 @@ fn a_directory_of_kafka_is_verified_and_repaired() {
 }
 
 mod long {
-    use chiplog_tests::node::KafkaRelease;
-    use chiplog_tests::paths::free_port;
-
     use super::*;
 
     #[test]
     fn a_directory_of_kafka_4_is_verified_and_repaired() {
-        let controller = free_port();
-        let properties = format!(
-            "process.roles=broker,controller\nnode.id=1\nlog.dirs={{directory}}/data\ncontroller.listener.names=CONTROLLER\n\
-             listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://127.0.0.1:{controller}\ncontroller.quorum.voters=1@127.0.0.1:{controller}\n\
-             offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
-             log.cleaner.backoff.ms=100\n"
-        );
-        let setup = Setup::new()
-            .of(Target::KafkaController(KafkaRelease::V4_3))
-            .properties(&properties);
-        let mut node = written_by(setup.formatted(&["--cluster-id", "verified0000000000000A"]));
+        let mut node = written_by(kafka_4());
         let expected = damage_and_repair(&node);
         node.start_again();
         assert_served(&mut node, &expected);
@@ -60,6 +50,20 @@ mod long {
         node.start_again();
         assert_served(&mut node, &expected);
     }
+}
+
+fn kafka_4() -> Setup {
+    let controller = free_port();
+    let properties = format!(
+        "process.roles=broker,controller\nnode.id=1\nlog.dirs={{directory}}/data\ncontroller.listener.names=CONTROLLER\n\
+         listeners=PLAINTEXT://127.0.0.1:{{port}},CONTROLLER://127.0.0.1:{controller}\ncontroller.quorum.voters=1@127.0.0.1:{controller}\n\
+         offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
+         log.cleaner.backoff.ms=100\n"
+    );
+    Setup::new()
+        .of(Target::KafkaController(KafkaRelease::V4_3))
+        .properties(&properties)
+        .formatted(&["--cluster-id", "verified0000000000000A"])
 }
 
 /// Returns a stopped node. Two producers have interleaved their transactions, and each has aborted every second one.

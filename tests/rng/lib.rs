@@ -62,6 +62,22 @@ impl Rng {
         *self.of(all)
     }
 
+    /// Flips, zeroes, cuts or doubles a range of `bytes`, which must not be empty. Returns what it did.
+    pub fn damage(&mut self, bytes: &mut Vec<u8>) -> String {
+        let start = self.below(bytes.len());
+        let length_max = self.one_of(&[4, 40, 400, 4000]);
+        let range = start..bytes.len().min(start + 1 + self.below(length_max));
+        let kind = self.one_of(&["bit", "flip", "zero", "cut", "double"]);
+        match kind {
+            "bit" => bytes[start] ^= 1 << self.below(8u8),
+            "flip" => bytes[range.clone()].iter_mut().for_each(|it| *it = !*it),
+            "zero" => bytes[range.clone()].fill(0),
+            "cut" => drop(bytes.drain(range.clone())),
+            _ => *bytes = [&bytes[..range.end], &bytes[start..]].concat(),
+        }
+        format!("{kind} {range:?}")
+    }
+
     /// Returns `len` random bytes.
     pub fn bytes(&mut self, len: usize) -> Vec<u8> {
         (0..len).map(|_| self.bits() as u8).collect()

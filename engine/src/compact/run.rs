@@ -4,6 +4,7 @@
 //! Blocking. First the keys of the dirty part are read, as many as fit into the key map; then every
 //! segment up to that point is rewritten, including the clean ones.
 
+use super::batch_list;
 use super::damaged;
 use super::dirty_range::CleanableRange;
 use super::filter_records::{
@@ -76,6 +77,7 @@ struct CompactionRewritePhaseState {
     groups: VecDeque<Vec<Arc<SealedSegment>>>,
     /// Segments modified after this time keep their tombstones of formats 0 and 1.
     old_horizon: TimestampMs,
+    kept: batch_list::Writer,
 }
 
 /// The result of a step.
@@ -155,12 +157,13 @@ impl LogCompactionRun {
             Some(work) => work,
             None => self.prepare()?,
         };
-        let step = match work.groups.pop_front() {
-            None => CompactionStepResult::Finished(self.cleaned),
-            Some(group) => CompactionStepResult::Group(self.clean_group(group, &mut work)?),
+        let Some(group) = work.groups.pop_front() else {
+            work.kept.finish()?;
+            return Ok(CompactionStepResult::Finished(self.cleaned));
         };
+        let cleaned = self.clean_group(group, &mut work)?;
         self.work = Some(work);
-        Ok(step)
+        Ok(CompactionStepResult::Group(cleaned))
     }
 
     fn prepare(&mut self) -> io::Result<CompactionRewritePhaseState> {
@@ -188,6 +191,7 @@ impl LogCompactionRun {
             aborted,
             transactions: CleanerTransactionTracker::default(),
             groups: groups.into(),
+            kept: batch_list::Writer::begin(&self.directory, self.cleaned.end)?,
         })
     }
 
@@ -305,12 +309,14 @@ impl LogCompactionRun {
                 };
                 kept_bytes += bytes.len();
                 out.append(bytes)?;
+                work.kept.add(group[0].base_offset, bytes);
                 Ok(true)
             })?;
             self.throttle(kept_bytes)?;
             self.cleaned.read_bytes += u64::from(segment.end.0);
         }
         self.scratch = scratch;
+        work.kept.end_section(group[0].base_offset)?;
         let last = group.last().expect("a group has segments");
         let modified = last.open_blocking(SegmentFileKind::Log, |path| {
             disk::metadata(path)?.modified()

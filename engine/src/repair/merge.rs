@@ -41,6 +41,9 @@ impl<'a> Merge<'a> {
     ) -> io::Result<()> {
         let mut reader = Reader::new(segment)?;
         while let Some(batch) = reader.next_batch(progress)? {
+            if self.plan.report.is_lost(batch.header.base_offset) {
+                continue;
+            }
             self.replace_below(batch.header.base_offset, visit)?;
             visit(Item::Own(corrected(batch, &self.plan.report), &mut reader))?;
         }

@@ -3,6 +3,7 @@
 use super::merge::{Item, Merge};
 use super::staging::{NewFile, Staging};
 use super::{Decision, Outcome, Plan};
+use crate::compact::batch_list;
 use crate::config::LogConfig;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk::atomic_file;
@@ -248,6 +249,8 @@ impl Rewrite<'_> {
 
     fn finish(mut self) -> io::Result<()> {
         let partition = &self.plan.partition;
+        let outdated = partition.path.join(batch_list::FILE);
+        self.staging.leave_out(&outdated);
         for offset in &partition.snapshots {
             if self.is_snapshot_stale(*offset) {
                 self.staging.leave_out(&self.path(*offset, Snapshot));

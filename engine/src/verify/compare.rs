@@ -43,7 +43,7 @@ pub fn compare(replicas: [&Partition; 2], progress: Progress<'_>) -> io::Result<
         let is_compaction = match difference {
             None => true,
             Some(Difference::Absent(at)) => {
-                reports[at].is_compacted && !reports[at].lost.iter().any(|it| it.contains(&offset))
+                reports[at].is_compacted && !reports[at].is_lost(offset)
             }
             Some(Difference::Records | Difference::Epoch) => false,
         };

@@ -1,7 +1,8 @@
 //! Finds the partitions and segments that a path names, and what each segment must contain.
 
-use super::Finding;
 use super::log_dir::LogDir;
+use super::{Finding, listed};
+use crate::compact::batch_list::Section;
 use crate::directory::partition_files;
 use crate::index::entry::RELATIVE_OFFSET_MAX;
 use crate::segment::file_name::{self, SegmentFileKind, SegmentFileName, SegmentFileStage};
@@ -40,6 +41,8 @@ pub struct Partition {
     /// `None` unless it is a current log.
     pub(crate) name: Option<TopicPartition>,
     pub(crate) log_dir: Arc<LogDir>,
+    /// The damage of the cleaner's list of batches.
+    pub(super) findings: Vec<Finding>,
 }
 
 /// A file of batches.
@@ -58,6 +61,8 @@ pub struct Segment {
     pub(crate) is_closed: bool,
     pub(crate) may_be_written: bool,
     pub(crate) is_compacted: bool,
+    /// The parts of the cleaner's list for its offsets.
+    pub(super) sections: Vec<Section>,
 }
 
 impl Selection {
@@ -172,6 +177,7 @@ impl Partition {
             has_swap: files.iter().any(|it| it.stage == SegmentFileStage::Swap),
             name,
             log_dir,
+            findings: Vec::new(),
         };
         let nexts = sizes.keys().skip(1).map(|it| Some(*it)).chain([None]);
         found.segments = sizes
@@ -179,6 +185,11 @@ impl Partition {
             .zip(nexts)
             .map(|((base, bytes), next)| found.segment(*base, next, *bytes))
             .collect();
+        if let Some(cleaned_to) = found.entry(&found.log_dir.cleaned)
+            && !found.has_swap
+        {
+            listed::assign(path, cleaned_to, &mut found.segments, &mut found.findings)?;
+        }
         Ok(found)
     }
 
@@ -269,6 +280,7 @@ impl Partition {
             is_closed: is_clean || next.is_some() && (!may_run || next < synced),
             may_be_written: may_run && next.is_none(),
             is_compacted: is_internal || self.has_swap || self.entry(&log_dir.cleaned).is_some(),
+            sections: Vec::new(),
         }
     }
 

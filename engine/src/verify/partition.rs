@@ -93,6 +93,11 @@ impl Report {
     pub fn is_sound(&self) -> bool {
         !self.findings.iter().any(Finding::is_damage)
     }
+
+    pub(crate) fn is_lost(&self, offset: Offset) -> bool {
+        let at = self.lost.partition_point(|it| it.end <= offset);
+        self.lost.get(at).is_some_and(|it| it.contains(&offset))
+    }
 }
 
 struct Check<'a> {
@@ -304,6 +309,7 @@ impl<'a> Check<'a> {
 
     fn other_files(&mut self) -> io::Result<()> {
         let partition = self.partition;
+        self.report.findings.extend(partition.findings.clone());
         for offset in &partition.snapshots {
             let file = file_name::path(&partition.path, *offset, SegmentFileKind::Snapshot);
             let content = atomic_file::read_bytes(&file)?

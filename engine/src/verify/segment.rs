@@ -7,6 +7,7 @@
 
 use super::frames::{Batch, Cause, Frame, Frames, Invalid};
 use super::layout::Segment;
+use super::listed::Listed;
 use super::window::Window;
 use super::{Finding, Kind, Progress};
 use crate::disk;
@@ -36,6 +37,7 @@ pub enum Event {
 pub struct Reader<'a> {
     segment: &'a Segment,
     frames: Frames,
+    listed: Listed,
     ahead: VecDeque<Frame>,
     events: VecDeque<Event>,
     /// The offset after the last returned batch, and its CRC.
@@ -58,6 +60,7 @@ impl<'a> Reader<'a> {
         Ok(Self {
             segment,
             frames: Frames::new(window, segment.offsets()),
+            listed: Listed::of(segment)?,
             ahead: VecDeque::new(),
             events: VecDeque::new(),
             expected: segment.base,
@@ -122,7 +125,7 @@ impl<'a> Reader<'a> {
     #[inline]
     fn next_frame(&mut self, progress: Progress<'_>) -> io::Result<Option<Frame>> {
         let frame = match self.ahead.pop_front() {
-            None => self.frames.next()?,
+            None => self.read_frame()?,
             frame => frame,
         };
         self.unreported_bytes += match &frame {
@@ -132,6 +135,15 @@ impl<'a> Reader<'a> {
         };
         if frame.is_none() || self.unreported_bytes >= PROGRESS_BYTES {
             progress(std::mem::take(&mut self.unreported_bytes));
+        }
+        Ok(frame)
+    }
+
+    #[inline]
+    fn read_frame(&mut self) -> io::Result<Option<Frame>> {
+        let mut frame = self.frames.next()?;
+        if let Some(Ok(batch)) = &mut frame {
+            self.listed.correct(batch);
         }
         Ok(frame)
     }
@@ -153,7 +165,7 @@ impl<'a> Reader<'a> {
     /// Returns the batch with its true offset, or `None` if it does not belong here.
     fn place(&mut self, batch: Batch, follows_damage: bool) -> io::Result<Option<Batch>> {
         while self.ahead.len() < if follows_damage { LOOK_AHEAD } else { 2 }
-            && let Some(frame) = self.frames.next()?
+            && let Some(frame) = self.read_frame()?
         {
             self.ahead.push_back(frame);
         }
@@ -164,6 +176,7 @@ impl<'a> Reader<'a> {
             && next == Some(moved.header.next_offset())
             && self.fits(&moved)
             && !self.is_repeated(&batch)
+            && !self.listed.has(&batch)
         {
             moved.wrong_field = moved.wrong_field.or(Some("offset"));
             return Ok(Some(moved));
@@ -240,7 +253,7 @@ impl<'a> Reader<'a> {
             None if skipped.is_empty() => {}
             None => {
                 self.has_gaps = true;
-                self.events.push_back(Event::Gap(skipped));
+                self.skip(skipped);
             }
         }
         if let Some(field) = batch.wrong_field {
@@ -299,7 +312,7 @@ impl<'a> Reader<'a> {
                 "the file is missing, but not its index",
             ),
             None if missing.is_empty() => {}
-            None if segment.next.is_some() => self.events.push_back(Event::Gap(missing)),
+            None if segment.next.is_some() => self.skip(missing),
             None => self.report(
                 Kind::Missing,
                 0..0,
@@ -307,6 +320,14 @@ impl<'a> Reader<'a> {
                 "the log ends before its checkpoint or its last snapshot",
             ),
         }
+    }
+
+    fn skip(&mut self, offsets: Range<Offset>) {
+        if self.listed.has_any(&offsets) {
+            let cause = "batches that the last compaction has kept are missing";
+            return self.report(Kind::Missing, 0..0, offsets, cause);
+        }
+        self.events.push_back(Event::Gap(offsets));
     }
 
     fn report(

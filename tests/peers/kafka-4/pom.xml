@@ -12,6 +12,11 @@
       <artifactId>kafka_2.13</artifactId>
       <version>4.3.1</version>
     </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-tools</artifactId>
+      <version>4.3.1</version>
+    </dependency>
     <!-- Kafka's distribution has this binding; without it a broker logs nothing. -->
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>

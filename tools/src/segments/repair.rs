@@ -30,7 +30,7 @@ pub struct Options {
 
 pub(super) fn run(options: &Options, out: &mut dyn Write) -> io::Result<Status> {
     let bytes = Partition::at(&options.partition)?.bytes();
-    let passes = if options.from.is_some() { 5 } else { 2 };
+    let passes = if options.from.is_some() { 7 } else { 2 };
     let bar = ToolProgressBar::new("Planning", ProgressBarUnit::Bytes, passes * bytes);
     let plan = Plan::new(&options.partition, options.from.as_deref(), &mut |bytes| {
         bar.advance(bytes)

@@ -164,6 +164,83 @@ fn a_replica_restores_a_compacted_segment_that_was_emptied_or_removed() {
 }
 
 #[test]
+fn a_compacted_segment_that_is_gone_is_missed() {
+    let test = random_log(1, 200, Policy::Compact);
+    let bases = test.bases();
+    for kind in SegmentFileKind::ALL {
+        let _ = fs::remove_file(test.path(bases[bases.len() - 2], kind));
+    }
+    assert_eq!(lost(&test).last().unwrap().1, bases[bases.len() - 1]);
+}
+
+#[test]
+fn a_batch_that_has_moved_within_a_gap_is_put_back() {
+    let original = random_log(1, 200, Policy::Compact);
+    let (base, mut moved) = (original.bases()[1], 0);
+    let stored = fs::read(original.path(base, SegmentFileKind::Log)).unwrap();
+    let (mut position, mut expected) = (0, Offset(base));
+    for batch in BatchIter::new(&stored).map(Result::unwrap) {
+        if expected < batch.header.base_offset {
+            let test = copy_of(&original);
+            let file = test.path(base, SegmentFileKind::Log);
+            edit(&file, |it| {
+                it[position..][..8].copy_from_slice(&expected.0.to_be_bytes())
+            });
+            plan(&test, None).unwrap().execute(&mut drop).unwrap();
+            assert!(fs::read(file).unwrap() == stored);
+            moved += 1;
+        }
+        (position, expected) = (position + batch.bytes.len(), batch.header.next_offset());
+    }
+    assert!(moved > 0);
+}
+
+#[test]
+fn the_list_of_an_earlier_compaction_is_not_used() {
+    let test = random_log(1, 200, Policy::Compact);
+    let list = test.directory.join(crate::compact::batch_list::FILE);
+    let earlier = fs::read(&list).unwrap();
+    let mut log = test.open(Shutdown::Closed);
+    for key in 0..80 {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(&NewRecord {
+            timestamp: NOW,
+            key: Some(&[key]),
+            value: Some(&[0; 100]),
+            headers: &[],
+        });
+        let request = AppendRequest {
+            leader_epoch: LeaderEpoch(100),
+            ..of_client(builder.finish().into())
+        };
+        append_all(&mut log, [request]).pop().unwrap().unwrap();
+    }
+    let end = compaction::compact(&mut log, NOW.0 + 10_000).unwrap().end;
+    log.close().unwrap();
+    fs::write(list, earlier).unwrap();
+    fs::write(
+        test.directory.with_file_name(CLEANED),
+        format!("0\n1\nt 0 {end}\n"),
+    )
+    .unwrap();
+    assert_eq!(verify(&test).findings, []);
+}
+
+#[test]
+fn a_replica_corrects_a_batch_with_the_header_of_another() {
+    let (original, _) = even_log(5);
+    let test = copy_of(&original);
+    edit(&test.path(0, SegmentFileKind::Log), |it| {
+        drop(it.drain(110..210))
+    });
+    plan(&test, Some(&original))
+        .unwrap()
+        .execute(&mut drop)
+        .unwrap();
+    assert!(served(&test) == served(&original));
+}
+
+#[test]
 fn a_segment_that_the_cleaner_has_not_reached_is_missed() {
     let test = random_log(1, 80, Policy::Delete);
     let bases = test.bases();

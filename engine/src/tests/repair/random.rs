@@ -4,8 +4,7 @@
 
 use super::*;
 use crate::repair::Outcome;
-use crate::verify::compare;
-use protocol::batch::{LENGTH_AT, PATCHED_LEN};
+use protocol::batch::PATCHED_LEN;
 
 const SEEDS_PER_LOG: u64 = 50;
 
@@ -20,7 +19,7 @@ fn damage_is_found_and_repaired() {
         .map_or(0..number("CHIPLOG_REPAIR_RUNS").unwrap_or(300), |it| {
             it..it + 1
         });
-    let (mut failed, mut ambiguous) = (Vec::new(), 0);
+    let mut failed = Vec::new();
     for seeds in seeds.collect::<Vec<_>>().chunks(SEEDS_PER_LOG as usize) {
         let of_log = seeds[0] / SEEDS_PER_LOG;
         let policy = if of_log % 3 == 2 {
@@ -33,22 +32,12 @@ fn damage_is_found_and_repaired() {
         let expected = served(&copy_of(&original));
         for seed in seeds {
             let case = Case::new(&original, &expected, *seed);
-            let is_ambiguous = case.has_moved_batch(policy);
-            ambiguous += usize::from(is_ambiguous);
-            let check = || {
-                if is_ambiguous {
-                    case.check_with_replica()
-                } else {
-                    case.check()
-                }
-            };
-            if std::panic::catch_unwind(std::panic::AssertUnwindSafe(check)).is_err() {
+            if std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| case.check())).is_err() {
                 eprintln!("CHIPLOG_REPAIR_SEED={seed}: {policy:?}, {:?}", case.changes);
                 failed.push(*seed);
             }
         }
     }
-    println!("{ambiguous} changes have moved a valid batch to free offsets");
     assert_eq!(failed, [0; 0]);
 }
 
@@ -71,7 +60,7 @@ impl<'a> Case<'a> {
                 .collect();
             let name = rng.of(&names);
             edit(&damaged.directory.join(name), |bytes| {
-                changes.push(format!("{name}: {}", change(bytes, &mut rng)))
+                changes.push(format!("{name}: {}", rng.damage(bytes)))
             });
         }
         Self {
@@ -127,16 +116,18 @@ impl<'a> Case<'a> {
 
         let (all, committed) = served(&self.damaged);
         for (offset, bytes) in &all {
+            let mut written = self.expected.0.iter();
+            let (true_offset, batch) = written
+                .find(|(_, it)| it[PATCHED_LEN..] == bytes[PATCHED_LEN..])
+                .unwrap_or_else(|| panic!("a wrong batch at {offset}"));
+            // A batch with a damaged offset is no undamaged one, and one copy may not show where it belongs.
             assert!(
-                self.expected
-                    .0
-                    .get(offset)
-                    .is_some_and(|it| it[PATCHED_LEN..] == bytes[PATCHED_LEN..]),
-                "a wrong batch at {offset}"
+                offset == true_offset || position_of(&stored, batch).is_none(),
+                "the batch at {true_offset} is moved to {offset}"
             );
             assert!(
-                self.expected.1.contains_key(offset) || !committed.contains_key(offset),
-                "{offset} was aborted: {decisions:?}"
+                self.expected.1.contains_key(true_offset) || !committed.contains_key(offset),
+                "{true_offset} was aborted: {decisions:?}"
             );
         }
         // Only the loss of a marker together with its index entry or the snapshot leaves a doubt.
@@ -189,59 +180,6 @@ impl<'a> Case<'a> {
         };
         assert_eq!(records(&served(test)), records(self.expected));
     }
-
-    /// Whether a valid batch has got another offset that a sound log could have there. No CRC covers offsets.
-    fn has_moved_batch(&self, policy: Policy) -> bool {
-        let (original, stored) = (
-            segments(self.original).concat(),
-            segments(&self.damaged).concat(),
-        );
-        let batches: Vec<_> = BatchIter::new(&original).map(Result::unwrap).collect();
-        let end = batches.last().unwrap().header.next_offset();
-        batches.iter().any(|batch| {
-            let found = position_of(&stored, &batch.bytes[PATCHED_LEN..])
-                .and_then(|at| at.checked_sub(PATCHED_LEN));
-            let offset = found.map(|at| {
-                Offset(i64::from_be_bytes(
-                    stored[at..at + LENGTH_AT].try_into().unwrap(),
-                ))
-            });
-            offset
-                .filter(|it| *it != batch.header.base_offset)
-                .is_some_and(|offset| match policy {
-                    Policy::Compact => (Offset::ZERO..end).contains(&offset),
-                    Policy::Delete => batches.iter().any(|it| {
-                        it.header.base_offset == offset && position_of(&stored, it.bytes).is_none()
-                    }),
-                })
-        })
-    }
-
-    fn check_with_replica(&self) {
-        let [one, other] =
-            [&self.damaged, self.original].map(|it| Partition::at(&it.directory).unwrap());
-        let found = compare([&one, &other], &mut drop).unwrap();
-        assert!(
-            !verify(&self.damaged).is_sound()
-                || found.difference.is_some()
-                || found.compacted_from.is_some()
-        );
-    }
-}
-
-fn change(bytes: &mut Vec<u8>, rng: &mut Rng) -> String {
-    let start = rng.below(bytes.len());
-    let length_max = rng.one_of(&[4, 40, 400, 4000]);
-    let range = start..bytes.len().min(start + 1 + rng.below(length_max));
-    let kind = rng.one_of(&["bit", "flip", "zero", "cut", "double"]);
-    match kind {
-        "bit" => bytes[start] ^= 1 << rng.below(8u8),
-        "flip" => bytes[range.clone()].iter_mut().for_each(|it| *it = !*it),
-        "zero" => bytes[range.clone()].fill(0),
-        "cut" => drop(bytes.drain(range.clone())),
-        _ => *bytes = [&bytes[..range.end], &bytes[start..]].concat(),
-    }
-    format!("{kind} {range:?}")
 }
 
 fn segments(test: &TestLog) -> Vec<Vec<u8>> {
