@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use chiplog_tests::cluster::stored_batches;
@@ -86,11 +87,14 @@ fn written_by(setup: Setup, topics: &[&str], segment_bytes: &str) -> Node {
     }
     // A producer is initialized only when its last markers are written.
     drop(["a", "b"].map(|id| initialised(&node, id)));
-    let cleaned = node.log_directory().join("cleaner-offset-checkpoint");
     reach("all logs are compacted", SOON, || {
-        let lines = fs::read_to_string(&cleaned).unwrap_or_default();
-        let count = lines.matches("\ncompact ").count();
-        (!topics.contains(&"compact") || count == PARTITIONS as usize).then_some(())
+        let list = |n| {
+            node.log_directory()
+                .join(format!("compact-{n}/chiplog.batches"))
+        };
+        partitions()
+            .all(|(topic, n)| topic != "compact" || list(n).exists())
+            .then_some(())
     });
     node.stop();
     assert_sound(&node);
@@ -117,10 +121,19 @@ fn damage_and_repair(node: &Node, topic: &str) -> Vec<Repaired> {
         }
         let logs = files_of(&directory, ".log");
         let stored: Vec<_> = logs.iter().flat_map(fs::read).flatten().collect();
+        // After a cut of its leading zeroes, a batch seems to begin within the one before.
+        let found = batches.iter().filter_map(|it| range_of(&stored, it));
+        let found: Vec<_> = found.collect();
+        let whole = found.iter().filter(|it| {
+            !found
+                .iter()
+                .any(|other| other.start < it.start && it.start < other.end)
+        });
         let values = (0..2 * ROUNDS).map(|it| value_of(it / 2, it % 2));
         let undamaged = values.filter(|value| {
-            let mut holders = batches.iter().filter(|it| contains(it, value.as_bytes()));
-            holders.any(|batch| contains(&stored, batch))
+            whole
+                .clone()
+                .any(|it| range_of(&stored[it.clone()], value.as_bytes()).is_some())
         });
         let path = directory.to_str().unwrap();
         let run = chiplog(&["segments", "repair", path, "--execute", "--accept-loss"]);
@@ -175,6 +188,7 @@ fn files_of(directory: &Path, suffix: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-fn contains(bytes: &[u8], part: &[u8]) -> bool {
-    bytes.windows(part.len()).any(|it| it == part)
+fn range_of(bytes: &[u8], part: &[u8]) -> Option<Range<usize>> {
+    let start = bytes.windows(part.len()).position(|it| it == part)?;
+    Some(start..start + part.len())
 }
