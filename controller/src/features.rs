@@ -5,20 +5,27 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
-use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
+use crate::image::{
+    ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataImage, TRANSACTION_VERSION,
+};
 use crate::kraft_control::registration::CONTROLLER_REGISTRATION_LEVEL_MIN;
 use crate::record::feature_record;
 use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
 use crate::topics::CommitOrValidate;
 
-/// The features that a 3.9 node supports: name, lowest and highest level.
-pub const SUPPORTED: [(&str, i16, i16); 2] = [
+/// The features that a node supports: name, lowest and highest level.
+pub const SUPPORTED: [(&str, i16, i16); 5] = [
+    (ELR_VERSION, 0, 0),
+    // Consumer groups (KIP-848).
+    (GROUP_VERSION, 0, 0),
     (KRAFT_VERSION, 0, 1),
     (
         METADATA_VERSION,
         METADATA_VERSION_LEVEL_MIN,
         METADATA_VERSION_LEVEL,
     ),
+    // Transactions (KIP-890).
+    (TRANSACTION_VERSION, 0, 0),
 ];
 
 /// The lowest metadata.version that can be set: 3.3-IV0 added the record for it.

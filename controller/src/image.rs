@@ -72,6 +72,12 @@ pub const METADATA_VERSION: &str = "metadata.version";
 /// The feature of the quorum's protocol. Its level is in control records, never in metadata records
 /// (KAFKA-18979).
 pub const KRAFT_VERSION: &str = "kraft.version";
+/// The feature of eligible leader replicas (KIP-966).
+pub const ELR_VERSION: &str = "eligible.leader.replicas.version";
+/// The feature of consumer groups (KIP-848).
+pub const GROUP_VERSION: &str = "group.version";
+/// The feature of the transactions' records and protocol (KIP-890).
+pub const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// A snapshot of the cluster's metadata.
 #[derive(Clone, Debug, Default, PartialEq)]

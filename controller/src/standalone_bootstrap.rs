@@ -54,6 +54,7 @@ pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
         log_dirs: registration.log_dirs.clone(),
         chiplog_min_insync_replicas: 0,
         chiplog_compares_logs: false,
+        ..Default::default()
     })
 }
 
@@ -81,6 +82,7 @@ pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: RegisteredBrokerState) -
         fenced,
         in_controlled_shutdown,
         log_dirs: Vec::new(),
+        ..Default::default()
     })
 }
 

@@ -134,6 +134,7 @@ impl MetadataImage {
             MetadataRecord::NoOp(_)
             | MetadataRecord::BeginTransaction(_)
             | MetadataRecord::EndTransaction(_)
+            | MetadataRecord::ClearElr(_)
             | MetadataRecord::AbortTransaction(_) => {}
         }
         Ok(())

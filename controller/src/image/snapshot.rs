@@ -70,6 +70,7 @@ pub(crate) fn broker_record(broker: &RegisteredBroker) -> MetadataRecord {
         log_dirs: broker.log_dirs.clone(),
         chiplog_compares_logs: broker.compares_logs,
         chiplog_min_insync_replicas: broker.min_insync_replicas.map_or(0, |it| it as i32),
+        ..Default::default()
     })
 }
 

@@ -169,6 +169,7 @@ fn after_failed_directories(
             fenced: 0,
             in_controlled_shutdown: 0,
             log_dirs,
+            ..Default::default()
         },
     )];
     let mut records = after_loss_of(context, &[broker.id], &remaining);

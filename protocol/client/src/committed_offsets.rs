@@ -73,6 +73,7 @@ pub fn commit_request<'a>(
     let topics = topics.map(|(name, offsets)| OffsetCommitRequestTopic {
         name: name.into(),
         partitions: offsets.into_iter().map(partition).collect(),
+        ..Default::default()
     });
     OffsetCommitRequest {
         group_id: group.into(),

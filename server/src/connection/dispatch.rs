@@ -191,6 +191,9 @@ fn parse(
             false => disabled(key),
         });
     }
+    if key != ApiKey::ApiVersions && version > handle::version_max(key, &shard.node) {
+        return Err(format!("{key:?} version {version} is not supported"));
+    }
     let of_controller = shard
         .node
         .is_kraft_controller()

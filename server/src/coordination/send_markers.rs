@@ -107,6 +107,7 @@ fn request(marker: TxnMarker, partitions: &[TxnTopicPartition]) -> WriteTxnMarke
             transaction_result: marker.result == TransactionResult::Commit,
             topics: topics.collect(),
             coordinator_epoch: marker.coordinator_epoch,
+            ..Default::default()
         }],
     }
 }

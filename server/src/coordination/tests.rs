@@ -153,6 +153,7 @@ impl Broker {
             topics: vec![OffsetCommitRequestTopic {
                 name: "t".into(),
                 partitions: vec![partition],
+                ..Default::default()
             }],
             ..Default::default()
         };

@@ -442,7 +442,7 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ApiKey::DescribeDelegationToken => {
             api!(security::delegation_tokens::describe, Reads, Resources)
         }
-        // APIs of `handle/controller`, and those that Kafka 3.9 does not enable.
+        // APIs of `handle/controller`, and those of client metrics, share groups and streams groups.
         ApiKey::Vote
         | ApiKey::BeginQuorumEpoch
         | ApiKey::EndQuorumEpoch
@@ -462,6 +462,11 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         | ApiKey::ReadShareGroupState
         | ApiKey::WriteShareGroupState
         | ApiKey::DeleteShareGroupState
-        | ApiKey::ReadShareGroupStateSummary => return None,
+        | ApiKey::ReadShareGroupStateSummary
+        | ApiKey::StreamsGroupHeartbeat
+        | ApiKey::StreamsGroupDescribe
+        | ApiKey::DescribeShareGroupOffsets
+        | ApiKey::AlterShareGroupOffsets
+        | ApiKey::DeleteShareGroupOffsets => return None,
     })
 }

@@ -7,6 +7,33 @@ use crate::handle::apis::api;
 use crate::handle::forward::KraftControllerForwarding;
 use crate::node::SharedNodeState;
 
+/// APIs whose later versions are not served yet, with the highest one that is.
+const UNFINISHED: &[(ApiKey, i16)] = &[
+    // Transactions.
+    (ApiKey::Produce, 11),
+    (ApiKey::EndTxn, 4),
+    (ApiKey::TxnOffsetCommit, 4),
+    (ApiKey::WriteTxnMarkers, 1),
+    (ApiKey::ListTransactions, 1),
+    // Groups.
+    (ApiKey::OffsetCommit, 9),
+    (ApiKey::OffsetFetch, 9),
+    (ApiKey::DescribeGroups, 5),
+    (ApiKey::ConsumerGroupHeartbeat, 0),
+    (ApiKey::ConsumerGroupDescribe, 0),
+    // The cluster.
+    (ApiKey::Fetch, 17),
+    (ApiKey::ListOffsets, 9),
+    (ApiKey::Metadata, 12),
+    (ApiKey::DescribeLogDirs, 4),
+    (ApiKey::BrokerHeartbeat, 1),
+    (ApiKey::AlterPartitionReassignments, 0),
+    (ApiKey::UpdateFeatures, 1),
+    (ApiKey::DescribeCluster, 1),
+    (ApiKey::ListClientMetricsResources, 0),
+    (ApiKey::AddRaftVoter, 0),
+];
+
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
 /// other nodes those of a KRaft broker.
 pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
@@ -27,8 +54,17 @@ pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
         && match node.zk_broker() {
             None => !needs_zookeeper,
             Some(status) if key == ApiKey::Envelope => status.migration().is_some(),
-            Some(_) => key.spec().on_zookeeper_broker,
+            Some(_) => key.spec().version_max_with_zookeeper.is_some(),
         }
+}
+
+/// The highest version of an enabled API. A broker in ZooKeeper mode has that of Kafka 3.9.
+pub fn version_max(key: ApiKey, node: &SharedNodeState) -> i16 {
+    let with_zookeeper = node.zk_broker().and(key.spec().version_max_with_zookeeper);
+    let unfinished = UNFINISHED.iter().find(|(it, _)| *it == key).map(|it| it.1);
+    with_zookeeper
+        .or(unfinished)
+        .unwrap_or(key.spec().version_max)
 }
 
 /// The APIs for ApiVersions. Of those that go to a KRaft controller, only the versions that it has too.
@@ -36,9 +72,15 @@ pub fn advertised(node: &SharedNodeState) -> Vec<ApiVersion> {
     let status = node.kraft_control();
     let of_controller = status.and_then(|status| status.controller_api_versions());
     let enabled = API_TABLE.iter().filter(|spec| is_enabled(spec.key, node));
-    let advertised = enabled.filter_map(|spec| match &of_controller {
-        Some(of_controller) if is_forwarded(spec.key) => intersection(spec, of_controller),
-        _ => Some(all_versions(spec)),
+    let advertised = enabled.filter_map(|spec| {
+        let spec = &ApiSpec {
+            version_max: version_max(spec.key, node),
+            ..*spec
+        };
+        match &of_controller {
+            Some(of_controller) if is_forwarded(spec.key) => intersection(spec, of_controller),
+            _ => Some(all_versions(spec)),
+        }
     });
     advertised.collect()
 }

@@ -169,6 +169,7 @@ async fn send(
             chiplog_min_insync_replicas: registration.min_insync_replicas,
             chiplog_compares_logs: !registration.is_migrating(),
             chiplog_log_ends: status.log_ends(),
+            ..Default::default()
         };
         request.encode(encoder, version)
     });

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars that `cargo xtask peers kafka-4` brings: for the benchmarks, and the KRaft controllers of long tests. -->
+<!-- The jars of Kafka 4, for the schemas, the tests and the benchmarks. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chiplog</groupId>

@@ -229,11 +229,13 @@ fn all_of(client: &mut ToolClusterClient, resource: ConfigResourceKind) -> ToolR
             })
         }
         ConfigResourceKind::ClientMetrics => {
-            let request = ListClientMetricsResourcesRequest {};
+            let request = ListClientMetricsResourcesRequest::default();
             let response = client.retry_at_any(&request)?;
             ToolClientError::check(response.error_code, None)?;
-            let names = response.client_metrics_resources.into_iter();
-            names.map(|resource| resource.name.into_owned()).collect()
+            let names = response.config_resources.into_iter();
+            names
+                .map(|resource| resource.resource_name.into_owned())
+                .collect()
         }
     })
 }

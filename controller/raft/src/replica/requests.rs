@@ -217,9 +217,9 @@ impl RaftRequest {
     fn vote(&self, vote: RaftVoteRequest) -> vote::VoteRequest<'_> {
         let partition = vote::RequestPartitionData {
             partition_index: 0,
-            candidate_epoch: self.epoch.0,
-            candidate_id: self.sender.id.0,
-            candidate_directory_id: self.sender.directory,
+            replica_epoch: self.epoch.0,
+            replica_id: self.sender.id.0,
+            replica_directory_id: self.sender.directory,
             voter_directory_id: vote.voter.directory,
             last_offset_epoch: vote.log_end.epoch.0,
             last_offset: vote.log_end.offset.0,
@@ -257,11 +257,11 @@ impl RaftRequest {
             log_end: log_end(partition.last_offset, partition.last_offset_epoch),
             is_pre_vote: partition.pre_vote,
         });
-        let sender = key(partition.candidate_id, partition.candidate_directory_id);
+        let sender = key(partition.replica_id, partition.replica_directory_id);
         Some(Self::new(
             request.cluster_id.as_deref(),
             sender,
-            partition.candidate_epoch,
+            partition.replica_epoch,
             body,
         ))
     }

@@ -385,6 +385,7 @@ pub(super) fn response_topics(
     let topic = |topic: TopicToCommit| OffsetCommitResponseTopic {
         name: Cow::Owned(topic.name),
         partitions: topic.partitions.iter().map(partition).collect(),
+        ..Default::default()
     };
     topics.into_iter().map(topic).collect()
 }

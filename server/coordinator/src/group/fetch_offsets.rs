@@ -31,6 +31,7 @@ impl GroupCoordinator {
                     OffsetFetchResponseTopics {
                         name: topic.name.clone(),
                         partitions: topic.partition_indexes.iter().map(fetch).collect(),
+                        ..Default::default()
                     }
                 });
                 responses.collect()
@@ -55,6 +56,7 @@ fn all(
             topics.push(OffsetFetchResponseTopics {
                 name: Cow::Owned(topic.to_owned()),
                 partitions: Vec::new(),
+                ..Default::default()
             });
         }
         let last = topics.last_mut().expect("just pushed");

@@ -71,6 +71,7 @@ pub fn offset(
         metadata: Cow::Borrowed(&committed.metadata),
         commit_timestamp: committed.commit_timestamp.wall.0,
         expire_timestamp,
+        ..Default::default()
     };
     CoordinatorRecord {
         key: offset_key(group, topic, partition),

@@ -200,6 +200,7 @@ impl Harness {
             topics: vec![OffsetCommitRequestTopic {
                 name: topic.to_owned().into(),
                 partitions: (0..partitions).map(partition).collect(),
+                ..Default::default()
             }],
             ..Default::default()
         };

@@ -46,6 +46,7 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord 
             TransactionState::Empty => TimestampMs::NONE.0,
             _ => metadata.started.wall.0,
         },
+        ..Default::default()
     };
     CoordinatorRecord {
         key: key(id),

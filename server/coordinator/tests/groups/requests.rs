@@ -267,6 +267,7 @@ impl GroupSimulation {
                             commit_timestamp: -1,
                             committed_metadata: Some(metadata.clone().into()),
                         }],
+                        ..Default::default()
                     },
                 )
                 .collect(),

@@ -45,6 +45,7 @@ pub async fn handle(
         host: Cow::Borrowed(&broker.host),
         port: i32::from(broker.port),
         rack: broker.rack.as_deref().map(Cow::Borrowed),
+        ..Default::default()
     });
     let response = DescribeClusterResponse {
         endpoint_type: body.endpoint_type,

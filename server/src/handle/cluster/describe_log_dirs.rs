@@ -151,5 +151,6 @@ fn described(
         topics: topics.collect(),
         total_bytes: bytes(space.total_bytes),
         usable_bytes: bytes(space.usable_bytes),
+        ..Default::default()
     }
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use controller::image::ConfigResourceType;
 use protocol::messages::list_client_metrics_resources::{
-    ClientMetricsResource, ListClientMetricsResourcesRequest, ListClientMetricsResourcesResponse,
+    ConfigResource, ListClientMetricsResourcesRequest, ListClientMetricsResourcesResponse,
 };
 
 use crate::request::{ApiRequest, RequestOutcome};
@@ -16,9 +16,12 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(ListClientMetricsResourcesRequest::decode)?;
     let image = shard.image();
     let names = image.resources_with_overrides(ConfigResourceType::ClientMetrics);
-    let resources = names.map(|name| ClientMetricsResource { name: name.into() });
+    let resources = names.map(|name| ConfigResource {
+        resource_name: name.into(),
+        ..Default::default()
+    });
     let response = ListClientMetricsResourcesResponse {
-        client_metrics_resources: resources.collect(),
+        config_resources: resources.collect(),
         ..Default::default()
     };
     request.respond(&response, ListClientMetricsResourcesResponse::encode)

@@ -127,7 +127,11 @@ async fn split(
         for (list, partitions) in [(&mut known, existing), (&mut unknown, missing)] {
             if !partitions.is_empty() {
                 let name = name.clone();
-                list.push(OffsetCommitRequestTopic { name, partitions });
+                list.push(OffsetCommitRequestTopic {
+                    name,
+                    partitions,
+                    ..Default::default()
+                });
             }
         }
         yield_between_steps(step).await;
@@ -156,6 +160,7 @@ async fn topic_results(
         results.push(OffsetCommitResponseTopic {
             name: topic.name.to_string().into(),
             partitions,
+            ..Default::default()
         });
         yield_between_steps(step).await;
         step += 1;

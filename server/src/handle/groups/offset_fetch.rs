@@ -168,6 +168,7 @@ fn single(body: OffsetFetchRequest<'_>) -> OffsetFetchRequestGroup<'_> {
         let topics = topics.into_iter().map(|topic| OffsetFetchRequestTopics {
             name: topic.name,
             partition_indexes: topic.partition_indexes,
+            ..Default::default()
         });
         topics.collect()
     });
@@ -233,5 +234,6 @@ fn failed_topic(
     OffsetFetchResponseTopics {
         name: Cow::Owned(topic.name.to_string()),
         partitions: topic.partition_indexes.iter().map(partition).collect(),
+        ..Default::default()
     }
 }

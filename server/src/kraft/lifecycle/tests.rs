@@ -215,6 +215,7 @@ fn a_broker_registers_is_unfenced_and_hands_over() {
         chiplog_min_insync_replicas: 2,
         chiplog_compares_logs: true,
         chiplog_log_ends: Vec::new(),
+        ..Default::default()
     };
     assert_eq!(controller.heartbeats.last(), Some(&expected));
 }

@@ -51,6 +51,7 @@ fn the_last_offset_for_a_partition_is_used() {
         topics: vec![OffsetCommitRequestTopic {
             name: "t".into(),
             partitions: vec![partition(7), partition(8)],
+            ..Default::default()
         }],
         ..Default::default()
     };
