@@ -2,7 +2,7 @@
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
-use crate::features::SUPPORTED;
+use crate::features;
 use crate::image::{AdvertisedEndpoint, MetadataImage};
 use crate::partition_rules::leader_election::{ElectionCandidates, ElectionStrategy, choose};
 use crate::record::{
@@ -10,8 +10,11 @@ use crate::record::{
     RegisterBrokerRecord,
 };
 
-/// The metadata.version in whose format records are written: 3.9-IV0.
-pub const METADATA_VERSION_LEVEL: i16 = 21;
+/// The metadata.version of a new cluster for which none was chosen: 3.9-IV0.
+pub const METADATA_VERSION_LEVEL_DEFAULT: i16 = 21;
+
+/// The highest metadata.version that a node supports: 4.3-IV0.
+pub const METADATA_VERSION_LEVEL_MAX: i16 = 30;
 
 /// The lowest metadata.version that a 3.9 node supports: 3.0-IV1.
 pub const METADATA_VERSION_LEVEL_MIN: i16 = 1;
@@ -36,7 +39,7 @@ pub struct StandaloneBrokerRegistration {
 /// The registration of a starting node, which is fenced until it is ready.
 pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
     let endpoints = registration.endpoints.iter().map(|it| it.record());
-    let features = SUPPORTED.map(|(name, min, max)| BrokerFeature {
+    let features = features::claimed().map(|(name, min, max)| BrokerFeature {
         name: name.into(),
         min_supported_version: min,
         max_supported_version: max,
@@ -47,7 +50,7 @@ pub fn register(registration: &StandaloneBrokerRegistration) -> MetadataRecord {
         incarnation_id: registration.incarnation,
         broker_epoch: registration.epoch.0,
         end_points: endpoints.collect(),
-        features: features.into(),
+        features: features.collect(),
         rack: registration.rack.clone().map(Into::into),
         fenced: true,
         in_controlled_shutdown: false,

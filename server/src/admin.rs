@@ -143,10 +143,18 @@ pub async fn change_acls(
     }
 }
 
+/// What becomes of the other updates of a request if one is refused.
+#[derive(Clone, Copy)]
+pub enum FeatureUpdateScope {
+    EachAlone,
+    AllOrNone,
+}
+
 /// Changes the finalized levels of features.
 pub async fn update_features(
     shard: &Rc<Shard>,
     updates: Vec<FeatureUpdate>,
+    scope: FeatureUpdateScope,
     mode: CommitOrValidate,
 ) -> Result<FeatureUpdateResults, ApiError> {
     let me = shard.node.broker_id;
@@ -155,7 +163,11 @@ pub async fn update_features(
         None => {
             let voters = static_voters(shard).await;
             MetadataChangeShardRequest::new(move |image| {
-                Ok(features::update(image, me, &voters, &updates, mode))
+                let decision = features::update(image, me, &voters, &updates, mode);
+                match scope {
+                    FeatureUpdateScope::EachAlone => Ok(decision),
+                    FeatureUpdateScope::AllOrNone => features::all_or_none(decision),
+                }
             })
         }
     };

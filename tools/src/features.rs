@@ -130,7 +130,7 @@ pub fn run(options: &FeatureCommandOptions, out: &mut dyn Write) -> ToolResult {
 
 /// The level of a `metadata.version` such as `3.9` or `3.7-IV2`.
 pub fn metadata_version_level(text: &str) -> ToolResult<i16> {
-    let level = MetadataVersion::parse(text).and_then(MetadataVersion::level);
+    let level = MetadataVersion::parse_any(text).and_then(MetadataVersion::level);
     level.ok_or_else(|| {
         let known = join(MetadataVersion::with_levels(), ", ");
         ToolError::usage(format!(
@@ -248,10 +248,10 @@ impl FeatureLevelChangeOptions {
     ) -> ToolResult<RequestedFeatureUpdates<'_>> {
         let mut levels = Vec::new();
         if let Some(version) = &self.metadata {
-            levels.push((METADATA_VERSION, releases::level_of(version)?));
+            levels.push((METADATA_VERSION, metadata_version_level(version)?));
         }
         if let Some(release) = &self.release_version {
-            let level = releases::level_of(release)?;
+            let level = metadata_version_level(release)?;
             levels.push((METADATA_VERSION, level));
             for (name, level) in releases::default_levels(level) {
                 if level > 0 || upgrade_type != UPGRADE {

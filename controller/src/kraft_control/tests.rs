@@ -76,6 +76,7 @@ impl TestController {
             let decoded = decode(&value).unwrap();
             assert_eq!(encode_at_level(&decoded, level), value);
             let version_max = match (record, level) {
+                (_, 30..) => 4,
                 (_, 17..) => 3,
                 (MetadataRecord::RegisterBroker(_), 8..) => 2,
                 (

@@ -28,7 +28,6 @@ const UNFINISHED: &[(ApiKey, i16)] = &[
     (ApiKey::DescribeLogDirs, 4),
     (ApiKey::BrokerHeartbeat, 1),
     (ApiKey::AlterPartitionReassignments, 0),
-    (ApiKey::UpdateFeatures, 1),
     (ApiKey::DescribeCluster, 1),
     (ApiKey::ListClientMetricsResources, 0),
     (ApiKey::AddRaftVoter, 0),

@@ -185,17 +185,19 @@ async fn register(shard: Rc<Shard>, endpoints: Vec<AdvertisedEndpoint>) {
         port: it.port,
         security_protocol: it.security_protocol,
     });
-    let features = supported_features(None).map(|(name, min, max)| Feature {
-        name: name.into(),
-        min_supported_version: min,
-        max_supported_version: max,
-    });
+    let features = supported_features(None)
+        .into_iter()
+        .map(|(name, min, max)| Feature {
+            name: name.into(),
+            min_supported_version: min,
+            max_supported_version: max,
+        });
     let request = ControllerRegistrationRequest {
         controller_id: shard.node.broker_id.0,
         incarnation_id: random_uuid(),
         zk_migration_ready: false,
         listeners: listeners.collect(),
-        features: features.into(),
+        features: features.collect(),
     };
     let (status, voter) = (status_of(&shard), KraftVoterHandle::of(&shard));
     let began = ring::timer::now();

@@ -1,7 +1,7 @@
 //! Chooses the `metadata.version` of a new cluster, and checks the levels of `--feature` as Kafka 3.9 does.
 
 use controller::image::{KRAFT_VERSION, METADATA_VERSION};
-use controller::standalone_bootstrap::METADATA_VERSION_LEVEL;
+use controller::standalone_bootstrap::METADATA_VERSION_LEVEL_DEFAULT;
 use protocol::metadata_version::MetadataVersion;
 
 use crate::features::{level_name, metadata_version_level, name_and_level};
@@ -42,7 +42,7 @@ impl RequestedInitialFeatures<'_> {
                 (name, given) => self.check_other_feature(name, given)?,
             }
         }
-        let level = level.unwrap_or(METADATA_VERSION_LEVEL);
+        let level = level.unwrap_or(METADATA_VERSION_LEVEL_DEFAULT);
         if MetadataVersion::from_level(level).is_none() {
             return Err(no_such_level(METADATA_VERSION, level));
         }

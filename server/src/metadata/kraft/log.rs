@@ -12,7 +12,9 @@ use bytes::Bytes;
 use config::MetadataLogSettings;
 use controller::image::{METADATA_VERSION, TransactionalMetadataImageReplayer};
 use controller::kraft_control::activation;
-use controller::standalone_bootstrap::StandaloneBrokerRegistration;
+use controller::standalone_bootstrap::{
+    METADATA_VERSION_LEVEL_DEFAULT, StandaloneBrokerRegistration,
+};
 use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::LogFlushScope;
 use engine::append::{AppendError, AppendOrigin, AppendRequest};
@@ -180,7 +182,7 @@ impl MetadataStore for KraftMetadataLog {
                     ring::compute(move || with_records(loader, &records)).await
                 }
             };
-            let batch = in_batches(records, self.epoch, usize::MAX);
+            let batch = in_batches(records, level_of(&loader), self.epoch, usize::MAX);
             let bytes = batch.len() as u64;
             self.append(batch).await?;
             self.snapshots.committed(bytes, clock::now_ms());
@@ -235,12 +237,26 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         &mut self,
         records: &[MetadataRecord],
     ) -> Result<MetadataWriteOutcome, MetadataStoreStartupError> {
-        self.append_blocking(in_batches(records, self.epoch, START_BATCH_RECORDS_MAX))?;
+        let mut loader = self.loader.get_mut().clone();
         for record in records {
-            self.loader.get_mut().apply(record)?;
+            loader.apply(record)?;
         }
+        let level = level_of(&loader);
+        self.append_blocking(in_batches(
+            records,
+            level,
+            self.epoch,
+            START_BATCH_RECORDS_MAX,
+        ))?;
+        *self.loader.get_mut() = loader;
         Ok(MetadataWriteOutcome::Stored)
     }
+}
+
+/// The level of metadata.version in whose format the records are written that have led to this image.
+fn level_of(loader: &TransactionalMetadataImageReplayer) -> i16 {
+    let level = loader.image().feature(METADATA_VERSION);
+    level.unwrap_or(METADATA_VERSION_LEVEL_DEFAULT)
 }
 
 fn with_records(
