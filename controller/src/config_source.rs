@@ -31,6 +31,8 @@ pub enum ConfigSource {
     BrokerLogger = 6,
     /// A client metrics subscription.
     ClientMetrics = 7,
+    /// The group's override.
+    Group = 8,
 }
 
 /// A source in which a key or one of its synonyms is set.
@@ -98,7 +100,7 @@ pub fn dynamic_overrides(
 }
 
 impl BrokerConfigSources<'_> {
-    fn by_precedence(&self) -> [(&BTreeMap<String, String>, ConfigSource); 3] {
+    pub(crate) fn by_precedence(&self) -> [(&BTreeMap<String, String>, ConfigSource); 3] {
         [
             (self.dynamic_broker, ConfigSource::DynamicBroker),
             (self.dynamic_default, ConfigSource::DynamicDefaultBroker),
@@ -215,7 +217,7 @@ pub fn value_text(value: &ConfigValue) -> Option<String> {
     }
 }
 
-fn entry(
+pub(crate) fn entry(
     key: &ConfigKey,
     value: Option<String>,
     source: ConfigSource,

@@ -23,6 +23,7 @@ pub mod decision;
 pub mod delegation_tokens;
 pub mod elect_leaders;
 pub mod features;
+pub mod group_config;
 pub mod image;
 pub mod kraft_control;
 pub mod partition_change;

@@ -1,5 +1,5 @@
-//! AlterConfigs and IncrementalAlterConfigs: change the configuration of topics, brokers and client
-//! metrics subscriptions (KIP-133, 226, 339, 714). The first replaces all overrides, the second
+//! AlterConfigs and IncrementalAlterConfigs: change the configuration of topics, brokers, groups and client
+//! metrics subscriptions (KIP-133, 226, 339, 714, 848). The first replaces all overrides, the second
 //! changes single ones. Changes are effective before the response is sent.
 
 mod encode_passwords;
@@ -14,7 +14,8 @@ use std::sync::Arc;
 use config::describe::BrokerConfigDescriber;
 use config::dynamic::{self, DynamicConfigScope};
 use controller::alter_configs::{
-    AlterConfigOp as KeyChange, BrokerConfigRules, alter_broker, alter_client_metrics, alter_topic,
+    AlterConfigOp as KeyChange, BrokerConfigRules, alter_broker, alter_client_metrics, alter_group,
+    alter_topic,
 };
 use controller::image::ConfigResourceType;
 use controller::zookeeper::ConfigEntity;
@@ -339,7 +340,8 @@ fn decide(
     resource: &ResourceConfigChanges,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
     let kind = ConfigResourceType::from_wire(resource.kind);
-    let Some(kind) = kind.filter(|kind| *kind != ConfigResourceType::Group) else {
+    let has_groups = node.zk_broker().is_none();
+    let Some(kind) = kind.filter(|kind| has_groups || *kind != ConfigResourceType::Group) else {
         return Err(invalid_request(format!(
             "Unknown resource type {}",
             resource.kind
@@ -363,7 +365,11 @@ fn decide(
             alter_broker(image, &rules, &resource.name, &changes)
         }
         ConfigResourceType::ClientMetrics => alter_client_metrics(image, &resource.name, &changes),
-        ConfigResourceType::Topic | ConfigResourceType::Group => {
+        ConfigResourceType::Group => {
+            let broker = BrokerConfigDescriber::new(&node.config, image);
+            alter_group(image, &broker.sources(), &resource.name, &changes)
+        }
+        ConfigResourceType::Topic => {
             let broker = BrokerConfigDescriber::new(&node.config, image);
             alter_topic(image, &broker.sources(), &resource.name, &changes)
         }
