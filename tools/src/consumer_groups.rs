@@ -49,7 +49,7 @@ pub struct ConsumerGroupCommandOptions {
     /// Describe the members of the group.
     #[arg(long)]
     members: bool,
-    /// Describe more: the partitions of each member.
+    /// Describe more: the partitions of each member, and the epochs of a group of the type consumer.
     #[arg(long)]
     verbose: bool,
     /// Describe the offsets of the group; this is the default of --describe.
