@@ -176,6 +176,7 @@ error_codes! {
     InvalidVoterKey = 125, "INVALID_VOTER_KEY", "the voter's key is not the receiver's";
     DuplicateVoter = 126, "DUPLICATE_VOTER", "the voter is in the set already";
     VoterNotFound = 127, "VOTER_NOT_FOUND", "the voter is not in the set";
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION", "the regular expression is not valid";
 }
 
 impl ErrorCode {

@@ -158,6 +158,7 @@ impl Broker {
             ..Default::default()
         };
         let commit = OffsetCommitWithSizeLimit {
+            version: 8,
             request,
             batch_bytes_max: None,
         };
@@ -207,6 +208,8 @@ impl Broker {
     /// The committed offset of `t`-0.
     async fn committed(&self) -> Result<Option<i64>, ErrorCode> {
         let fetch = SingleGroupOffsetFetchRequest {
+            member: None,
+            member_epoch: -1,
             group: "g".to_owned(),
             topics: None,
             require_stable: false,

@@ -87,15 +87,15 @@ fn written_by(setup: Setup, topics: &[&str], segment_bytes: &str) -> Node {
     }
     // A producer is initialized only when its last markers are written.
     drop(["a", "b"].map(|id| initialised(&node, id)));
-    reach("all logs are compacted", SOON, || {
-        let list = |n| {
-            node.log_directory()
-                .join(format!("compact-{n}/chiplog.batches"))
-        };
-        partitions()
-            .all(|(topic, n)| topic != "compact" || list(n).exists())
-            .then_some(())
-    });
+    let list = |n| {
+        node.log_directory()
+            .join(format!("compact-{n}/chiplog.batches"))
+    };
+    for count in (1..=PARTITIONS as usize).filter(|_| topics.contains(&"compact")) {
+        reach("another log is compacted", SOON, || {
+            ((0..PARTITIONS).filter(|n| list(*n).exists()).count() >= count).then_some(())
+        });
+    }
     node.stop();
     assert_sound(&node);
     node

@@ -57,6 +57,7 @@ impl Harness {
     /// A machine that has loaded these keys and values.
     fn with_log(log: &[(Vec<u8>, Vec<u8>)]) -> Harness {
         let settings = GroupCoordinatorSettings {
+            consumer: Default::default(),
             session_timeout_min: Duration::from_secs(6),
             session_timeout_max: Duration::from_secs(60),
             initial_rebalance_delay: Duration::from_secs(3),
@@ -206,6 +207,7 @@ impl Harness {
         };
         self.ask(GroupCoordinatorRequest::Commit(Box::new(
             OffsetCommitWithSizeLimit {
+                version: 8,
                 request,
                 batch_bytes_max,
             },
@@ -237,6 +239,8 @@ impl Harness {
 
     fn committed(&self) -> Vec<String> {
         let fetch = SingleGroupOffsetFetchRequest {
+            member: None,
+            member_epoch: -1,
             group: "g".to_owned(),
             topics: None,
             require_stable: false,

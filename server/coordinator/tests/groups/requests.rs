@@ -274,6 +274,7 @@ impl GroupSimulation {
         };
         let kind = RequestKind::Commit(generation, values);
         let commit = OffsetCommitWithSizeLimit {
+            version: 8,
             request,
             batch_bytes_max: None,
         };

@@ -57,6 +57,7 @@ fn the_last_offset_for_a_partition_is_used() {
     };
     harness.ask(GroupCoordinatorRequest::Commit(Box::new(
         OffsetCommitWithSizeLimit {
+            version: 8,
             request,
             batch_bytes_max: None,
         },
