@@ -18,7 +18,7 @@ use crate::topics::CommitOrValidate;
 pub const SUPPORTED: [(&str, i16, i16); 5] = [
     (ELR_VERSION, 0, 0),
     // Consumer groups (KIP-848).
-    (GROUP_VERSION, 0, 0),
+    (GROUP_VERSION, 0, 1),
     (KRAFT_VERSION, 0, 1),
     (
         METADATA_VERSION,

@@ -6,6 +6,7 @@ use controller::topics::internal::InternalTopicSettings;
 use protocol::batch::Compression;
 
 use super::ValidatedConfigValues;
+use super::consumer_groups::ConsumerGroupSettings;
 
 /// The settings of consumer groups and committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub struct ConsumerGroupAndOffsetSettings {
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
     pub offsets_retention_check_interval: Duration,
+    /// Those of the groups of KIP-848.
+    pub consumer: ConsumerGroupSettings,
 }
 
 /// The settings of transactions.
@@ -49,6 +52,7 @@ impl ConsumerGroupAndOffsetSettings {
             session_timeout_min: values.millis("group.min.session.timeout.ms"),
             session_timeout_max: values.millis("group.max.session.timeout.ms"),
             initial_rebalance_delay: values.millis("group.initial.rebalance.delay.ms"),
+            consumer: ConsumerGroupSettings::of(values),
             members_max: values.count("group.max.size"),
             offset_metadata_bytes_max: values.count("offset.metadata.max.bytes"),
             offsets_compression: offsets_codec(values).unwrap_or_default(),

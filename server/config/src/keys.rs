@@ -65,7 +65,11 @@ const GROUPS: [&[ConfigKey]; 14] = [
 
 /// Keys that are only described if they are set.
 const HIDDEN: &[&str] = &[
+    "group.consumer.assignment.interval.ms",
+    "group.consumer.max.assignment.interval.ms",
     "group.consumer.migration.policy",
+    "group.consumer.min.assignment.interval.ms",
+    "group.consumer.regex.refresh.interval.ms",
     "group.coordinator.new.enable",
     "group.share.enable",
     "log.initial.task.delay.ms",

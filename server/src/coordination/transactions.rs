@@ -29,7 +29,7 @@ use crate::shard::Shard;
 impl HostedCoordinatorStateMachine for Transactions {
     const TOPIC: &'static str = TRANSACTION_STATE;
 
-    fn new(shard: &Shard, partition: &Partition) -> Self {
+    fn new(shard: &Rc<Shard>, partition: &Partition) -> Self {
         let settings = &shard.config.transactions;
         let millis = |duration: std::time::Duration| duration.as_millis() as i64;
         // Without a log nothing can be written.

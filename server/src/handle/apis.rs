@@ -273,10 +273,10 @@ pub fn api(key: ApiKey) -> Option<ApiDispatchTableEntry> {
         ApiKey::DeleteGroups => api!(groups::delete_groups::handle, Changes, Resources),
         ApiKey::OffsetDelete => api!(groups::offset_delete::handle, Changes, Resources),
         ApiKey::ConsumerGroupHeartbeat => {
-            api!(groups::consumer_group::heartbeat, Free, Open)
+            api!(groups::consumer_group::heartbeat, Changes, Resources)
         }
         ApiKey::ConsumerGroupDescribe => {
-            api!(groups::consumer_group::describe, Reads, Open)
+            api!(groups::consumer_group::describe, Reads, Resources)
         }
         ApiKey::FindCoordinator => api!(
             groups::find_coordinator::handle,

@@ -15,12 +15,6 @@ const UNFINISHED: &[(ApiKey, i16)] = &[
     (ApiKey::TxnOffsetCommit, 4),
     (ApiKey::WriteTxnMarkers, 1),
     (ApiKey::ListTransactions, 1),
-    // Groups.
-    (ApiKey::OffsetCommit, 9),
-    (ApiKey::OffsetFetch, 9),
-    (ApiKey::DescribeGroups, 5),
-    (ApiKey::ConsumerGroupHeartbeat, 0),
-    (ApiKey::ConsumerGroupDescribe, 0),
     // The cluster.
     (ApiKey::Fetch, 17),
     (ApiKey::ListOffsets, 9),

@@ -12,7 +12,7 @@ const NOTES: &[(&[ApiKey], &str)] = &[
             ApiKey::ConsumerGroupHeartbeat,
             ApiKey::ConsumerGroupDescribe,
         ],
-        "returns UNSUPPORTED_VERSION, as Kafka 3.9 does with its default settings",
+        "returns UNSUPPORTED_VERSION unless `group.version` is 1",
     ),
     (
         &[

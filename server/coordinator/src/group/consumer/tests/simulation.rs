@@ -180,6 +180,9 @@ impl Run {
             client.owned.clear();
         }
         let Some((token, sent_at)) = process.waiting else {
+            if let Some(Request::Join(join)) = &mut process.next {
+                join.random_id = Uuid(u128::from(self.rng.bits()).to_be_bytes());
+            }
             let request = match process.is_classic {
                 true => process
                     .next
