@@ -15,6 +15,7 @@ mod compared_responses;
 mod config_keys;
 mod configs;
 mod console;
+mod consumer_groups;
 mod directory_commands;
 mod disk_failures;
 mod dump_log;

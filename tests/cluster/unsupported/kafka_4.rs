@@ -107,7 +107,7 @@ fn join(node: &Node, group: &str) -> i16 {
 }
 
 #[test]
-fn a_group_of_the_new_protocol_is_not_replaced_or_deleted() {
+fn a_share_group_is_not_replaced_or_deleted() {
     const DELETE_GROUPS: i16 = 42;
     const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
     const NON_EMPTY_GROUP: i16 = 68;
@@ -121,7 +121,7 @@ fn a_group_of_the_new_protocol_is_not_replaced_or_deleted() {
         ("deleted", Some(&*epoch)),
         ("deleted", None),
     ] {
-        let key = Body::new().i16(3).string(group).0;
+        let key = Body::new().i16(11).string(group).0;
         let record = Record {
             key: Some(&key),
             value,
