@@ -1,11 +1,8 @@
 //! Shows: the responses and records of consumer groups are those of Kafka 4.3.1, whose client uses them, and each can
 //! take over a live group from the other.
 
-use std::process::Command;
-
-use chiplog_tests::jvm::kafka_4_options;
+use chiplog_tests::java::run_tool_of_kafka_4;
 use chiplog_tests::node::{KafkaRelease, Target};
-use chiplog_tests::paths::kafka_4_class_path;
 use chiplog_tests::raw::{Body, Connection};
 
 use super::*;
@@ -222,31 +219,16 @@ fn javas_consumer_reads_and_commits() {
     let (node, mut application) = (start(), Application::default());
     application.join(&node, TOPIC, NEW);
     application.settle(&node);
-    let (server, count) = (node.bootstrap(), PARTITIONS.to_string());
-    let java = Command::new("java")
-        .args(kafka_4_options())
-        .args([
-            "-cp",
-            &kafka_4_class_path(),
-            "org.apache.kafka.tools.VerifiableConsumer",
-        ])
-        .args([
-            "--bootstrap-server",
-            &server,
-            "--topic",
-            TOPIC,
-            "--group-id",
-            "java",
-        ])
-        .args(["--group-protocol", "consumer", "--max-messages", &count])
-        .output()
-        .unwrap();
-    let printed = String::from_utf8_lossy(&java.stdout);
+    let server = node.bootstrap();
+    let arguments = format!(
+        "--bootstrap-server {server} --topic {TOPIC} --group-id java --group-protocol consumer --max-messages {PARTITIONS}"
+    );
+    let arguments: Vec<_> = arguments.split(' ').collect();
+    let printed =
+        run_tool_of_kafka_4("org.apache.kafka.tools.VerifiableConsumer", &arguments).succeeded();
     assert!(
-        java.status.success()
-            && printed.contains(r#""success":true"#)
-            && !printed.contains(r#""success":false"#),
-        "{java:?}"
+        printed.contains(r#""success":true"#) && !printed.contains(r#""success":false"#),
+        "{printed}"
     );
     let described = chiplog(&[
         "consumer-groups",
