@@ -26,7 +26,7 @@ pub const SUPPORTED: [(&str, i16, i16); 5] = [
         METADATA_VERSION_LEVEL_MAX,
     ),
     // Transactions (KIP-890).
-    (TRANSACTION_VERSION, 0, 0),
+    (TRANSACTION_VERSION, 0, 2),
 ];
 
 /// The lowest metadata.version that can be set: 3.3-IV0 added the record for it.

@@ -257,8 +257,8 @@ mod tests {
             assert_eq!(error.code(), code);
             assert_eq!(ErrorCode::from_code(code), Some(error));
         }
-        assert_eq!(ErrorCode::ALL.len(), 129);
-        assert_eq!(ErrorCode::from_code(128), None);
+        assert_eq!(ErrorCode::ALL.len(), 130);
+        assert_eq!(ErrorCode::from_code(129), None);
         assert_eq!(
             ErrorCode::NotLeaderOrFollower.name(),
             "NOT_LEADER_OR_FOLLOWER"

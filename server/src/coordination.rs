@@ -62,6 +62,9 @@ pub trait HostedCoordinatorStateMachine:
 
     fn append_settings(shard: &Shard) -> CoordinatorAppendSettings;
 
+    /// Gives the machine what it needs of the cluster's metadata, before each event.
+    fn follow_metadata(&mut self, _shard: &Shard) {}
+
     /// Carries out an action of the machine other than an append.
     fn carry_out(driver: &Rc<CoordinatorDriver<Self>>, effect: Self::Effect);
 }
@@ -121,6 +124,7 @@ pub struct ShardCoordinators {
     groups: CoordinatorDriversByPartition<GroupCoordinator>,
     transactions: CoordinatorDriversByPartition<Transactions>,
     pub peers: CoordinatorToBrokerConnections,
+    verifications: remote_verification::RemoteVerifications,
 }
 
 impl ShardCoordinators {

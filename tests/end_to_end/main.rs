@@ -62,6 +62,7 @@ mod text_files;
 mod topics;
 mod transaction_migration;
 mod transaction_tools;
+mod transaction_version_2;
 mod transactional_pipeline;
 mod transactions;
 mod verifiable_producer;

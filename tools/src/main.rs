@@ -29,7 +29,6 @@ mod man_pages;
 mod metadata_quorum;
 mod option_spellings;
 mod progress_bar;
-mod re2_pattern;
 mod reassign_partitions;
 mod recover_zookeeper;
 mod segments;

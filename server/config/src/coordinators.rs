@@ -40,6 +40,10 @@ pub struct TransactionSettings {
     pub id_expiration: Duration,
     /// `transaction.partition.verification.enable`.
     pub partition_verification_enable: bool,
+    /// `add.partitions.to.txn.retry.backoff.ms`.
+    pub add_partitions_backoff: Duration,
+    /// `add.partitions.to.txn.retry.backoff.max.ms`, at most `request.timeout.ms`.
+    pub add_partitions_wait_max: Duration,
     /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`.
     pub timed_out_check_interval: Duration,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`.
@@ -71,6 +75,10 @@ impl TransactionSettings {
             timeout_max: values.millis("transaction.max.timeout.ms"),
             id_expiration: values.millis("transactional.id.expiration.ms"),
             partition_verification_enable: values.flag("transaction.partition.verification.enable"),
+            add_partitions_backoff: values.millis("add.partitions.to.txn.retry.backoff.ms"),
+            add_partitions_wait_max: values
+                .millis("add.partitions.to.txn.retry.backoff.max.ms")
+                .min(values.millis("request.timeout.ms")),
             timed_out_check_interval: values
                 .millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
             expired_check_interval: values

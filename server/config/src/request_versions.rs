@@ -2,15 +2,18 @@
 //!
 //! `inter.broker.protocol.version` is what all brokers of the cluster know: less than their release while
 //! they are upgraded. In a KRaft cluster the level of `metadata.version` says the same. Some APIs have the same
-//! version since 2.8, the oldest supported protocol. For AlterPartition and AddPartitionsToTxn the version is
-//! negotiated with ApiVersions.
+//! version since 2.8, the oldest supported protocol. For AlterPartition, AddPartitionsToTxn and WriteTxnMarkers the
+//! version is negotiated with ApiVersions.
+
+use std::ops::RangeInclusive;
 
 use protocol::metadata_version::MetadataVersion;
 
 pub const CONTROLLED_SHUTDOWN: i16 = 3;
 pub const ALLOCATE_PRODUCER_IDS: i16 = 0;
 pub const ASSIGN_REPLICAS_TO_DIRS: i16 = 0;
-pub const WRITE_TXN_MARKERS: i16 = 1;
+/// Version 2 tells the leader whether the marker must have a new epoch.
+pub const WRITE_TXN_MARKERS: RangeInclusive<i16> = 1..=2;
 /// The newest version of AlterPartition. Older controllers get an older one.
 pub const ALTER_PARTITION_MAX: i16 = 3;
 /// The version of AddPartitionsToTxn, the first one for brokers. It is not sent to older coordinators.

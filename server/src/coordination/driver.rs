@@ -294,6 +294,7 @@ impl<C: HostedCoordinatorStateMachine> CoordinatorDriver<C> {
         let now = self.now();
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
+        state.machine.follow_metadata(&self.shard);
         match event {
             CoordinatorEvent::Loaded => {
                 if state.stage == CoordinatorLifecycle::Loading {

@@ -118,23 +118,22 @@ async fn verified_origin(
     key: TopicIdPartition,
     transaction: &ProduceTransaction,
 ) -> Result<AppendOrigin, ErrorCode> {
-    if !shard
-        .borrow_live()
-        .transactions
-        .partition_verification_enable
-    {
+    if !transaction.needs_coordinator(shard) {
         return Ok(AppendOrigin::Coordinator);
     }
-    let producer = transaction.producer;
-    let begin = BeginTxnVerificationShardRequest { key, producer };
+    let (producer, version) = (transaction.producer, transaction.version);
+    let begin = BeginTxnVerificationShardRequest {
+        key,
+        producer,
+        version,
+    };
     let guard = shard.send_request(shard.owner(&key), begin).await?;
     if guard.is_some() {
         let offsets = TxnTopicPartition {
             topic: CONSUMER_OFFSETS.into(),
             partition: key.partition,
         };
-        let (id, partitions) = (&transaction.transactional_id, [offsets].into());
-        let rejections = transactions::verify(shard, id, producer, partitions).await;
+        let rejections = transactions::verify(shard, transaction, [offsets].into()).await;
         let rejections = rejections.map_err(|error| transaction.client_error(error))?;
         if let Some((_, error)) = rejections.first() {
             return Err(transaction.client_error(*error));

@@ -9,12 +9,6 @@ use crate::node::SharedNodeState;
 
 /// APIs whose later versions are not served yet, with the highest one that is.
 const UNFINISHED: &[(ApiKey, i16)] = &[
-    // Transactions.
-    (ApiKey::Produce, 11),
-    (ApiKey::EndTxn, 4),
-    (ApiKey::TxnOffsetCommit, 4),
-    (ApiKey::WriteTxnMarkers, 1),
-    (ApiKey::ListTransactions, 1),
     // The cluster.
     (ApiKey::Fetch, 17),
     (ApiKey::ListOffsets, 9),

@@ -37,7 +37,7 @@ fn a_standalone_node_refuses_each_feature_until_it_is_lowered() {
     let mut node = stopped_with_records();
     for (feature, level, lowered) in [
         ("metadata.version", 22, 21),
-        ("transaction.version", 2, 0),
+        ("transaction.version", 3, 2),
         ("group.version", 1, 0),
         ("eligible.leader.replicas.version", 1, 0),
         ("future.version", 1, 0),
@@ -79,7 +79,7 @@ fn a_controller_and_a_broker_refuse_by_their_own_logs() {
 #[test]
 fn a_directory_that_an_earlier_release_took_over_still_opens() {
     let mut node = stopped_with_records();
-    finalize(&node, "transaction.version", 2);
+    finalize(&node, "share.version", 1);
     // Broker 1 with an incarnation and an epoch, without listeners, features or a rack, and fenced.
     let registration = Body::new().i32(1).raw(&[9; 16]).i64(9).raw(&[1, 1, 0, 1]);
     append_metadata(&node, REGISTER_BROKER_RECORD, &registration);
@@ -87,8 +87,8 @@ fn a_directory_that_an_earlier_release_took_over_still_opens() {
     let client = compact(compact(Body::new().i8(0), "test"), "1").i8(0);
     let response = node.connect().ask(API_VERSIONS, 3, &client);
     let announced = String::from_utf8_lossy(response.rest());
-    assert!(announced.contains("metadata.version") && !announced.contains("transaction.version"));
-    node.wait_for_line(&["an earlier release", "transaction.version is 2"]);
+    assert!(announced.contains("metadata.version") && !announced.contains("share.version"));
+    node.wait_for_line(&["an earlier release", "share.version is 1"]);
     node.stop();
     node.start_again();
     assert_eq!(count_missing(&node, "orders", 3), 0);
