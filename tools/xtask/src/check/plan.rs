@@ -16,7 +16,11 @@ const CHAOS: &str = "tests/chaos:chaos";
 const CLIENTS: &str = "tests/clients:clients";
 
 /// The tests that wait for a node's cleaner, which has a low priority. They run before all others.
-const WITH_CLEANER: &[(&str, &str)] = &[(MIXED, "stale_logs::"), (END_TO_END, "compaction")];
+const WITH_CLEANER: &[(&str, &str)] = &[
+    (MIXED, "stale_logs::"),
+    (END_TO_END, "compaction"),
+    (END_TO_END, "segments::random::long::"),
+];
 
 /// The programs that take long. They start first, so that none of them runs alone at the end.
 const LONGEST_FIRST: &[&str] = &[
@@ -71,6 +75,7 @@ const LONG_RUNS: &[(&str, &str, &str)] = &[
         "CHIPLOG_COORDINATOR_SEEDS",
         "2000",
     ),
+    ("server/coordinator", "CHIPLOG_CONSUMER_SEEDS", "1000"),
     ("engine", "CHIPLOG_CRASH_RUNS", "100"),
     ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
     ("engine", "CHIPLOG_REPAIR_RUNS", "3000"),
@@ -150,7 +155,9 @@ pub fn schedule(programs: &[TestProgram], coverage: Suite) -> Result<Schedule, X
         let mut run = first_run(program, coverage);
         for (name, tests) in WITH_CLEANER.iter().filter(|(of, _)| *of == program.name()) {
             run.command.arg(format!("--skip={tests}"));
-            with_cleaner.push(test_job(format!("{name} {tests}"), program, &[tests], &[]));
+            if coverage == Suite::Full || !tests.contains("long::") {
+                with_cleaner.push(test_job(format!("{name} {tests}"), program, &[tests], &[]));
+            }
         }
         let jobs = match WITHOUT_DEADLINES.contains(&program.directory.as_str()) {
             true => &mut background,
