@@ -3,8 +3,12 @@
 
 mod client;
 
+use chiplog_tests::cluster::{
+    BrokerKind, Cluster, ClusterOptions, KraftQuorumOptions, MetadataService,
+};
 use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::{Node, Setup};
+use chiplog_tests::state::{SOON, reach};
 
 use self::client::{Client, TOPIC, outcome, states};
 use crate::librdkafka::consumer;
@@ -197,7 +201,6 @@ fn markers_from_4_2_0() {
     assert_eq!(client.produce(12, 1, 0), 0);
     assert_eq!(client.marker(2), 0);
     assert_eq!(committed(&node), ["0.0", "1.0"]);
-    assert!(states(&node).iter().all(|it| it.starts_with("v0")));
 }
 
 #[test]
@@ -215,6 +218,56 @@ fn transactions_follow_each_other_without_an_error() {
     client.settle();
     let even: Vec<_> = (0..100).step_by(2).map(|it| format!("{it}.0")).collect();
     assert_eq!(committed(&node), even);
+}
+
+#[test]
+fn a_leader_adds_partitions_at_coordinators_on_other_brokers() {
+    const IDS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+    let cluster = Cluster::start(ClusterOptions {
+        metadata: MetadataService::Kraft(KraftQuorumOptions {
+            kinds: vec![BrokerKind::Chiplog],
+            ..KraftQuorumOptions::default()
+        }),
+        ..ClusterOptions::replicated([BrokerKind::Chiplog; 3])
+    });
+    cluster.create_topic_on(TOPIC, &[1], 1);
+    let writers = IDS.map(|id| Client::new(&cluster[1], id));
+    cluster.wait_until_settled();
+    let description = cluster[1].describe().unwrap();
+    // The hash of an id of one letter is that letter.
+    let coordinators = IDS.map(|id| {
+        description
+            .leader("__transaction_state", i32::from(id.as_bytes()[0] % 3))
+            .unwrap()
+    });
+    assert!(coordinators.iter().any(|it| *it != 1));
+    std::thread::scope(|scope| {
+        for ((id, mut writer), coordinator) in IDS.into_iter().zip(writers).zip(coordinators) {
+            let mut ender = Client::new(&cluster[coordinator], id);
+            scope.spawn(move || {
+                assert_eq!(ender.init(), Ok(0));
+                writer.producer = ender.producer;
+                for epoch in 0..10 {
+                    let written = reach("the previous transaction has ended", SOON, || {
+                        Some(outcome(writer.produce(13, epoch, 0), 0))
+                            .filter(|it| *it != CONCURRENT)
+                    });
+                    assert_eq!(written, DONE);
+                    assert_eq!(ender.end(5, epoch, epoch % 2 == 0), Ok(epoch + 1));
+                }
+                ender.settle();
+                assert_eq!(outcome(writer.produce(11, 10, 0), 0), ABORTABLE);
+            });
+        }
+    });
+    let mut found = committed(&cluster[1]);
+    found.sort();
+    assert_eq!(
+        found,
+        ["0.0", "2.0", "4.0", "6.0", "8.0"]
+            .map(|it| [it; IDS.len()])
+            .concat()
+    );
 }
 
 mod long;

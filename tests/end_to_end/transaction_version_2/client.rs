@@ -79,13 +79,8 @@ impl Client {
 
     /// Initialises the id again and again, `times` in all.
     pub fn skip_epochs(&mut self, times: usize) {
-        let body = Body::new().string(self.id).i32(600_000);
-        for some in vec![(INIT_PRODUCER_ID, 0, &body); times].chunks(500) {
-            for correlation in self.connection.send_together(some).unwrap() {
-                let mut response = self.connection.receive_response(correlation).unwrap();
-                response.i32(); // throttle time
-                assert_eq!(response.i16(), 0);
-            }
+        for _ in 0..times {
+            self.init().expect("no transaction is open");
         }
     }
 

@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use chiplog_tests::node::{KafkaRelease, Target};
 use chiplog_tests::paths::kafka_4_class_path;
-use chiplog_tests::state::{SOON, reach, reach_sparingly};
+use chiplog_tests::state::reach_sparingly;
 use chiplog_tests::{jvm, raw};
 
 use super::*;
@@ -158,7 +158,7 @@ fn javas_producer_follows_the_level() {
     for (level, version) in [(2, "v1"), (0, "v0")] {
         set_level(&node, level);
         // The producer learns of a level when it connects.
-        copier.wait_for_ends(&node, version, level == 0);
+        copier.wait_for_ends(&node, "v1", level == 0);
         node.kill();
         node.start_again();
         copier.wait_for_ends(&node, version, level == 2);

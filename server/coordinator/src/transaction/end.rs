@@ -9,7 +9,7 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use super::metadata::{EPOCH_GIVEN_MAX, EPOCH_MAX, PendingTxnOperationKind, TransactionMetadata};
+use super::metadata::{EPOCH_GIVEN_MAX, PendingTxnOperationKind, TransactionMetadata};
 use super::state::TransactionState;
 use super::transactional_ids::{
     ActionAfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, reject, respond,
@@ -171,8 +171,8 @@ fn classify(
         };
     }
     let is_previous = if producer.id == stored.id {
-        // A fence below level 2 may leave the epoch that no client gets.
-        stored.epoch != EPOCH_MAX && producer.epoch.0.checked_add(1) == Some(stored.epoch.0)
+        // Otherwise the end was that of a successor with the old rules, or a fence below level 2.
+        metadata.version.bumps_epoch() && producer.epoch.0.checked_add(1) == Some(stored.epoch.0)
     } else if metadata.has_new_producer_id()
         && (producer.id, producer.epoch) == (metadata.last_producer_id, EPOCH_GIVEN_MAX)
     {

@@ -17,7 +17,7 @@ use crate::time::{CoordinatorExpiryVerdict, CoordinatorPastEventTime, Coordinato
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
 pub(super) const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
-pub(super) const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX);
+const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TransactionMetadata {

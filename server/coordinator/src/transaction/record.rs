@@ -51,10 +51,8 @@ pub(super) fn of(
         },
         ..Default::default()
     };
-    // A client keeps version 2 for a while after the level was lowered. Its new producer id must not be lost.
-    let changes_id = metadata.next_producer_id.is_some()
-        || (metadata.version.bumps_epoch() && metadata.has_new_producer_id());
-    let has_tags = level >= TransactionVersion::V1 || changes_id;
+    // A client keeps version 2 for a while after the level was lowered. The next coordinator needs its tags.
+    let has_tags = level >= TransactionVersion::V1 || metadata.version.bumps_epoch();
     if has_tags {
         value.previous_producer_id = metadata.last_producer_id.0;
         value.next_producer_id = metadata.next_producer_id.unwrap_or(ProducerId::NONE).0;
@@ -221,14 +219,15 @@ mod tests {
     }
 
     #[test]
-    fn tags_are_written_from_level_1_and_for_a_new_producer_id() {
+    fn tags_are_written_from_level_1_and_for_clients_of_version_2() {
         let mut metadata = TransactionMetadata {
             last_producer_id: ProducerId(7),
             version: V2,
             ..metadata(TransactionState::PrepareCommit)
         };
         let value = |metadata: &_, level| of("x", metadata, level).value.unwrap();
-        assert_eq!(value(&metadata, V0)[..2], [0, 0]);
+        let old = self::metadata(TransactionState::Ongoing);
+        assert_eq!([V0, V1].map(|level| value(&old, level)[1]), [0, 1]);
         let tagged = value(&metadata, V1);
         assert_eq!(tagged[..2], [0, 1]);
         assert!(tagged.ends_with(&[2, 0, 8, 0, 0, 0, 0, 0, 0, 0, 7, 2, 2, 0, 2]));

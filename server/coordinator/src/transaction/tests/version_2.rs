@@ -273,6 +273,18 @@ fn a_replaced_producer_does_not_get_the_new_id() {
 }
 
 #[test]
+fn the_commit_of_an_old_successor_is_not_the_zombies() {
+    let mut harness = at_level_2();
+    let zombie = harness.producer();
+    let successor = harness.ongoing();
+    assert_eq!(harness.done(end(successor, Commit)), Done);
+    assert_eq!(
+        harness.done(end_2(zombie, Commit)),
+        rejected(ProducerFenced)
+    );
+}
+
+#[test]
 fn commit_meets_timeout() {
     let mut harness = at_level_2();
     let producer = harness.ongoing();

@@ -110,8 +110,13 @@ impl TxnSimulation {
             | ProducerCall::End(producer, _)
             | ProducerCall::EndOtherwise(producer, _) => producer,
         };
+        // At level 2 the epoch changes when the abort's append has ended. A verification does not wait for that.
+        let is_aborting = self.has_version_2
+            && matches!(call, ProducerCall::Verify(..))
+            && self.recorded.get(&name(id)).map(|it| it.state)
+                == Some(TransactionState::PrepareAbort);
         assert!(
-            !self.fenced.contains(&(name(id), *producer)),
+            is_aborting || !self.fenced.contains(&(name(id), *producer)),
             "a fenced producer was served: {call:?}"
         );
         let newest = self.newest.get(&id);
