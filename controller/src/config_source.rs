@@ -124,7 +124,12 @@ impl BrokerConfigSources<'_> {
                 }
             }
         }
-        let default = row.key.default.unwrap_or_default();
+        let default = match row.key.name {
+            // Its default depends on the cluster's level, which the broker's default reflects.
+            "message.timestamp.after.max.ms" => (self.default)(row.synonyms[0].name),
+            _ => None,
+        };
+        let default = default.or(row.key.default).unwrap_or_default();
         (default.into(), ConfigSource::Default)
     }
 

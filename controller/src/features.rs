@@ -211,9 +211,13 @@ fn check(
     }
     match feature.as_str() {
         METADATA_VERSION => check_metadata_version(image, now, update),
-        KRAFT_VERSION if level != now => reject(format!(
-            "The quorum has level {now}, which is chosen when its storage is formatted."
-        )),
+        KRAFT_VERSION if level < now => {
+            reject("Can't downgrade the version of this feature.".into())
+        }
+        // The quorum's leader decides the rest.
+        KRAFT_VERSION if level > now && static_voters.is_empty() => reject(
+            "A standalone node has no quorum that could become dynamic: see docs/quorum.md.".into(),
+        ),
         _ => Ok(()),
     }
 }

@@ -130,6 +130,11 @@ impl MetadataImage {
         self.feature(METADATA_VERSION).is_none()
     }
 
+    /// Whether settings have the defaults of Kafka 4. Kafka's follow its release, which the level implies.
+    pub fn has_defaults_of_kafka_4(&self) -> bool {
+        self.feature(METADATA_VERSION) >= Some(crate::features::KAFKA_4_LEVEL_MIN)
+    }
+
     /// All finalized features with their levels, sorted by name.
     pub fn features(&self) -> impl Iterator<Item = (&str, i16)> {
         self.features.iter().map(|(name, level)| (&**name, *level))

@@ -35,6 +35,7 @@ pub mod quotas;
 pub mod reassignments;
 pub mod record;
 pub mod record_codec;
+pub mod release_levels;
 pub mod replica_directories;
 pub mod scram;
 pub mod standalone_bootstrap;

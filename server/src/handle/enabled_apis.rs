@@ -10,15 +10,8 @@ use crate::node::SharedNodeState;
 /// APIs whose later versions are not served yet, with the highest one that is.
 const UNFINISHED: &[(ApiKey, i16)] = &[
     // The cluster.
-    (ApiKey::Fetch, 17),
-    (ApiKey::ListOffsets, 9),
-    (ApiKey::Metadata, 12),
     (ApiKey::DescribeLogDirs, 4),
     (ApiKey::BrokerHeartbeat, 1),
-    (ApiKey::AlterPartitionReassignments, 0),
-    (ApiKey::DescribeCluster, 1),
-    (ApiKey::ListClientMetricsResources, 0),
-    (ApiKey::AddRaftVoter, 0),
 ];
 
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,

@@ -4,27 +4,17 @@
 use std::io::Write;
 
 use clap::Subcommand;
-use controller::image::{KRAFT_VERSION, METADATA_VERSION};
+use controller::image::{ELR_VERSION, METADATA_VERSION};
+use controller::record_codec::ELR_LEVEL_MIN;
+use controller::release_levels::{KAFKA_FEATURES, default_levels};
 use controller::standalone_bootstrap::METADATA_VERSION_LEVEL_DEFAULT;
 use protocol::metadata_version::MetadataVersion;
 
 use super::{metadata_version_level, name_and_level};
 use crate::tool_error::{ToolError, ToolResult};
 
-const ELIGIBLE_REPLICAS: &str = "eligible.leader.replicas.version";
-
-/// Each feature with its highest level, and the level of `metadata.version` from which that is its default.
-const FEATURES: [(&str, i16, i16); 6] = [
-    (KRAFT_VERSION, 1, 21),
-    ("transaction.version", 2, 24),
-    ("group.version", 1, 22),
-    (ELIGIBLE_REPLICAS, 1, 26),
-    ("share.version", 1, 28),
-    ("streams.version", 1, 29),
-];
-
 /// A feature's level, and the level of `metadata.version` that it requires.
-const DEPENDENCIES: [((&str, i16), i16); 1] = [((ELIGIBLE_REPLICAS, 1), 23)];
+const DEPENDENCIES: [((&str, i16), i16); 1] = [((ELR_VERSION, 1), ELR_LEVEL_MIN)];
 
 /// The subcommands that need neither a cluster nor a node.
 #[derive(Subcommand)]
@@ -62,13 +52,6 @@ impl ReleaseLookup {
     }
 }
 
-/// The other features of a new cluster with this level of `metadata.version`.
-pub fn default_levels(metadata_level: i16) -> impl Iterator<Item = (&'static str, i16)> {
-    FEATURES
-        .into_iter()
-        .map(move |(name, level, since)| (name, if metadata_level < since { 0 } else { level }))
-}
-
 fn name_of(level: i16) -> ToolResult<String> {
     let name = MetadataVersion::from_level(level).map(|it| it.to_string());
     name.ok_or_else(|| ToolError::usage(format!("Unknown {METADATA_VERSION} {level}")))
@@ -82,7 +65,7 @@ fn dependencies_of(text: &str) -> ToolResult<String> {
             name_of(level)?
         ));
     }
-    let Some((_, highest, _)) = FEATURES.iter().find(|(known, ..)| *known == name) else {
+    let Some((_, highest, _)) = KAFKA_FEATURES.iter().find(|(known, ..)| *known == name) else {
         return Err(ToolError::usage(format!("Unknown feature: {name}")));
     };
     if !(0..=*highest).contains(&level) {

@@ -26,6 +26,8 @@ pub struct RaftRequest {
     pub(super) sender: RaftReplicaKey,
     pub(super) epoch: LeaderEpoch,
     pub(super) body: RaftRequestBody,
+    /// What the sender of a fetch knows, from version 18 on (KIP-1166).
+    pub(super) high_watermark: Option<Offset>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -247,6 +249,7 @@ impl RaftRequest {
             sender,
             epoch,
             body,
+            high_watermark: None,
         }
     }
 
@@ -322,12 +325,11 @@ impl RaftRequest {
         // A version has one of the two ids, and the other is -1.
         let id = request.replica_id.max(request.replica_state.replica_id);
         let sender = key(id, partition.replica_directory_id);
-        Some(Self::new(
-            request.cluster_id.as_deref(),
-            sender,
-            partition.current_leader_epoch,
-            body,
-        ))
+        let cluster_id = request.cluster_id.as_deref();
+        Some(Self {
+            high_watermark: Some(Offset(partition.high_watermark)).filter(|it| it.0 != i64::MAX),
+            ..Self::new(cluster_id, sender, partition.current_leader_epoch, body)
+        })
     }
 
     fn of_fetch_snapshot(request: &fetch_snapshot::FetchSnapshotRequest<'_>) -> Option<Self> {

@@ -20,7 +20,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "If set without `consumer`, consumer groups (KIP-848) are refused."),
     row("group.coordinator.threads", Int, Some("1"), AtLeast(1), READ_ONLY,
         "Accepted without effect."),
-    row("group.coordinator.append.linger.ms", Int, Some("10"), AtLeast(0), READ_ONLY,
+    row("group.coordinator.append.linger.ms", Int, Some("10"), AtLeast(-1), READ_ONLY,
         "Accepted without effect. How long the coordinator waits for more records before it writes."),
     row("group.coordinator.new.enable", Boolean, Some("false"), Any, READ_ONLY,
         "Accepted without effect. Whether the coordinator of KIP-848 is used."),

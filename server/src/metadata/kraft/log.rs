@@ -50,6 +50,8 @@ pub struct KraftMetadataLog {
     /// The epoch in which this node leads; before it registers, the epoch of the last record.
     epoch: LeaderEpoch,
     snapshots: MetadataSnapshotGenerator,
+    /// The metadata.version with which `register` begins an empty log in a directory that was not formatted.
+    pub level_of_new_cluster: i16,
 }
 
 impl KraftMetadataLog {
@@ -68,6 +70,7 @@ impl KraftMetadataLog {
             kraft: replayed.kraft,
             epoch: replayed.last_epoch,
             snapshots,
+            level_of_new_cluster: METADATA_VERSION_LEVEL_DEFAULT,
         })
     }
 
@@ -216,8 +219,8 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         registration: StandaloneBrokerRegistration,
     ) -> Result<(), MetadataStoreStartupError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
-        let credentials = match self.loader.get_mut().image().feature(METADATA_VERSION) {
-            None => bootstrap::credentials(log.directory()),
+        let first = match self.loader.get_mut().image().feature(METADATA_VERSION) {
+            None => bootstrap::of_standalone(log.directory(), self.level_of_new_cluster),
             Some(_) => Vec::new(),
         };
         let (epoch, leader_change) =
@@ -228,7 +231,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
             let _ = self.write_blocking(&[activation::abort_transaction()])?;
         }
         let log_end = self.quorum_end().map_or(Offset::ZERO, |(_, end)| end);
-        let records = quorum::start_records(&self.image(), log_end, registration, credentials);
+        let records = quorum::start_records(&self.image(), log_end, registration, first);
         let _ = self.write_blocking(&records)?;
         Ok(())
     }
