@@ -249,7 +249,7 @@ impl TxnSimulation {
             5..=6 => self.delete_or_create(),
             660..=662 => self.set_clock(),
             663..=665 => self.change_level(),
-            7..=8 | 666..=670 => self.exhaust_an_epoch(),
+            7..=8 | 666..=682 => self.exhaust_an_epoch(),
             9 => self.pass(EXPIRATION_MS + 1),
             10..=14 => self.pass(i64::from(TIMEOUT_MS)),
             15..=49 => {
