@@ -184,7 +184,7 @@ impl Plan {
         }
         let both = [&self.partition, &replica];
         if !self.report.lost.is_empty() {
-            moved::discard(both, &mut self.report, progress)?;
+            moved::discard(both, (&mut self.report, &report), progress)?;
         }
         let needed = self.report.lost.last().map(|it| it.end);
         let conflict = first_difference(both, progress, |offset, it| {

@@ -4,7 +4,8 @@
 //! has moved or is gone from the work of the cleaner.
 //!
 //! Blocking. The file is a series of sections: an offset (8 bytes), a count (4), that many entries, and a CRC-32C of all
-//! three (4). The first section has the cleaner's checkpoint and no entries. Each other one has a segment's base offset.
+//! three (4). The first section has the cleaner's checkpoint, and as its entry the file's time of creation. Each other one
+//! has a segment's base offset.
 
 use crate::disk;
 use crate::disk::atomic_file;
@@ -15,6 +16,7 @@ use protocol::ids::Offset;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 pub(crate) const FILE: &str = "chiplog.batches";
 /// Later batches of a segment are not listed. It bounds the memory of the cleaner and of `verify`.
@@ -32,6 +34,16 @@ pub(crate) struct Writer {
     written: u64,
     cleaned_to: Offset,
     entries: Vec<u8>,
+}
+
+/// A list whose CRCs were checked.
+#[derive(Debug)]
+pub(crate) struct List {
+    /// The cleaner's checkpoint that it was written for.
+    pub(crate) cleaned_to: Offset,
+    /// In a copy, the times of the files do not show whether a segment was rewritten after the list.
+    pub(crate) is_copy: bool,
+    pub(crate) sections: Vec<Section>,
 }
 
 /// The place of one segment's entries.
@@ -54,6 +66,7 @@ impl Writer {
             cleaned_to,
             entries: Vec::new(),
         };
+        writer.entries.extend(created(&writer.path)?);
         writer.end_section(cleaned_to)?;
         Ok(writer)
     }
@@ -95,8 +108,8 @@ impl Drop for Writer {
     }
 }
 
-/// The cleaner's checkpoint that the list was written for, and its sections. A malformed list is `InvalidData`.
-pub(crate) fn sections(path: &Path) -> io::Result<(Offset, Vec<Section>)> {
+/// A malformed list is `InvalidData`.
+pub(crate) fn read(path: &Path) -> io::Result<List> {
     let file = disk::open_to_read(path)?;
     let (length, mut position, mut sections) = (disk::length(&file)?, 0, Vec::new());
     while position < length || sections.is_empty() {
@@ -115,7 +128,35 @@ pub(crate) fn sections(path: &Path) -> io::Result<(Offset, Vec<Section>)> {
         section.read(&file, path)?;
         sections.push(section);
     }
-    Ok((sections.remove(0).base, sections))
+    let first = sections.remove(0);
+    Ok(List {
+        cleaned_to: first.base,
+        is_copy: !first.read(&file, path)?[HEAD_BYTES..].starts_with(&created(path)?),
+        sections,
+    })
+}
+
+/// In nanoseconds; 0 where the file system does not keep it.
+fn created(path: &Path) -> io::Result<[u8; ENTRY_BYTES]> {
+    let time = disk::metadata(path)?.created().ok();
+    let age = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+    Ok((age.unwrap_or_default().as_nanos() as u64).to_be_bytes())
+}
+
+/// Lets a copy pass for the original, so that tests can damage many.
+#[cfg(test)]
+pub(crate) fn adopt_copy(path: &Path) {
+    let mut bytes = std::fs::read(path).unwrap();
+    let end = HEAD_BYTES + ENTRY_BYTES;
+    let is_sound = |bytes: &[u8]| {
+        bytes.len() >= end && bytes[end..].starts_with(&crc32c(&bytes[..end]).to_be_bytes())
+    };
+    if is_sound(&bytes) {
+        bytes[HEAD_BYTES..end].copy_from_slice(&created(path).unwrap());
+        let crc = crc32c(&bytes[..end]);
+        bytes[end..][..CRC_BYTES].copy_from_slice(&crc.to_be_bytes());
+        std::fs::write(path, bytes).unwrap();
+    }
 }
 
 impl Section {

@@ -150,7 +150,11 @@ impl LogDirectory {
             return Ok(());
         }
         let left: Vec<_> = offsets.into_iter().collect();
-        checkpoint::write_offsets(&path, &left)
+        let written_at = disk::metadata(&path).and_then(|it| it.modified());
+        checkpoint::write_offsets(&path, &left)?;
+        // The other entries are as old as before. Only `verify` needs that, to ignore those of a deleted topic.
+        let _ = written_at.and_then(|at| disk::set_modified(&disk::open_to_read(&path)?, at));
+        Ok(())
     }
 
     /// Replaces the checkpoint entries of one partition, for a copy that will replace its log.

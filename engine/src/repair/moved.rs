@@ -12,7 +12,7 @@ use std::io;
 /// Counts the offsets of moved batches as lost, so that they are taken from `replica`.
 pub(super) fn discard(
     [own, replica]: [&Partition; 2],
-    report: &mut Report,
+    (report, of_replica): (&mut Report, &Report),
     progress: Progress<'_>,
 ) -> io::Result<()> {
     // For each CRC of a batch next to lost offsets: the batch, and where the replica has it.
@@ -35,10 +35,17 @@ pub(super) fn discard(
             }
         }
     })?;
+    // Equal batches are common, so the replica must also show that this one is not at its offset.
+    let is_known =
+        |offset| (replica.start()..of_replica.end).contains(&offset) && !of_replica.is_lost(offset);
+    let mut moved = Vec::new();
     let is_base = |offset| own.segments.iter().any(|it| it.base == offset);
     for (batch, found) in suspects.into_values().flatten() {
         let offset = batch.header.base_offset;
-        let Some(listed) = found.first().filter(|_| !found.contains(&offset)) else {
+        let listed = found
+            .iter()
+            .find(|it| report.is_lost(**it) || batch.offsets().contains(it));
+        let Some(listed) = listed.filter(|_| is_known(offset) && !found.contains(&offset)) else {
             continue;
         };
         let segment = own.segments.iter().rfind(|it| it.base <= offset);
@@ -49,8 +56,9 @@ pub(super) fn discard(
             ..Finding::new(Kind::Header, path, cause)
         });
         report.batches -= 1;
-        report.lost.push(batch.offsets());
+        moved.push(batch.offsets());
     }
+    report.lost.extend(moved);
     report.lost.sort_by_key(|it| it.start);
     report.lost.dedup_by(|next, last| {
         let joins = last.end == next.start && !is_base(next.start);

@@ -5,6 +5,7 @@ pub(super) mod faults;
 mod random;
 
 use super::*;
+use crate::compact::batch_list;
 use crate::directory::{CLEAN_SHUTDOWN, CLEANED, RECOVERY_POINTS, partition_files};
 use crate::repair::Plan;
 use crate::verify::layout::list;
@@ -130,6 +131,10 @@ fn close(test: &TestLog, log: Log) {
 fn copy_of(original: &TestLog) -> TestLog {
     let temporary = tempfile::tempdir_in("/dev/shm").unwrap();
     copy_tree(original.directory.parent().unwrap(), temporary.path());
+    let list = temporary.path().join("t-0").join(batch_list::FILE);
+    if list.exists() {
+        batch_list::adopt_copy(&list);
+    }
     TestLog {
         directory: temporary.path().join("t-0"),
         _temporary: temporary,

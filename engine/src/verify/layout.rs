@@ -63,6 +63,8 @@ pub struct Segment {
     pub(crate) is_compacted: bool,
     /// The parts of the cleaner's list for its offsets.
     pub(super) sections: Vec<Section>,
+    /// Kafka may have removed batches since they were listed.
+    pub(super) may_be_rewritten: bool,
 }
 
 impl Selection {
@@ -281,6 +283,7 @@ impl Partition {
             may_be_written: may_run && next.is_none(),
             is_compacted: is_internal || self.has_swap || self.entry(&log_dir.cleaned).is_some(),
             sections: Vec::new(),
+            may_be_rewritten: false,
         }
     }
 

@@ -29,22 +29,22 @@ pub(super) fn assign(
     findings: &mut Vec<Finding>,
 ) -> io::Result<()> {
     let path = directory.join(batch_list::FILE);
-    let read = match batch_list::sections(&path) {
+    let read = match batch_list::read(&path) {
         Err(error) if error.kind() == NotFound => return Ok(()),
         read => read.map(Some),
     };
-    let Some((_, sections)) =
-        unless_invalid(read, Kind::Index, &path, findings)?.filter(|it| it.0 == cleaned_to)
-    else {
+    let list = unless_invalid(read, Kind::Index, &path, findings)?;
+    let Some(list) = list.filter(|it| it.cleaned_to == cleaned_to) else {
         return Ok(());
     };
-    let created = |path: &Path| disk::metadata(path).and_then(|it| it.created()).ok();
-    let listed_at = created(&path).max(disk::metadata(&path).and_then(|it| it.modified()).ok());
+    let listed_at = disk::metadata(&path).and_then(|it| it.modified()).ok();
     for segment in segments.iter_mut().filter(|it| it.next.is_some()) {
         // A compaction that is under way has not moved the checkpoint yet.
-        if created(&segment.path) <= listed_at {
+        let created = disk::metadata(&segment.path).and_then(|it| it.created());
+        if list.is_copy || created.ok() <= listed_at {
             let is_within = |it: &&Section| segment.offsets().contains(&it.base);
-            segment.sections = sections.iter().filter(is_within).cloned().collect();
+            segment.sections = list.sections.iter().filter(is_within).cloned().collect();
+            segment.may_be_rewritten = list.is_copy;
         }
     }
     Ok(())

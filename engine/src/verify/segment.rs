@@ -44,6 +44,7 @@ pub struct Reader<'a> {
     expected: Offset,
     last_crc: Option<u32>,
     has_gaps: bool,
+    has_noted_gap: bool,
     has_ended: bool,
     unreported_bytes: u64,
 }
@@ -66,6 +67,7 @@ impl<'a> Reader<'a> {
             expected: segment.base,
             last_crc: None,
             has_gaps: segment.is_compacted,
+            has_noted_gap: false,
             has_ended: false,
             unreported_bytes: 0,
         })
@@ -323,9 +325,18 @@ impl<'a> Reader<'a> {
     }
 
     fn skip(&mut self, offsets: Range<Offset>) {
+        const MISSING: &str = "batches that the last compaction has kept are missing";
         if self.listed.has_any(&offsets) {
-            let cause = "batches that the last compaction has kept are missing";
-            return self.report(Kind::Missing, 0..0, offsets, cause);
+            if !self.segment.may_be_rewritten {
+                return self.report(Kind::Missing, 0..0, offsets, MISSING);
+            }
+            if !std::mem::replace(&mut self.has_noted_gap, true) {
+                let cause = format!(
+                    "{MISSING} from offset {} on, unless Kafka was compacting this log",
+                    offsets.start
+                );
+                self.report(Kind::Note, 0..0, Range::default(), cause);
+            }
         }
         self.events.push_back(Event::Gap(offsets));
     }

@@ -120,7 +120,11 @@ fn damage_and_repair(node: &Node, topic: &str) -> Vec<Repaired> {
             fs::write(file, bytes).unwrap();
         }
         let logs = files_of(&directory, ".log");
-        let stored: Vec<_> = logs.iter().flat_map(fs::read).flatten().collect();
+        let stored = logs
+            .iter()
+            .flat_map(fs::read)
+            .collect::<Vec<_>>()
+            .join(&0xff);
         // After a cut of its leading zeroes, a batch seems to begin within the one before.
         let found = batches.iter().filter_map(|it| range_of(&stored, it));
         let found: Vec<_> = found.collect();

@@ -198,7 +198,7 @@ fn a_batch_that_has_moved_within_a_gap_is_put_back() {
 #[test]
 fn the_list_of_an_earlier_compaction_is_not_used() {
     let test = random_log(1, 200, Policy::Compact);
-    let list = test.directory.join(crate::compact::batch_list::FILE);
+    let list = test.directory.join(batch_list::FILE);
     let earlier = fs::read(&list).unwrap();
     let mut log = test.open(Shutdown::Closed);
     for key in 0..80 {
@@ -238,6 +238,41 @@ fn a_replica_corrects_a_batch_with_the_header_of_another() {
         .execute(&mut drop)
         .unwrap();
     assert!(served(&test) == served(&original));
+}
+
+#[test]
+fn equal_batches_beyond_the_replica_are_kept() {
+    let ((test, file), (replica, _)) =
+        (log_of(vec![vec![7; 32]; 10]), log_of(vec![vec![7; 32]; 6]));
+    let before = fs::read(&file).unwrap();
+    edit(&file, |it| it[580] ^= 1);
+    plan(&test, Some(&replica))
+        .unwrap()
+        .execute(&mut drop)
+        .unwrap();
+    assert!(fs::read(file).unwrap() == before);
+}
+
+#[test]
+fn in_a_copy_missing_batches_are_a_note_and_moved_ones_damage() {
+    let test = random_log(1, 200, Policy::Compact);
+    let list = test.directory.join(batch_list::FILE);
+    // As if Kafka had emptied the segment before the directory was copied.
+    for kind in SegmentFileKind::OF_SEGMENT {
+        fs::write(test.path(test.bases()[1], kind), "").unwrap();
+    }
+    fs::copy(&list, list.with_extension("copy")).unwrap();
+    fs::rename(list.with_extension("copy"), &list).unwrap();
+    let kinds = || Vec::from_iter(verify(&test).findings.iter().map(|it| it.kind));
+    assert!(
+        kinds().contains(&Kind::Note) && !kinds().contains(&Kind::Missing),
+        "{:?}",
+        kinds()
+    );
+    edit(&test.path(test.bases()[2], SegmentFileKind::Log), |it| {
+        it[7] ^= 1
+    });
+    assert!(kinds().contains(&Kind::Header));
 }
 
 #[test]
@@ -283,6 +318,31 @@ fn a_high_watermark_counts_unless_it_is_older_than_the_log() {
             .unwrap();
         assert_eq!(verify(&test).findings[0].kind, expected);
     }
+}
+
+#[test]
+fn a_move_does_not_renew_the_other_high_watermarks() {
+    let root = tempfile::tempdir().unwrap();
+    let directory = crate::directory::LogDirectory::open(root.path().to_owned()).unwrap();
+    let file = root.path().join(HIGH_WATERMARKS);
+    fs::write(&file, "0\n1\nt 0 9\n").unwrap();
+    fs::File::open(&file)
+        .unwrap()
+        .set_modified(std::time::UNIX_EPOCH)
+        .unwrap();
+    let entries = crate::directory::PartitionCheckpoint {
+        high_watermark: Some(Offset(1)),
+        recovery_point: None,
+        log_start: None,
+        cleaned_to: None,
+    };
+    let moved = crate::TopicPartition::new("moved", protocol::ids::PartitionIndex(0));
+    directory.write_checkpoint_of(&moved, entries).unwrap();
+    assert!(fs::read_to_string(&file).unwrap().contains("moved 0 1"));
+    assert_eq!(
+        fs::metadata(file).unwrap().modified().unwrap(),
+        std::time::UNIX_EPOCH
+    );
 }
 
 #[test]

@@ -18,6 +18,11 @@ pub(in crate::tests) fn prepare(root: &Path) {
         damaged_log().directory.parent().unwrap(),
         &root.join("damaged"),
     );
+    let compacted = random_log(1, 20, Policy::Compact);
+    copy_tree(
+        compacted.directory.parent().unwrap(),
+        &root.join("compacted"),
+    );
     fs::write(root.join("damaged/copy.log"), batch(1, 1)).unwrap();
 }
 
@@ -26,6 +31,7 @@ pub(in crate::tests) fn use_all_calls(root: &Path) -> std::io::Result<()> {
     closed::partitions(&root.join("damaged"))?;
     closed::first_damage(&closed::segments(&partition)?[0], &mut drop)?;
     Selection::of(&root.join("damaged/copy.log"))?;
+    Partition::at(&root.join("compacted/t-0"))?;
     Plan::new(&partition, None, &mut drop)?
         .execute(&mut drop)
         .map(drop)
