@@ -1,6 +1,6 @@
 //! Consumer groups (KIP-848). The coordinator computes a target assignment, and each member moves to it by itself.
 //!
-//! `heartbeat` has the steps of a request: `expressions` and the topics raise the group's epoch, `assign` computes the
+//! `heartbeat` has the steps of a request: `membership`, `expressions` and the topics raise the group's epoch, `assign` computes the
 //! target, and `reconcile` moves a member. `classic` serves members of the classic protocol, and `convert` changes the
 //! kind of a group. `writes` stores the changes before their responses are sent.
 //!
@@ -16,6 +16,7 @@ mod describe;
 mod expressions;
 mod heartbeat;
 mod member;
+mod membership;
 mod offsets;
 mod reconcile;
 mod record;

@@ -8,7 +8,7 @@ use protocol::messages::list_groups::ListedGroup;
 
 use super::GroupCoordinator;
 use super::classic_group::CONSUMER;
-use super::request::ListGroupsFilter;
+use super::request::{ListGroupsFilter, error_message};
 use super::state::GroupState;
 use crate::page::{GroupOrTxnListingPage, page_of};
 
@@ -67,7 +67,7 @@ impl GroupCoordinator {
             } else {
                 "not found"
             };
-            described.error_message = Some(format!("Group {id} {cause}.").into());
+            described.error_message = Some(error_message(format!("Group {id} {cause}.")));
             return described;
         };
         let protocol = match group.state() {

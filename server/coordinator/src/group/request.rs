@@ -176,6 +176,13 @@ impl GroupCoordinatorResponse {
     }
 }
 
+/// Shortens a message, since ids in it may be as long as any string of a response.
+pub(super) fn error_message(mut text: String) -> std::borrow::Cow<'static, str> {
+    const BYTES_MAX: usize = 2048;
+    text.truncate(text.floor_char_boundary(BYTES_MAX));
+    text.into()
+}
+
 /// A JoinGroup request and its sender. In version 0, the rebalance timeout equals the session
 /// timeout.
 #[derive(Clone, PartialEq, Debug)]

@@ -3,6 +3,7 @@
 //! A conversion is one batch. A classic group becomes a consumer group at once. A consumer group ends when its tombstones
 //! are in the log, and requests wait until then: the classic group appends its records without the consumer group's queue.
 
+use std::collections::HashSet;
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
@@ -186,14 +187,16 @@ impl ConsumerGroup {
         } else if classic.len() >= settings.members_max.min(MEMBERS_MAX) {
             return Err("the group size exceeds the consumer group maximum size");
         }
-        let (epoch, mut currents) = (classic.generation, Vec::new());
+        let (epoch, mut currents, mut claimed) = (classic.generation, Vec::new(), HashSet::new());
         let protocol = classic
             .protocol
             .clone()
             .or_else(|| classic.choose_protocol())
             .unwrap_or_default();
         for (id, member) in classic.members() {
-            let (subscription, partitions) = converted(member, &protocol, context)?;
+            let (subscription, mut partitions) =
+                converted(member, &protocol, classic.state(), context)?;
+            partitions.retain(|it| claimed.insert(*it));
             self.record(Change::Subscription(id.clone(), Some(subscription)));
             currents.push((id.clone(), partitions));
         }
@@ -206,9 +209,6 @@ impl ConsumerGroup {
         }
         self.record(Change::AssignmentEpoch(Some((epoch, None))));
         for (id, partitions) in currents {
-            if !partitions.iter().all(|it| self.is_free(it)) {
-                return Err("two members have the same partition");
-            }
             let assigned = partitions.into_iter().map(|it| (it, epoch)).collect();
             let current = Current {
                 epoch,
@@ -324,6 +324,7 @@ impl ConsumerGroup {
 fn converted(
     member: &GroupMember,
     protocol: &str,
+    state: GroupState,
     context: &GroupEventContext<'_>,
 ) -> Result<(Subscription, Vec<super::Partition>), &'static str> {
     const MALFORMED: &str = "the embedded consumer protocol is malformed";
@@ -352,6 +353,19 @@ fn converted(
     let said = known
         .and_then(|it| decode_subscription(&it.1))
         .ok_or(MALFORMED)?;
+    // During a rebalance, a cooperative member keeps what it has listed in its last JoinGroup.
+    let has_joined = member.join_request.is_some()
+        || member.assignment.is_empty()
+        || state == GroupState::CompletingRebalance;
+    if has_joined && state != GroupState::Stable {
+        partitions.extend(with_ids(
+            said.owned_partitions
+                .iter()
+                .map(|it| (&it.topic, &it.partitions)),
+            context.cluster,
+        ));
+        partitions.sort_unstable();
+    }
     let subscription = Subscription {
         instance: member.instance.clone(),
         client_id: member.client_id.clone(),

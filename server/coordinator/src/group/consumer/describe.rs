@@ -10,6 +10,7 @@ use protocol::messages::consumer_group_describe::{
 use super::member::by_topic;
 use super::{Cluster, ConsumerGroup, Partition};
 use crate::group::GroupCoordinator;
+use crate::group::request::error_message;
 
 /// The state of a consumer group, which follows from its epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +66,7 @@ impl GroupCoordinator {
             let refusal = self.not_a_consumer_group(id);
             return DescribedGroup {
                 error_code: refusal.0.code(),
-                error_message: Some(refusal.1.into()),
+                error_message: Some(error_message(refusal.1)),
                 group_id,
                 ..Default::default()
             };

@@ -1,6 +1,5 @@
-//! ConsumerGroupHeartbeat: admits, updates and removes members, and runs their timers.
+//! ConsumerGroupHeartbeat: checks the request, and takes its member through `membership` and `reconcile`.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
@@ -10,12 +9,12 @@ use protocol::messages::consumer_group_heartbeat::{
     ResponseTopicPartitions,
 };
 
-use super::member::{Current, Held, Interest, Progress, Subscription, by_topic};
+use super::member::{Current, Held, Progress, Subscription, by_topic};
 use super::record::Change;
-use super::{ConsumerGroup, EXPRESSIONS_MAX, MEMBERS_MAX, NAMES_MAX, Refusal, Settings, Timer};
-use crate::group::context::{GroupEventContext, GroupTimerKey};
-use crate::group::logged_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
-use crate::group::request::GroupCoordinatorResponse;
+use super::{ConsumerGroup, Refusal, Settings, Timer};
+use crate::group::context::GroupEventContext;
+use crate::group::logged_events::RebalanceCauseKind;
+use crate::group::request::{GroupCoordinatorResponse, error_message};
 use crate::group::{GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId};
 use crate::time::CoordinatorTime;
@@ -54,7 +53,7 @@ impl HeartbeatOutcome {
     pub fn failed(error: ErrorCode, message: Option<String>) -> Self {
         let response = ConsumerGroupHeartbeatResponse {
             error_code: error.code(),
-            error_message: message.map(Cow::Owned),
+            error_message: message.map(error_message),
             ..Default::default()
         };
         Self {
@@ -292,195 +291,6 @@ impl ConsumerGroup {
             response,
             unresolved: Vec::new(),
         })
-    }
-
-    /// Checks that a request comes from a member, and for a static one from its latest instance.
-    pub(super) fn known(&self, id: &str, instance: Option<&str>) -> Result<&Current, Refusal> {
-        let unknown = |message| Refusal(ErrorCode::UnknownMemberId, message);
-        if let Some(instance) = instance {
-            let latest = self.counts.statics.get(instance);
-            let latest =
-                latest.ok_or_else(|| unknown(format!("Instance id {instance} is unknown.")))?;
-            if **latest != *id {
-                let message = format!(
-                    "Static member {id} with instance id {instance} was fenced by member {latest}."
-                );
-                return Err(Refusal(ErrorCode::FencedInstanceId, message));
-            }
-        }
-        let member = self.members.get(id).map(|it| &it.current);
-        member.ok_or_else(|| unknown(format!("Member {id} is not a member of group {}.", self.id)))
-    }
-
-    /// Adds or updates a member, which may replace the former instance of a static one, and raises the epoch if
-    /// necessary. Returns whether its interest has changed. A refusal changes nothing.
-    pub(super) fn admit(
-        &mut self,
-        id: &Rc<str>,
-        replaced: Option<Rc<str>>,
-        subscription: Subscription,
-        context: &mut GroupEventContext<'_>,
-    ) -> Result<bool, Refusal> {
-        let former = self.members.get(replaced.as_ref().unwrap_or(id));
-        let (is_new, old) = (
-            former.is_none(),
-            former.map(|it| it.interest()).unwrap_or_default(),
-        );
-        self.check_room(
-            is_new,
-            &old,
-            &subscription.interest,
-            &context.settings.consumer,
-        )?;
-        let assignor = self.assignor(&context.settings.consumer);
-        if let Some(replaced) = replaced {
-            self.replace(&replaced, id, context);
-        }
-        let new = subscription.interest.clone();
-        if self.members.get(id).and_then(|it| it.subscription.as_ref()) != Some(&subscription) {
-            self.record(Change::Subscription(id.clone(), Some(subscription)));
-        }
-        let has_new_interest = old != new;
-        if has_new_interest {
-            self.drop_unused_expressions();
-        }
-        // A new expression raises the epoch once it is resolved.
-        let is_known = new
-            .expression()
-            .is_none_or(|it| self.resolved.contains_key(it));
-        let raises = has_new_interest && (old.names != new.names || is_known)
-            || assignor != self.assignor(&context.settings.consumer);
-        let kind = if is_new {
-            RebalanceCauseKind::Joined
-        } else {
-            RebalanceCauseKind::MetadataChanged
-        };
-        self.update_epoch(id, raises.then(|| kind.by(id)), context);
-        Ok(has_new_interest)
-    }
-
-    pub(super) fn check_room(
-        &self,
-        is_new: bool,
-        old: &Rc<Interest>,
-        new: &Rc<Interest>,
-        settings: &Settings,
-    ) -> Result<(), Refusal> {
-        let (counts, members_max) = (&self.counts, settings.members_max.min(MEMBERS_MAX));
-        let full = |count, what| {
-            let message =
-                format!("The consumer group has reached its maximum capacity of {count} {what}.");
-            Err(Refusal(ErrorCode::GroupMaxSizeReached, message))
-        };
-        if is_new && self.len() >= members_max {
-            return full(members_max, "members");
-        }
-        if old == new || counts.interests.contains_key(new) {
-            return Ok(());
-        }
-        let freed = if counts.interests.get(old) == Some(&1) {
-            old.names.len()
-        } else {
-            0
-        };
-        if counts.names_total - freed + new.names.len() > NAMES_MAX {
-            return full(NAMES_MAX, "topic names in different subscriptions");
-        }
-        match new.expression() {
-            Some(text)
-                if !counts.expressions.contains_key(text)
-                    && counts.expressions.len() >= EXPRESSIONS_MAX =>
-            {
-                full(EXPRESSIONS_MAX, "regular expressions")
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// The new instance of a static member inherits the subscription, the target and the partitions.
-    fn replace(&mut self, former: &Rc<str>, id: &Rc<str>, context: &mut GroupEventContext<'_>) {
-        let (member, target) = (&self.members[former], self.target(former).to_vec());
-        let subscription = member.subscription.clone();
-        let current = Current {
-            epoch: 0,
-            previous_epoch: 0,
-            ..member.current.clone()
-        };
-        self.forget(former, context);
-        self.record(Change::Subscription(id.clone(), subscription));
-        self.record(Change::Target(id.clone(), Some(target)));
-        self.record(Change::Current(id.clone(), Some(current)));
-        self.report(
-            RebalanceEvent::Replaced(RebalanceCauseKind::Restarted.by(id)),
-            context,
-        );
-    }
-
-    /// Removes a member. Kafka requires this order of tombstones.
-    pub(super) fn forget(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) {
-        for timer in [Timer::Session(id.clone()), Timer::Progress(id.clone())] {
-            let key = GroupTimerKey::Consumer(self.id.clone(), timer.clone());
-            context
-                .alarms
-                .forget(self.alarm(&timer).expect("an existing member"), key);
-        }
-        self.record(Change::Current(id.clone(), None));
-        self.record(Change::Target(id.clone(), None));
-        self.record(Change::Subscription(id.clone(), None));
-    }
-
-    pub(super) fn after_removal(
-        &mut self,
-        cause: RebalanceCause,
-        context: &mut GroupEventContext<'_>,
-    ) {
-        self.drop_unused_expressions();
-        if !self.downgrade(Some(cause.clone()), context) {
-            self.update_epoch(&cause.member.clone(), Some(cause), context);
-        }
-    }
-
-    /// Returns the interval of the member's heartbeats.
-    pub(super) fn renew_session(
-        &mut self,
-        id: &Rc<str>,
-        context: &mut GroupEventContext<'_>,
-    ) -> i32 {
-        let timing = context.cluster.timing(&self.id);
-        let member = self.members.get_mut(id).expect("an existing member");
-        let timeout_ms = member
-            .classic()
-            .map_or(timing.session_timeout_ms, |it| it.session_timeout_ms);
-        let key = GroupTimerKey::Consumer(self.id.clone(), Timer::Session(id.clone()));
-        context.alarms.set(
-            &mut member.session,
-            context.now.elapsed + timeout_ms.max(1).into(),
-            key,
-        );
-        timing.heartbeat_interval_ms
-    }
-
-    /// The member is removed unless it takes its next step within its rebalance timeout.
-    pub(super) fn await_progress(&mut self, id: &Rc<str>, context: &mut GroupEventContext<'_>) {
-        let member = self.members.get_mut(id).expect("an existing member");
-        let timeout_ms = member
-            .subscription
-            .as_ref()
-            .map_or(0, |it| it.rebalance_timeout_ms);
-        let key = GroupTimerKey::Consumer(self.id.clone(), Timer::Progress(id.clone()));
-        context.alarms.set(
-            &mut member.progress,
-            context.now.elapsed + timeout_ms.max(1).into(),
-            key,
-        );
-    }
-
-    pub(super) fn end_wait(&mut self, id: &str) {
-        self.members
-            .get_mut(id)
-            .expect("an existing member")
-            .progress
-            .clear();
     }
 }
 

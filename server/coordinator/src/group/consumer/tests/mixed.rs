@@ -153,6 +153,21 @@ fn a_live_group_is_converted_and_back() {
 }
 
 #[test]
+fn a_cooperative_member_keeps_its_partitions_in_an_interrupted_rebalance() {
+    let (mut harness, mut owner, mut new) = (
+        Harness::new(),
+        Client::new("", "a"),
+        Client::new("new", "a"),
+    );
+    harness.rejoin(&mut owner);
+    harness.send(Client::new("", "a").join(101, None));
+    harness.send(owner.join(0, None));
+    harness.send(Client::new("", "a").join(102, None));
+    harness.beat(&mut new);
+    assert_eq!((harness.group().len(), new.owned), (4, Vec::new()));
+}
+
+#[test]
 fn offsets_before_their_group() {
     let (mut harness, ..) = upgraded();
     harness.log = compacted(&harness.log, harness.log.len());

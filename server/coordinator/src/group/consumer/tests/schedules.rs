@@ -164,6 +164,41 @@ fn static_member_returns() {
 }
 
 #[test]
+fn a_member_that_takes_over_an_instance_gives_up_its_partitions() {
+    let (mut harness, mut one, mut two, _) = revoking();
+    let fixed = |id| Client {
+        instance: Some("i".into()),
+        ..Client::new(id, "b")
+    };
+    harness.settle([&mut one, &mut two, &mut fixed("3")]);
+    harness.beat(&mut Client {
+        epoch: -2,
+        ..fixed("3")
+    });
+    harness.settle([&mut fixed("1"), &mut two]);
+    assert_eq!(two.owned.len(), 6);
+}
+
+#[test]
+fn a_message_fits_into_a_response() {
+    let mut harness = Harness::new();
+    harness.beat(&mut Client::new("1", "a"));
+    let unknown = Client {
+        epoch: 1,
+        ..Client::new(&"m".repeat(32_767), "a")
+    };
+    let Response::ConsumerHeartbeat(outcome) = harness.call(unknown.request()) else {
+        panic!("another response");
+    };
+    assert!(
+        outcome
+            .response
+            .encode(&mut protocol::wire::WireEncoder::new(), 1)
+            .is_ok()
+    );
+}
+
+#[test]
 fn expression_changes() {
     let (mut harness, mut one) = (
         Harness::new(),
