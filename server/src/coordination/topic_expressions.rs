@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use coordinator::group::consumer::Resolution;
 use coordinator::group::request::GroupCoordinatorRequest;
-use regex::bytes::{Regex, RegexBuilder};
+use security::re2_pattern::{self, Regex};
 
 use crate::authorizer::{AclOperation, AclResource, RequestAuthorizer};
 use crate::coordination::groups;
@@ -15,7 +15,6 @@ use crate::shard::{STEPS_MAX, Shard};
 
 /// An expression is part of a record's key, whose strings have a length of 16 bits.
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
-const COMPILED_BYTES_MAX: usize = 2 << 20;
 
 /// The reason why an expression cannot be used.
 pub async fn check(text: String) -> Result<(), String> {
@@ -36,11 +35,7 @@ pub async fn resolve(
             tracing::warn!(%reason, "a regular expression of a consumer group matches no topic");
         });
         let names = image.topics().map(|it| &*it.name);
-        let names = names.filter(|name| {
-            compiled
-                .as_ref()
-                .is_ok_and(|it| it.is_match(name.as_bytes()))
-        });
+        let names = names.filter(|name| compiled.as_ref().is_ok_and(|it| it.is_match(name)));
         (text, names.map(str::to_owned).collect::<Vec<_>>())
     };
     let matched: Vec<_> =
@@ -75,45 +70,7 @@ fn compile(text: &str) -> Result<Regex, String> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(format!("it is longer than {TEXT_BYTES_MAX} bytes"));
     }
-    // Names of topics are ASCII, and classes of Unicode are large.
-    let build = |text: &str| {
-        let with = |unicode| {
-            RegexBuilder::new(text)
-                .unicode(unicode)
-                .size_limit(COMPILED_BYTES_MAX)
-                .build()
-        };
-        with(false).or_else(|_| with(true))
-    };
-    let text = without_quotes(text);
-    // Alone first, since `a)|(b` would be valid within parentheses.
-    let compiled = build(&text).and_then(|_| build(&format!(r"\A(?:{text})\z")));
-    compiled.map_err(|error| {
-        let text = error.to_string();
-        text.lines()
-            .last()
-            .unwrap_or_default()
-            .trim_start_matches("error: ")
-            .to_owned()
-    })
-}
-
-/// Escapes the text between `\Q` and `\E`, which Java's `Pattern.quote` writes.
-fn without_quotes(mut rest: &str) -> String {
-    let mut out = String::new();
-    while let Some((before, after)) = rest.split_once('\\') {
-        out += before;
-        if let Some(after) = after.strip_prefix('Q') {
-            let (quoted, after) = after.split_once(r"\E").unwrap_or((after, ""));
-            out += &regex::escape(quoted);
-            rest = after;
-        } else {
-            let (escaped, after) = after.split_at(after.ceil_char_boundary(1));
-            out.extend(["\\", escaped]);
-            rest = after;
-        }
-    }
-    out + rest
+    re2_pattern::whole(text)
 }
 
 #[cfg(test)]
@@ -128,10 +85,7 @@ mod tests {
             (r"(?i)[a-z]\w{100}", &"A".repeat(101), "a"),
         ] {
             let compiled = compile(text).unwrap();
-            assert!(
-                compiled.is_match(yes.as_bytes()) && !compiled.is_match(no.as_bytes()),
-                "{text}"
-            );
+            assert!(compiled.is_match(yes) && !compiled.is_match(no), "{text}");
         }
     }
 

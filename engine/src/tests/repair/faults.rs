@@ -31,7 +31,7 @@ pub(in crate::tests) fn use_all_calls(root: &Path) -> std::io::Result<()> {
     closed::partitions(&root.join("damaged"))?;
     closed::first_damage(&closed::segments(&partition)?[0], &mut drop)?;
     Selection::of(&root.join("damaged/copy.log"))?;
-    Partition::at(&root.join("compacted/t-0"))?;
+    crate::verify::verify(&Partition::at(&root.join("compacted/t-0"))?, &mut drop)?;
     Plan::new(&partition, None, &mut drop)?
         .execute(&mut drop)
         .map(drop)
