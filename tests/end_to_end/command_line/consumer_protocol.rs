@@ -5,7 +5,7 @@ use std::fs;
 
 use chiplog_tests::command_line::{chiplog, chiplog_with_input, sorted};
 use chiplog_tests::java::run_tool_of_kafka_4;
-use chiplog_tests::node::{Node, Setup};
+use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::state::{SOON, reach_sparingly};
 use rustix::process::Signal;
 use tempfile::NamedTempFile;
@@ -13,6 +13,27 @@ use tempfile::NamedTempFile;
 use super::ending::Running;
 
 const RECORDS: usize = 40;
+
+#[test]
+fn console_consumers_share_a_group() {
+    let node = start(Setup::new().of(Target::Chiplog));
+    run(&node, "features upgrade --feature group.version=1");
+    share_a_topic(&node, || {
+        let listed = run(&node, "groups --list --group-type consumer --output json");
+        assert!(listed.contains(r#""group":"readers""#), "{listed}");
+        assert_eq!(run(&node, "groups --list --share --output json"), "[]\n");
+        let members = run(
+            &node,
+            "consumer-groups --describe --group readers --members --verbose",
+        );
+        assert_eq!(members.matches(" ships:").count(), 4, "{members}");
+    });
+    let deleted = run(&node, "consumer-groups --delete --group readers");
+    assert!(
+        deleted.ends_with("('readers') was successful.\n"),
+        "{deleted}"
+    );
+}
 
 mod long {
     use super::*;
@@ -103,7 +124,11 @@ fn start(setup: Setup) -> Node {
 }
 
 fn run(node: &Node, line: &str) -> String {
-    let line = format!("{line} --bootstrap-server {}", node.bootstrap());
+    let line = line.replacen(
+        ' ',
+        &format!(" --bootstrap-server {} ", node.bootstrap()),
+        1,
+    );
     chiplog(&Vec::from_iter(line.split(' '))).succeeded()
 }
 
