@@ -11,7 +11,7 @@ use crate::config_source::BrokerConfigSources;
 use crate::decision::ApiError;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::record::{MetadataRecord, config_record};
-use crate::{group_config, tiered, topic_config};
+use crate::{cordons, elr, group_config, tiered, topic_config};
 
 /// The number of groups with settings, which need not exist and never expire.
 const CONFIGURED_GROUPS_MAX: usize = 10_000;
@@ -75,7 +75,10 @@ pub fn alter_broker(
     let before = image.overrides(ConfigResourceType::Broker, broker);
     let resource = (ConfigResourceType::Broker, broker);
     let (after, records) = apply(&before, resource, changes, |before, name, change| {
-        changed_broker_value(rules, before, name, change)
+        let value = changed_broker_value(rules, before, name, change)?;
+        elr::check_broker_setting(image, broker, name, value.as_deref())?;
+        cordons::check_level(image, name)?;
+        Ok(value)
     })?;
     (rules.check)(&after).map_err(|text| ApiError::new(ErrorCode::InvalidRequest, text))?;
     if image.is_of_zookeeper() {

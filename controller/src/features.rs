@@ -16,7 +16,7 @@ use crate::topics::CommitOrValidate;
 
 /// The features that a node supports: name, lowest and highest level.
 pub const SUPPORTED: [(&str, i16, i16); 5] = [
-    (ELR_VERSION, 0, 0),
+    (ELR_VERSION, 0, 1),
     // Consumer groups (KIP-848).
     (GROUP_VERSION, 0, 1),
     (KRAFT_VERSION, 0, 1),

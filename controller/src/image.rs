@@ -125,6 +125,11 @@ impl MetadataImage {
         self.features.get(name).copied()
     }
 
+    /// Whether eligible replicas are kept in Kafka's own fields, and an ISR can be empty (KIP-966).
+    pub fn has_elr(&self) -> bool {
+        self.feature(ELR_VERSION).is_some()
+    }
+
     /// Whether this is the image of a cluster with ZooKeeper: every metadata log has a version.
     pub(crate) fn is_of_zookeeper(&self) -> bool {
         self.feature(METADATA_VERSION).is_none()

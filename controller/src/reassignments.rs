@@ -4,6 +4,7 @@
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
+use crate::cordons::check_not_cordoned;
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataRecordsAndResponse};
 use crate::image::{MetadataImage, PartitionImage};
 use crate::partition_change::TargetReplicasLeaderAndIsr;
@@ -82,6 +83,10 @@ fn reassign_one(
                 let text = format!("The replication factor is changed from {before} to {after}");
                 return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
             }
+            check_not_cordoned(
+                image,
+                replicas.iter().filter(|id| !now.replicas.contains(id)),
+            )?;
             changed(now, replicas)
         }
         None => reverted(image, now, name, index)?,
@@ -102,7 +107,8 @@ fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetReplicasLeaderA
         rest
     };
     let original = without(&now.replicas, &now.adding);
-    let not_caught_up = without(&without(&now.adding, &now.isr), &now.eligible_leaders);
+    let mut not_caught_up = now.adding.clone();
+    not_caught_up.retain(|id| !now.is_candidate(*id));
     let removing = without(&without(&now.replicas, &not_caught_up), replicas);
     let replicas = [replicas, &removing].concat();
     let adding = without(&replicas, &original);
@@ -132,12 +138,10 @@ fn reverted(
     if target.isr.is_empty() {
         target.elect_as_configured(image, now, name, false);
     } else {
-        let is_candidate =
-            |id: &BrokerId| now.isr.contains(id) || now.eligible_leaders.contains(id);
         kept.clone_from(&now.adding);
-        kept.retain(|id| now.replicas.contains(id) && is_candidate(id));
+        kept.retain(|id| now.replicas.contains(id) && now.is_candidate(*id));
         target.replicas.extend(&kept);
-        target.isr.clone_from(&now.isr);
+        target.isr = now.last_isr().to_vec();
         target
             .isr
             .retain(|id| !now.adding.contains(id) || kept.contains(id));

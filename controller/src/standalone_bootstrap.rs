@@ -89,25 +89,33 @@ pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: RegisteredBrokerState) -
     })
 }
 
-/// Makes an active node the leader of all partitions that have none and have the node in their ISR,
-/// as Kafka's controllers do when a broker is unfenced.
+/// Makes an active node the leader of all partitions that have none and had the node in their last ISR,
+/// as Kafka's controllers do when a broker is unfenced. Kafka 4 leaves every ISR empty when it stops.
 pub fn elect(image: &MetadataImage, id: BrokerId) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for topic in image.topics() {
         for (index, partition) in &topic.partitions {
+            let isr = match partition.last_isr() {
+                [] => &partition.elr,
+                isr => isr,
+            };
             let among = ElectionCandidates {
                 replicas: &partition.replicas,
                 removing: &partition.removing,
-                isr: &partition.isr,
+                isr,
                 online: &[id],
                 shutting_down: &[],
             };
             let election = ElectionStrategy::Offline { unclean: false };
             if partition.leader.is_none() && choose(election, among).is_some() {
+                let cleared = |list: &[BrokerId]| (!list.is_empty()).then(Vec::new);
                 records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
                     partition_id: index.0,
                     topic_id: topic.id,
                     leader: id.0,
+                    isr: partition.isr.is_empty().then(|| vec![id.0]),
+                    eligible_leader_replicas: cleared(&partition.elr),
+                    last_known_elr: cleared(&partition.last_eligible_leaders),
                     ..Default::default()
                 }));
             }

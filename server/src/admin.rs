@@ -10,6 +10,7 @@ use controller::acls::{AclBinding, AclCreateOrDeleteBatch, AclFilter, KraftOrZkA
 use controller::elect_leaders::{
     self, ElectLeadersResults, ElectLeadersType, PartitionsToElect, elect_with_log_ends,
 };
+use controller::elr;
 use controller::features::{self, FeatureUpdate, FeatureUpdateResults};
 use controller::image::KRAFT_VERSION;
 use controller::reassignments::{self, ReassignmentTarget, ReplicationFactorChange, in_progress};
@@ -173,10 +174,12 @@ pub async fn update_features(
             .iter()
             .any(|it| it.feature == KRAFT_VERSION && it.level > 0);
     let updates = Arc::new(updates);
+    let minimum = shard.config.values.count(elr::MIN_INSYNC_REPLICAS);
     let decide = |mode, of_quorum: Option<ApiError>| {
         let (voters, updates) = (voters.clone(), updates.clone());
         let change = MetadataChangeShardRequest::new(move |image| {
             let mut decision = features::update(image, me, &voters, &updates, mode);
+            decision.records = elr::with_feature_change(image, decision.records, minimum);
             for (feature, result) in &mut decision.outcome {
                 if let Some(error) = of_quorum
                     .as_ref()

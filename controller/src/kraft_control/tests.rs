@@ -1,6 +1,8 @@
 //! Tests of the active controller's decisions, and the controller with a log in memory that they share.
 
 mod brokers;
+mod cordons;
+mod elr;
 mod leaderless;
 mod partitions;
 mod random_events;

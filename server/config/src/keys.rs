@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn keys_are_complete_and_their_defaults_valid() {
-        assert_eq!(all().len() - chiplog_only::KEYS.len(), 335);
+        assert_eq!(all().len() - chiplog_only::KEYS.len(), 336);
         assert!(all().windows(2).all(|pair| pair[0].name < pair[1].name));
         for key in all() {
             // The default is an empty list of voters, although a configured list must not be empty.

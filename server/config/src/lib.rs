@@ -26,6 +26,7 @@ mod combine_sources;
 pub mod connections;
 mod consumer_groups;
 pub mod coordinators;
+mod cordons;
 pub mod delegation_tokens;
 pub mod describe;
 pub mod dynamic;
@@ -133,6 +134,8 @@ pub struct ServerConfig {
     pub http: http::HttpPortSettings,
     /// `log.dirs` or `log.dir`; at least one, without duplicates.
     pub log_dirs: Vec<PathBuf>,
+    /// `cordoned.log.dirs`: those of `log_dirs` that get no new logs.
+    pub cordoned_log_dirs: Vec<PathBuf>,
     pub metadata_log_dir: Option<PathBuf>,
     /// `chiplog.lost.log.dirs`: the ids of log directories that will not return.
     pub lost_log_dirs: Vec<Uuid>,

@@ -229,6 +229,7 @@ fn parse(
     let quotas = connection.throttle.begin(&shard.quotas, &begun);
     let correlation_id = header.correlation_id;
     let request = ApiRequest {
+        is_forwarded: false,
         quotas,
         metrics: HandlerMetricLabelAndRemoteTime::default(),
         body_at,

@@ -7,13 +7,6 @@ use crate::handle::apis::api;
 use crate::handle::forward::KraftControllerForwarding;
 use crate::node::SharedNodeState;
 
-/// APIs whose later versions are not served yet, with the highest one that is.
-const UNFINISHED: &[(ApiKey, i16)] = &[
-    // The cluster.
-    (ApiKey::DescribeLogDirs, 4),
-    (ApiKey::BrokerHeartbeat, 1),
-];
-
 /// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
 /// other nodes those of a KRaft broker.
 pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
@@ -41,10 +34,7 @@ pub fn is_enabled(key: ApiKey, node: &SharedNodeState) -> bool {
 /// The highest version of an enabled API. A broker in ZooKeeper mode has that of Kafka 3.9.
 pub fn version_max(key: ApiKey, node: &SharedNodeState) -> i16 {
     let with_zookeeper = node.zk_broker().and(key.spec().version_max_with_zookeeper);
-    let unfinished = UNFINISHED.iter().find(|(it, _)| *it == key).map(|it| it.1);
-    with_zookeeper
-        .or(unfinished)
-        .unwrap_or(key.spec().version_max)
+    with_zookeeper.unwrap_or(key.spec().version_max)
 }
 
 /// The APIs for ApiVersions. Of those that go to a KRaft controller, only the versions that it has too.

@@ -428,6 +428,7 @@ impl Pair {
             partition_epoch: PartitionEpoch(100 * epoch),
             eligible_leaders: Vec::new(),
             unclean: Vec::new(),
+            elr: Vec::new(),
             last_eligible_leaders: Vec::new(),
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use config::{NodeStorageSettings, ServerConfig};
+use controller::elr::MIN_INSYNC_REPLICAS;
 use controller::image::MetadataImage;
 use controller::replica_directories::{AssignedDirectory, directory_of};
 use controller::standalone_bootstrap::StandaloneBrokerRegistration;
@@ -54,6 +55,7 @@ pub fn prepare(
         store.level_of_new_cluster = storage.level_of_new_cluster();
     }
     startup_records::register(&mut *store, registration)?;
+    startup_records::add_minimum(&mut *store, config.values.count(MIN_INSYNC_REPLICAS))?;
     startup_records::add_bootstrap_credentials(&mut *store, credentials)?;
     if let Some(found) = of_zookeeper {
         let internal = &config.internal_topics;
@@ -70,6 +72,7 @@ pub fn prepare(
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);
     startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;
+    startup_records::record_cordons(&mut *store, &node)?;
     Ok(BrokerStateBeforeShardsStart {
         node: Arc::new(node),
         logs,

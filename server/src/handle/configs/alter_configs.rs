@@ -19,7 +19,9 @@ use controller::alter_configs::{
 };
 use controller::image::ConfigResourceType;
 use controller::zookeeper::ConfigEntity;
-use controller::{ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse};
+use controller::{
+    ApiError, MetadataImage, MetadataRecord, MetadataRecordsAndResponse, cordons, elr,
+};
 use protocol::ids::BrokerId;
 use protocol::messages::alter_configs::{self as whole, AlterConfigsResponse};
 use protocol::messages::incremental_alter_configs::{
@@ -164,7 +166,7 @@ async fn alter_each<'a, R: AlterableConfigResource<'a>>(
                 forward_to_controller::alter(shard, (status, request), requested, validate_only)
                     .await
             }
-            None => alter(shard, requested, validate_only).await,
+            None => alter(shard, request, requested, validate_only).await,
         };
         let mut results = results.into_iter();
         for (resource, authorized) in chunk.into_iter().zip(authorized) {
@@ -255,6 +257,7 @@ impl<'a> AlterableConfigResource<'a> for whole::in_frame::AlterConfigsResource<'
 /// set.
 async fn alter(
     shard: &Rc<Shard>,
+    request: &ApiRequest,
     mut requested: Vec<ResourceConfigChanges>,
     validate_only: bool,
 ) -> Vec<Result<(), ApiError>> {
@@ -276,6 +279,7 @@ async fn alter(
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
     let listeners = check_listeners(shard, &requested).await;
     let listeners_rejection = listeners.clone().err();
+    let knows_paths = request.is_forwarded || !node.is_kraft_controller();
     let change = MetadataChangeShardRequest::new(move |image| {
         let times = occurrences(&requested);
         let mut records = Vec::new();
@@ -290,6 +294,9 @@ async fn alter(
             {
                 return Err(rejection.clone());
             }
+            if !knows_paths {
+                cordons::check_unforwarded(image, &decided)?;
+            }
             records.extend(decided);
             Ok(())
         });
@@ -297,6 +304,7 @@ async fn alter(
         if validate_only {
             records.clear();
         }
+        records.extend(elr::after_settings(image, &records));
         Ok(MetadataRecordsAndResponse { records, outcome })
     });
     let change = change.of_settings(entities);
