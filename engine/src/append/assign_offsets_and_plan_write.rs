@@ -289,7 +289,6 @@ impl LogWriteBuilder<'_> {
             AppendOrigin::Coordinator
             | AppendOrigin::GuardedCoordinator(_)
             | AppendOrigin::Raft => ProducerEpochSequenceCheckMode::Coordinator,
-            AppendOrigin::NextEpochMarker => ProducerEpochSequenceCheckMode::NextEpochMarker,
             AppendOrigin::Leader => ProducerEpochSequenceCheckMode::Replica,
         };
         let max_timestamp = self.timestamp_of(batch, origin);
@@ -307,9 +306,7 @@ impl LogWriteBuilder<'_> {
             return producers.stage_marker(&marker, rules);
         }
         let transactional = header.attributes.is_transactional();
-        let (producer, epoch) = (header.producer_id, header.producer_epoch);
-        if transactional && !producers.may_be_in_transaction(producer, epoch, origin) {
-            producers.check_epoch(producer, epoch)?;
+        if transactional && !producers.may_be_in_transaction(header.producer_id, origin) {
             return Err(AppendError::InvalidTransaction(
                 "record was not part of an ongoing transaction",
             ));

@@ -9,7 +9,7 @@ use crate::producers::entry::{
     BATCHES_REMEMBERED, DataBatchForProducerState, ProducerBatchMetadata,
     ProducerEpochSequenceCheckMode, ProducerStateEntry, TxnMarkerForProducerState,
 };
-use crate::producers::verification::{BatchToVerify, TransactionVerifications, VerificationGuard};
+use crate::producers::verification::{TransactionVerifications, VerificationGuard};
 use protocol::batch::BatchHeader;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -112,12 +112,13 @@ impl ProducerStateTable {
         batch: &DataBatchForProducerState,
         rules: ProducerEpochSequenceCheckMode,
     ) -> Result<(), AppendError> {
-        let mut entry = self.entry(batch.producer);
         if rules == ProducerEpochSequenceCheckMode::Client
             && !self.staged.entries.contains_key(&batch.producer)
         {
-            self.verifications.check_sequence(batch, &entry)?;
+            let (producer, sequence) = (batch.producer, batch.first_sequence);
+            self.verifications.check_sequence(producer, sequence)?;
         }
+        let mut entry = self.entry(batch.producer);
         let had_transaction = entry.transaction_start.is_some();
         entry.add_data(batch, rules)?;
         if entry.transaction_start.is_some() && !had_transaction {
@@ -151,7 +152,7 @@ impl ProducerStateTable {
     /// Applies the staged changes after a successful write.
     pub(crate) fn commit(&mut self) {
         for (producer, entry) in self.staged.entries.drain() {
-            self.verifications.on_written(producer, &entry);
+            self.verifications.end(producer);
             self.producers.insert(producer, entry);
         }
         self.ongoing.extend(self.staged.started.drain(..));
@@ -207,49 +208,38 @@ impl ProducerStateTable {
             .copied()
     }
 
-    /// Starts verifying a producer's transaction, unless it has records in this log or the append will fail anyway.
+    /// Whether a producer has a transaction open, staged changes included.
+    fn has_open_transaction(&self, producer: ProducerId) -> bool {
+        self.entry(producer).transaction_start.is_some()
+    }
+
+    /// Starts verifying a producer's transaction, unless it has records in this log.
     pub(crate) fn begin_verification(
         &mut self,
-        batch: BatchToVerify,
+        producer: ProducerId,
+        epoch: ProducerEpoch,
+        sequence: i32,
         now: TimestampMs,
     ) -> Option<VerificationGuard> {
-        let entry = self.entry(batch.producer);
-        let is_open = entry.transaction_start.is_some() && batch.epoch <= entry.epoch;
-        let is_fenced = batch.has_own_epoch && batch.epoch < entry.epoch;
-        (!is_open && !is_fenced).then(|| self.verifications.begin(batch, now))
+        (!self.has_open_transaction(producer))
+            .then(|| self.verifications.begin(producer, epoch, sequence, now))
     }
 
     /// Whether a producer may write a transactional batch: its transaction has records here, or the
     /// partition was verified to be part of it. Includes staged changes.
-    pub(crate) fn may_be_in_transaction(
-        &self,
-        producer: ProducerId,
-        epoch: ProducerEpoch,
-        origin: AppendOrigin,
-    ) -> bool {
+    pub(crate) fn may_be_in_transaction(&self, producer: ProducerId, origin: AppendOrigin) -> bool {
         let verified = match origin {
             AppendOrigin::Client | AppendOrigin::GuardedCoordinator(None) => false,
             AppendOrigin::Guarded(guard) | AppendOrigin::GuardedCoordinator(Some(guard)) => {
-                let staged = self.staged.entries.get(&producer);
-                self.verifications.is_valid(producer, guard, staged)
+                let is_staged = self.staged.entries.contains_key(&producer);
+                !is_staged && self.verifications.is_valid(producer, guard)
             }
             AppendOrigin::VerifiedClient
             | AppendOrigin::Coordinator
-            | AppendOrigin::NextEpochMarker
             | AppendOrigin::Leader
             | AppendOrigin::Raft => true,
         };
-        verified || self.entry(producer).is_in_transaction(epoch)
-    }
-
-    /// Rejects an epoch that is older than the producer's last one.
-    pub(crate) fn check_epoch(
-        &self,
-        producer: ProducerId,
-        epoch: ProducerEpoch,
-    ) -> Result<(), AppendError> {
-        let rules = ProducerEpochSequenceCheckMode::Client;
-        self.entry(producer).check_epoch(producer, epoch, rules)
+        verified || self.has_open_transaction(producer)
     }
 
     /// Removes completed transactions whose markers are below the high watermark.

@@ -140,7 +140,6 @@ fn request<'a>(
         replica_id,
         isolation_level: isolation as i8,
         topics: topics.collect(),
-        ..Default::default()
     }
 }
 

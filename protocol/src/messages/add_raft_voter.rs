@@ -11,21 +11,19 @@ use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 80, versions 0 and up, flexible from 0.
+/// The request of API 80, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AddRaftVoterRequest<'a> {
-    /// Versions 0 to 1; nullable in 0 to 1.
+    /// Version 0; nullable in 0.
     pub cluster_id: Option<Cow<'a, str>>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub timeout_ms: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub voter_id: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub voter_directory_id: Uuid,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub listeners: Vec<Listener<'a>>,
-    /// Version 1; default true.
-    pub ack_when_committed: bool,
 }
 
 impl Default for AddRaftVoterRequest<'_> {
@@ -36,7 +34,6 @@ impl Default for AddRaftVoterRequest<'_> {
             voter_id: 0,
             voter_directory_id: Uuid::ZERO,
             listeners: Vec::new(),
-            ack_when_committed: true,
         }
     }
 }
@@ -47,7 +44,7 @@ impl<'a> AddRaftVoterRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -77,7 +74,6 @@ impl<'a> AddRaftVoterRequest<'a> {
             voter_id: self.voter_id,
             voter_directory_id: self.voter_directory_id,
             listeners: owned::array(self.listeners, Listener::into_owned),
-            ack_when_committed: self.ack_when_committed,
         }
     }
 
@@ -87,7 +83,6 @@ impl<'a> AddRaftVoterRequest<'a> {
         let voter_id = d.i32();
         let voter_directory_id = d.uuid();
         let listeners = d.array(5, version, Listener::read);
-        let ack_when_committed = if version >= 1 { d.bool() } else { true };
         d.skip_tags();
         Self {
             cluster_id,
@@ -95,7 +90,6 @@ impl<'a> AddRaftVoterRequest<'a> {
             voter_id,
             voter_directory_id,
             listeners,
-            ack_when_committed,
         }
     }
 
@@ -105,23 +99,18 @@ impl<'a> AddRaftVoterRequest<'a> {
         e.i32(self.voter_id);
         e.uuid(self.voter_directory_id);
         e.array(&self.listeners, version, Listener::write);
-        if version >= 1 {
-            e.bool(self.ack_when_committed);
-        } else if !self.ack_when_committed {
-            e.not_in_version("ack_when_committed", version);
-        }
         e.no_tags();
     }
 }
 
-/// Part of `AddRaftVoterRequest`, versions 0 and up.
+/// Part of `AddRaftVoterRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Listener<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub host: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub port: u16,
 }
 
@@ -151,14 +140,14 @@ impl<'a> Listener<'a> {
     }
 }
 
-/// The response of API 80, versions 0 and up, flexible from 0.
+/// The response of API 80, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AddRaftVoterResponse<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub error_code: i16,
-    /// Versions 0 to 1; nullable in 0 to 1.
+    /// Version 0; nullable in 0.
     pub error_message: Option<Cow<'a, str>>,
 }
 
@@ -178,7 +167,7 @@ impl<'a> AddRaftVoterResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {

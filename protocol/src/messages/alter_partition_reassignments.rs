@@ -11,14 +11,12 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 45, versions 0 and up, flexible from 0.
+/// The request of API 45, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AlterPartitionReassignmentsRequest<'a> {
-    /// Versions 0 to 1; default 60000.
+    /// Version 0; default 60000.
     pub timeout_ms: i32,
-    /// Version 1; default true.
-    pub allow_replication_factor_change: bool,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub topics: Vec<ReassignableTopic<'a>>,
 }
 
@@ -26,7 +24,6 @@ impl Default for AlterPartitionReassignmentsRequest<'_> {
     fn default() -> Self {
         Self {
             timeout_ms: 60000,
-            allow_replication_factor_change: true,
             topics: Vec::new(),
         }
     }
@@ -38,7 +35,7 @@ impl<'a> AlterPartitionReassignmentsRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -64,41 +61,30 @@ impl<'a> AlterPartitionReassignmentsRequest<'a> {
     pub fn into_owned(self) -> AlterPartitionReassignmentsRequest<'static> {
         AlterPartitionReassignmentsRequest {
             timeout_ms: self.timeout_ms,
-            allow_replication_factor_change: self.allow_replication_factor_change,
             topics: owned::array(self.topics, ReassignableTopic::into_owned),
         }
     }
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let timeout_ms = d.i32();
-        let allow_replication_factor_change = if version >= 1 { d.bool() } else { true };
         let topics = d.array(3, version, ReassignableTopic::read);
         d.skip_tags();
-        Self {
-            timeout_ms,
-            allow_replication_factor_change,
-            topics,
-        }
+        Self { timeout_ms, topics }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.timeout_ms);
-        if version >= 1 {
-            e.bool(self.allow_replication_factor_change);
-        } else if !self.allow_replication_factor_change {
-            e.not_in_version("allow_replication_factor_change", version);
-        }
         e.array(&self.topics, version, ReassignableTopic::write);
         e.no_tags();
     }
 }
 
-/// Part of `AlterPartitionReassignmentsRequest`, versions 0 and up.
+/// Part of `AlterPartitionReassignmentsRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReassignableTopic<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partitions: Vec<ReassignablePartition>,
 }
 
@@ -125,12 +111,12 @@ impl<'a> ReassignableTopic<'a> {
     }
 }
 
-/// Part of `AlterPartitionReassignmentsRequest`, versions 0 and up.
+/// Part of `AlterPartitionReassignmentsRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReassignablePartition {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partition_index: i32,
-    /// Versions 0 to 1; nullable in 0 to 1; default null.
+    /// Version 0; nullable in 0; default null.
     pub replicas: Option<Vec<i32>>,
 }
 
@@ -152,18 +138,16 @@ impl ReassignablePartition {
     }
 }
 
-/// The response of API 45, versions 0 and up, flexible from 0.
+/// The response of API 45, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AlterPartitionReassignmentsResponse<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub throttle_time_ms: i32,
-    /// Version 1; default true.
-    pub allow_replication_factor_change: bool,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub error_code: i16,
-    /// Versions 0 to 1; nullable in 0 to 1.
+    /// Version 0; nullable in 0.
     pub error_message: Option<Cow<'a, str>>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub responses: Vec<ReassignableTopicResponse<'a>>,
 }
 
@@ -171,7 +155,6 @@ impl Default for AlterPartitionReassignmentsResponse<'_> {
     fn default() -> Self {
         Self {
             throttle_time_ms: 0,
-            allow_replication_factor_change: true,
             error_code: 0,
             error_message: Some(Cow::Borrowed("")),
             responses: Vec::new(),
@@ -185,7 +168,7 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -218,7 +201,6 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     pub fn into_owned(self) -> AlterPartitionReassignmentsResponse<'static> {
         AlterPartitionReassignmentsResponse {
             throttle_time_ms: self.throttle_time_ms,
-            allow_replication_factor_change: self.allow_replication_factor_change,
             error_code: self.error_code,
             error_message: owned::nullable_string(self.error_message),
             responses: owned::array(self.responses, ReassignableTopicResponse::into_owned),
@@ -227,14 +209,12 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
 
     pub(crate) fn read(d: &mut WireDecoder<'a>, version: i16) -> Self {
         let throttle_time_ms = d.i32();
-        let allow_replication_factor_change = if version >= 1 { d.bool() } else { true };
         let error_code = d.i16();
         let error_message = d.nullable_string();
         let responses = d.array(3, version, ReassignableTopicResponse::read);
         d.skip_tags();
         Self {
             throttle_time_ms,
-            allow_replication_factor_change,
             error_code,
             error_message,
             responses,
@@ -244,9 +224,6 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut WireEncoder, version: i16) {
         e.throttle_time_ms(self.throttle_time_ms);
-        if version >= 1 {
-            e.bool(self.allow_replication_factor_change);
-        }
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.responses, version, ReassignableTopicResponse::write);
@@ -254,11 +231,8 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     }
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
-    pub fn begin_responses(&self, e: &mut WireEncoder, version: i16, count: usize) {
+    pub fn begin_responses(&self, e: &mut WireEncoder, _version: i16, count: usize) {
         e.throttle_time_ms(self.throttle_time_ms);
-        if version >= 1 {
-            e.bool(self.allow_replication_factor_change);
-        }
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
@@ -270,12 +244,12 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
     }
 }
 
-/// Part of `AlterPartitionReassignmentsResponse`, versions 0 and up.
+/// Part of `AlterPartitionReassignmentsResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ReassignableTopicResponse<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub name: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partitions: Vec<ReassignablePartitionResponse<'a>>,
 }
 
@@ -318,14 +292,14 @@ impl<'a> ReassignableTopicResponse<'a> {
     }
 }
 
-/// Part of `AlterPartitionReassignmentsResponse`, versions 0 and up.
+/// Part of `AlterPartitionReassignmentsResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReassignablePartitionResponse<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partition_index: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub error_code: i16,
-    /// Versions 0 to 1; nullable in 0 to 1.
+    /// Version 0; nullable in 0.
     pub error_message: Option<Cow<'a, str>>,
 }
 

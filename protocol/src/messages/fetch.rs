@@ -16,29 +16,29 @@ use std::borrow::Cow;
 /// The request of API 1, versions 0 and up, flexible from 12.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FetchRequest<'a> {
-    /// Versions 12 to 18 as tag 0; nullable in 12 to 18; default null.
+    /// Versions 12 to 17 as tag 0; nullable in 12 to 17; default null.
     pub cluster_id: Option<Cow<'a, str>>,
     /// Versions 0 to 14; default -1.
     pub replica_id: i32,
-    /// Versions 15 to 18 as tag 1.
+    /// Versions 15 to 17 as tag 1.
     pub replica_state: ReplicaState,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub max_wait_ms: i32,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub min_bytes: i32,
-    /// Versions 3 to 18; default 0x7fffffff.
+    /// Versions 3 to 17; default 0x7fffffff.
     pub max_bytes: i32,
-    /// Versions 4 to 18; default 0.
+    /// Versions 4 to 17; default 0.
     pub isolation_level: i8,
-    /// Versions 7 to 18; default 0.
+    /// Versions 7 to 17; default 0.
     pub session_id: i32,
-    /// Versions 7 to 18; default -1.
+    /// Versions 7 to 17; default -1.
     pub session_epoch: i32,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub topics: Vec<FetchTopic<'a>>,
-    /// Versions 7 to 18.
+    /// Versions 7 to 17.
     pub forgotten_topics_data: Vec<ForgottenTopic<'a>>,
-    /// Versions 11 to 18.
+    /// Versions 11 to 17.
     pub rack_id: Cow<'a, str>,
 }
 
@@ -67,7 +67,7 @@ impl<'a> FetchRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 18;
+    pub const VERSION_MAX: i16 = 17;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -207,9 +207,9 @@ impl<'a> FetchRequest<'a> {
 /// Part of `FetchRequest`, versions 15 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReplicaState {
-    /// Versions 15 to 18; default -1.
+    /// Versions 15 to 17; default -1.
     pub replica_id: i32,
-    /// Versions 15 to 18; default -1.
+    /// Versions 15 to 17; default -1.
     pub replica_epoch: i64,
 }
 
@@ -245,9 +245,9 @@ impl ReplicaState {
 pub struct FetchTopic<'a> {
     /// Versions 0 to 12.
     pub topic: Cow<'a, str>,
-    /// Versions 13 to 18.
+    /// Versions 13 to 17.
     pub topic_id: Uuid,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub partitions: Vec<FetchPartition>,
 }
 
@@ -292,22 +292,20 @@ impl<'a> FetchTopic<'a> {
 /// Part of `FetchRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct FetchPartition {
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub partition: i32,
-    /// Versions 9 to 18; default -1.
+    /// Versions 9 to 17; default -1.
     pub current_leader_epoch: i32,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub fetch_offset: i64,
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub last_fetched_epoch: i32,
-    /// Versions 5 to 18; default -1.
+    /// Versions 5 to 17; default -1.
     pub log_start_offset: i64,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub partition_max_bytes: i32,
-    /// Versions 17 to 18 as tag 0.
+    /// Versions 17 as tag 0.
     pub replica_directory_id: Uuid,
-    /// Versions 18 as tag 1; default 9223372036854775807.
-    pub high_watermark: i64,
 }
 
 impl Default for FetchPartition {
@@ -320,7 +318,6 @@ impl Default for FetchPartition {
             log_start_offset: -1,
             partition_max_bytes: 0,
             replica_directory_id: Uuid::ZERO,
-            high_watermark: 9223372036854775807,
         }
     }
 }
@@ -334,12 +331,10 @@ impl FetchPartition {
         let log_start_offset = if version >= 5 { d.i64() } else { -1 };
         let partition_max_bytes = d.i32();
         let mut replica_directory_id = Uuid::ZERO;
-        let mut high_watermark = 9223372036854775807;
         let mut tags = d.tags();
         while let Some(tag) = d.next_tag(&mut tags) {
             match tag {
                 0 if version >= 17 => replica_directory_id = d.uuid(),
-                1 if version >= 18 => high_watermark = d.i64(),
                 _ => d.skip_tag(&tags),
             }
         }
@@ -351,7 +346,6 @@ impl FetchPartition {
             log_start_offset,
             partition_max_bytes,
             replica_directory_id,
-            high_watermark,
         }
     }
 
@@ -377,11 +371,6 @@ impl FetchPartition {
                 e.uuid(self.replica_directory_id);
                 e.end_tag(tag);
             }
-            if version >= 18 && self.high_watermark != 9223372036854775807 {
-                let tag = e.begin_tag(&mut tags, 1);
-                e.i64(self.high_watermark);
-                e.end_tag(tag);
-            }
             e.end_tags(tags);
         }
     }
@@ -392,9 +381,9 @@ impl FetchPartition {
 pub struct ForgottenTopic<'a> {
     /// Versions 7 to 12.
     pub topic: Cow<'a, str>,
-    /// Versions 13 to 18.
+    /// Versions 13 to 17.
     pub topic_id: Uuid,
-    /// Versions 7 to 18.
+    /// Versions 7 to 17.
     pub partitions: Vec<i32>,
 }
 
@@ -444,29 +433,29 @@ pub mod in_frame {
     /// [`super::FetchRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct FetchRequest<'a> {
-        /// Versions 12 to 18 as tag 0; nullable in 12 to 18; default null.
+        /// Versions 12 to 17 as tag 0; nullable in 12 to 17; default null.
         pub cluster_id: Option<Cow<'a, str>>,
         /// Versions 0 to 14; default -1.
         pub replica_id: i32,
-        /// Versions 15 to 18 as tag 1.
+        /// Versions 15 to 17 as tag 1.
         pub replica_state: ReplicaState,
-        /// Versions 0 to 18.
+        /// Versions 0 to 17.
         pub max_wait_ms: i32,
-        /// Versions 0 to 18.
+        /// Versions 0 to 17.
         pub min_bytes: i32,
-        /// Versions 3 to 18; default 0x7fffffff.
+        /// Versions 3 to 17; default 0x7fffffff.
         pub max_bytes: i32,
-        /// Versions 4 to 18; default 0.
+        /// Versions 4 to 17; default 0.
         pub isolation_level: i8,
-        /// Versions 7 to 18; default 0.
+        /// Versions 7 to 17; default 0.
         pub session_id: i32,
-        /// Versions 7 to 18; default -1.
+        /// Versions 7 to 17; default -1.
         pub session_epoch: i32,
-        /// Versions 0 to 18.
+        /// Versions 0 to 17.
         pub topics: LazilyDecodedWireArray<'a, FetchTopic<'a>>,
-        /// Versions 7 to 18.
+        /// Versions 7 to 17.
         pub forgotten_topics_data: LazilyDecodedWireArray<'a, ForgottenTopic<'a>>,
-        /// Versions 11 to 18.
+        /// Versions 11 to 17.
         pub rack_id: Cow<'a, str>,
     }
 
@@ -534,9 +523,9 @@ pub mod in_frame {
     pub struct FetchTopic<'a> {
         /// Versions 0 to 12.
         pub topic: Cow<'a, str>,
-        /// Versions 13 to 18.
+        /// Versions 13 to 17.
         pub topic_id: Uuid,
-        /// Versions 0 to 18.
+        /// Versions 0 to 17.
         pub partitions: LazilyDecodedWireArray<'a, FetchPartition>,
     }
 
@@ -563,9 +552,9 @@ pub mod in_frame {
     pub struct ForgottenTopic<'a> {
         /// Versions 7 to 12.
         pub topic: Cow<'a, str>,
-        /// Versions 13 to 18.
+        /// Versions 13 to 17.
         pub topic_id: Uuid,
-        /// Versions 7 to 18.
+        /// Versions 7 to 17.
         pub partitions: LazilyDecodedWireArray<'a, i32>,
     }
 
@@ -591,15 +580,15 @@ pub mod in_frame {
 /// The response of API 1, versions 0 and up, flexible from 12.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct FetchResponse<'a> {
-    /// Versions 1 to 18.
+    /// Versions 1 to 17.
     pub throttle_time_ms: i32,
-    /// Versions 7 to 18.
+    /// Versions 7 to 17.
     pub error_code: i16,
-    /// Versions 7 to 18; default 0.
+    /// Versions 7 to 17; default 0.
     pub session_id: i32,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub responses: Vec<FetchableTopicResponse<'a>>,
-    /// Versions 16 to 18 as tag 0.
+    /// Versions 16 to 17 as tag 0.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -609,7 +598,7 @@ impl<'a> FetchResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 18;
+    pub const VERSION_MAX: i16 = 17;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -737,9 +726,9 @@ impl<'a> FetchResponse<'a> {
 pub struct FetchableTopicResponse<'a> {
     /// Versions 0 to 12.
     pub topic: Cow<'a, str>,
-    /// Versions 13 to 18.
+    /// Versions 13 to 17.
     pub topic_id: Uuid,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub partitions: Vec<PartitionData<'a>>,
 }
 
@@ -801,27 +790,27 @@ impl<'a> FetchableTopicResponse<'a> {
 /// Part of `FetchResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PartitionData<'a> {
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub partition_index: i32,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub error_code: i16,
-    /// Versions 0 to 18.
+    /// Versions 0 to 17.
     pub high_watermark: i64,
-    /// Versions 4 to 18; default -1.
+    /// Versions 4 to 17; default -1.
     pub last_stable_offset: i64,
-    /// Versions 5 to 18; default -1.
+    /// Versions 5 to 17; default -1.
     pub log_start_offset: i64,
-    /// Versions 12 to 18 as tag 0.
+    /// Versions 12 to 17 as tag 0.
     pub diverging_epoch: EpochEndOffset,
-    /// Versions 12 to 18 as tag 1.
+    /// Versions 12 to 17 as tag 1.
     pub current_leader: LeaderIdAndEpoch,
-    /// Versions 12 to 18 as tag 2.
+    /// Versions 12 to 17 as tag 2.
     pub snapshot_id: SnapshotId,
-    /// Versions 4 to 18; nullable in 4 to 18.
+    /// Versions 4 to 17; nullable in 4 to 17.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
-    /// Versions 11 to 18; default -1.
+    /// Versions 11 to 17; default -1.
     pub preferred_read_replica: i32,
-    /// Versions 0 to 18; nullable in 0 to 18.
+    /// Versions 0 to 17; nullable in 0 to 17.
     pub records: Option<Records<'a>>,
 }
 
@@ -959,9 +948,9 @@ impl<'a> PartitionData<'a> {
 /// Part of `FetchResponse`, versions 12 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct EpochEndOffset {
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub epoch: i32,
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub end_offset: i64,
 }
 
@@ -993,9 +982,9 @@ impl EpochEndOffset {
 /// Part of `FetchResponse`, versions 12 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LeaderIdAndEpoch {
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub leader_id: i32,
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub leader_epoch: i32,
 }
 
@@ -1030,9 +1019,9 @@ impl LeaderIdAndEpoch {
 /// Part of `FetchResponse`, versions 12 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SnapshotId {
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub end_offset: i64,
-    /// Versions 12 to 18; default -1.
+    /// Versions 12 to 17; default -1.
     pub epoch: i32,
 }
 
@@ -1064,9 +1053,9 @@ impl SnapshotId {
 /// Part of `FetchResponse`, versions 4 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AbortedTransaction {
-    /// Versions 4 to 18.
+    /// Versions 4 to 17.
     pub producer_id: i64,
-    /// Versions 4 to 18.
+    /// Versions 4 to 17.
     pub first_offset: i64,
 }
 
@@ -1092,13 +1081,13 @@ impl AbortedTransaction {
 /// Part of `FetchResponse`, versions 16 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Versions 16 to 18.
+    /// Versions 16 to 17.
     pub node_id: i32,
-    /// Versions 16 to 18.
+    /// Versions 16 to 17.
     pub host: Cow<'a, str>,
-    /// Versions 16 to 18.
+    /// Versions 16 to 17.
     pub port: i32,
-    /// Versions 16 to 18; nullable in 16 to 18; default null.
+    /// Versions 16 to 17; nullable in 16 to 17; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 

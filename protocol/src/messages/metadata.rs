@@ -15,13 +15,13 @@ use std::borrow::Cow;
 /// The request of API 3, versions 0 and up, flexible from 9.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataRequest<'a> {
-    /// Versions 0 to 13; nullable in 1 to 13.
+    /// Versions 0 to 12; nullable in 1 to 12.
     pub topics: Option<Vec<MetadataRequestTopic<'a>>>,
-    /// Versions 4 to 13; default true.
+    /// Versions 4 to 12; default true.
     pub allow_auto_topic_creation: bool,
     /// Versions 8 to 10.
     pub include_cluster_authorized_operations: bool,
-    /// Versions 8 to 13.
+    /// Versions 8 to 12.
     pub include_topic_authorized_operations: bool,
 }
 
@@ -42,7 +42,7 @@ impl<'a> MetadataRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 13;
+    pub const VERSION_MAX: i16 = 12;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -122,9 +122,9 @@ impl<'a> MetadataRequest<'a> {
 /// Part of `MetadataRequest`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataRequestTopic<'a> {
-    /// Versions 10 to 13.
+    /// Versions 10 to 12.
     pub topic_id: Uuid,
-    /// Versions 0 to 13; nullable in 10 to 13.
+    /// Versions 0 to 12; nullable in 10 to 12.
     pub name: Option<Cow<'a, str>>,
 }
 
@@ -176,13 +176,13 @@ pub mod in_frame {
     /// [`super::MetadataRequest`], its arrays left in the frame.
     #[derive(Clone, Debug)]
     pub struct MetadataRequest<'a> {
-        /// Versions 0 to 13; nullable in 1 to 13.
+        /// Versions 0 to 12; nullable in 1 to 12.
         pub topics: Option<LazilyDecodedWireArray<'a, MetadataRequestTopic<'a>>>,
-        /// Versions 4 to 13; default true.
+        /// Versions 4 to 12; default true.
         pub allow_auto_topic_creation: bool,
         /// Versions 8 to 10.
         pub include_cluster_authorized_operations: bool,
-        /// Versions 8 to 13.
+        /// Versions 8 to 12.
         pub include_topic_authorized_operations: bool,
     }
 
@@ -225,20 +225,18 @@ pub mod in_frame {
 /// The response of API 3, versions 0 and up, flexible from 9.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataResponse<'a> {
-    /// Versions 3 to 13.
+    /// Versions 3 to 12.
     pub throttle_time_ms: i32,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub brokers: Vec<MetadataResponseBroker<'a>>,
-    /// Versions 2 to 13; nullable in 2 to 13; default null.
+    /// Versions 2 to 12; nullable in 2 to 12; default null.
     pub cluster_id: Option<Cow<'a, str>>,
-    /// Versions 1 to 13; default -1.
+    /// Versions 1 to 12; default -1.
     pub controller_id: i32,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub topics: Vec<MetadataResponseTopic<'a>>,
     /// Versions 8 to 10; default -2147483648.
     pub cluster_authorized_operations: i32,
-    /// Version 13.
-    pub error_code: i16,
 }
 
 impl Default for MetadataResponse<'_> {
@@ -250,7 +248,6 @@ impl Default for MetadataResponse<'_> {
             controller_id: -1,
             topics: Vec::new(),
             cluster_authorized_operations: -2147483648,
-            error_code: 0,
         }
     }
 }
@@ -261,7 +258,7 @@ impl<'a> MetadataResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 13;
+    pub const VERSION_MAX: i16 = 12;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -299,7 +296,6 @@ impl<'a> MetadataResponse<'a> {
             controller_id: self.controller_id,
             topics: owned::array(self.topics, MetadataResponseTopic::into_owned),
             cluster_authorized_operations: self.cluster_authorized_operations,
-            error_code: self.error_code,
         }
     }
 
@@ -318,7 +314,6 @@ impl<'a> MetadataResponse<'a> {
         } else {
             -2147483648
         };
-        let error_code = if version >= 13 { d.i16() } else { 0 };
         d.skip_tags();
         Self {
             throttle_time_ms,
@@ -327,7 +322,6 @@ impl<'a> MetadataResponse<'a> {
             controller_id,
             topics,
             cluster_authorized_operations,
-            error_code,
         }
     }
 
@@ -348,9 +342,6 @@ impl<'a> MetadataResponse<'a> {
             e.i32(self.cluster_authorized_operations);
         } else if self.cluster_authorized_operations != -2147483648 {
             e.not_in_version("cluster_authorized_operations", version);
-        }
-        if version >= 13 {
-            e.error_code(self.error_code);
         }
         e.no_tags();
     }
@@ -377,9 +368,6 @@ impl<'a> MetadataResponse<'a> {
         } else if self.cluster_authorized_operations != -2147483648 {
             e.not_in_version("cluster_authorized_operations", version);
         }
-        if version >= 13 {
-            e.error_code(self.error_code);
-        }
         e.no_tags();
     }
 }
@@ -387,13 +375,13 @@ impl<'a> MetadataResponse<'a> {
 /// Part of `MetadataResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct MetadataResponseBroker<'a> {
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub node_id: i32,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub host: Cow<'a, str>,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub port: i32,
-    /// Versions 1 to 13; nullable in 1 to 13; default null.
+    /// Versions 1 to 12; nullable in 1 to 12; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 
@@ -441,17 +429,17 @@ impl<'a> MetadataResponseBroker<'a> {
 /// Part of `MetadataResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataResponseTopic<'a> {
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub error_code: i16,
-    /// Versions 0 to 13; nullable in 12 to 13.
+    /// Versions 0 to 12; nullable in 12.
     pub name: Option<Cow<'a, str>>,
-    /// Versions 10 to 13.
+    /// Versions 10 to 12.
     pub topic_id: Uuid,
-    /// Versions 1 to 13; default false.
+    /// Versions 1 to 12; default false.
     pub is_internal: bool,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub partitions: Vec<MetadataResponsePartition>,
-    /// Versions 8 to 13; default -2147483648.
+    /// Versions 8 to 12; default -2147483648.
     pub topic_authorized_operations: i32,
 }
 
@@ -554,19 +542,19 @@ impl<'a> MetadataResponseTopic<'a> {
 /// Part of `MetadataResponse`, versions 0 and up.
 #[derive(Clone, PartialEq, Debug)]
 pub struct MetadataResponsePartition {
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub error_code: i16,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub partition_index: i32,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub leader_id: i32,
-    /// Versions 7 to 13; default -1.
+    /// Versions 7 to 12; default -1.
     pub leader_epoch: i32,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub replica_nodes: Vec<i32>,
-    /// Versions 0 to 13.
+    /// Versions 0 to 12.
     pub isr_nodes: Vec<i32>,
-    /// Versions 5 to 13.
+    /// Versions 5 to 12.
     pub offline_replicas: Vec<i32>,
 }
 

@@ -13,32 +13,24 @@ use crate::wire::element;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 78, versions 1 and up, flexible from 0.
+/// The request of API 78, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ShareFetchRequest<'a> {
-    /// Versions 1 to 2; nullable in 1 to 2; default null.
+    /// Version 0; nullable in 0; default null.
     pub group_id: Option<Cow<'a, str>>,
-    /// Versions 1 to 2; nullable in 1 to 2.
+    /// Version 0; nullable in 0.
     pub member_id: Option<Cow<'a, str>>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub share_session_epoch: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub max_wait_ms: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub min_bytes: i32,
-    /// Versions 1 to 2; default 0x7fffffff.
+    /// Version 0; default 0x7fffffff.
     pub max_bytes: i32,
-    /// Versions 1 to 2.
-    pub max_records: i32,
-    /// Versions 1 to 2.
-    pub batch_size: i32,
-    /// Version 2; default 0.
-    pub share_acquire_mode: i8,
-    /// Version 2; default false.
-    pub is_renew_ack: bool,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub topics: Vec<FetchTopic>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub forgotten_topics_data: Vec<ForgottenTopic>,
 }
 
@@ -51,10 +43,6 @@ impl Default for ShareFetchRequest<'_> {
             max_wait_ms: 0,
             min_bytes: 0,
             max_bytes: 0x7fffffff,
-            max_records: 0,
-            batch_size: 0,
-            share_acquire_mode: 0,
-            is_renew_ack: false,
             topics: Vec::new(),
             forgotten_topics_data: Vec::new(),
         }
@@ -65,9 +53,9 @@ impl<'a> ShareFetchRequest<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareFetch;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 1;
+    pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 2;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -98,10 +86,6 @@ impl<'a> ShareFetchRequest<'a> {
             max_wait_ms: self.max_wait_ms,
             min_bytes: self.min_bytes,
             max_bytes: self.max_bytes,
-            max_records: self.max_records,
-            batch_size: self.batch_size,
-            share_acquire_mode: self.share_acquire_mode,
-            is_renew_ack: self.is_renew_ack,
             topics: self.topics,
             forgotten_topics_data: self.forgotten_topics_data,
         }
@@ -114,10 +98,6 @@ impl<'a> ShareFetchRequest<'a> {
         let max_wait_ms = d.i32();
         let min_bytes = d.i32();
         let max_bytes = d.i32();
-        let max_records = d.i32();
-        let batch_size = d.i32();
-        let share_acquire_mode = if version >= 2 { d.i8() } else { 0 };
-        let is_renew_ack = if version >= 2 { d.bool() } else { false };
         let topics = d.array(18, version, FetchTopic::read);
         let forgotten_topics_data = d.array(18, version, ForgottenTopic::read);
         d.skip_tags();
@@ -128,10 +108,6 @@ impl<'a> ShareFetchRequest<'a> {
             max_wait_ms,
             min_bytes,
             max_bytes,
-            max_records,
-            batch_size,
-            share_acquire_mode,
-            is_renew_ack,
             topics,
             forgotten_topics_data,
         }
@@ -144,35 +120,25 @@ impl<'a> ShareFetchRequest<'a> {
         e.i32(self.max_wait_ms);
         e.i32(self.min_bytes);
         e.i32(self.max_bytes);
-        e.i32(self.max_records);
-        e.i32(self.batch_size);
-        if version >= 2 {
-            e.i8(self.share_acquire_mode);
-        }
-        if version >= 2 {
-            e.bool(self.is_renew_ack);
-        } else if self.is_renew_ack {
-            e.not_in_version("is_renew_ack", version);
-        }
         e.array(&self.topics, version, FetchTopic::write);
         e.array(&self.forgotten_topics_data, version, ForgottenTopic::write);
         e.no_tags();
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 1 and up.
+/// Part of `ShareFetchRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct FetchTopic {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub topic_id: Uuid,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub partitions: Vec<FetchPartition>,
 }
 
 impl FetchTopic {
     pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let topic_id = d.uuid();
-        let partitions = d.array(6, version, FetchPartition::read);
+        let partitions = d.array(10, version, FetchPartition::read);
         d.skip_tags();
         Self {
             topic_id,
@@ -187,28 +153,33 @@ impl FetchTopic {
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 1 and up.
+/// Part of `ShareFetchRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct FetchPartition {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub partition_index: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
+    pub partition_max_bytes: i32,
+    /// Version 0.
     pub acknowledgement_batches: Vec<AcknowledgementBatch>,
 }
 
 impl FetchPartition {
     pub(crate) fn read(d: &mut WireDecoder<'_>, version: i16) -> Self {
         let partition_index = d.i32();
+        let partition_max_bytes = d.i32();
         let acknowledgement_batches = d.array(18, version, AcknowledgementBatch::read);
         d.skip_tags();
         Self {
             partition_index,
+            partition_max_bytes,
             acknowledgement_batches,
         }
     }
 
     pub(crate) fn write(&self, e: &mut WireEncoder, version: i16) {
         e.i32(self.partition_index);
+        e.i32(self.partition_max_bytes);
         e.array(
             &self.acknowledgement_batches,
             version,
@@ -218,14 +189,14 @@ impl FetchPartition {
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 1 and up.
+/// Part of `ShareFetchRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcknowledgementBatch {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub first_offset: i64,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub last_offset: i64,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub acknowledge_types: Vec<i8>,
 }
 
@@ -250,12 +221,12 @@ impl AcknowledgementBatch {
     }
 }
 
-/// Part of `ShareFetchRequest`, versions 1 and up.
+/// Part of `ShareFetchRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ForgottenTopic {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub topic_id: Uuid,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub partitions: Vec<i32>,
 }
 
@@ -277,20 +248,18 @@ impl ForgottenTopic {
     }
 }
 
-/// The response of API 78, versions 1 and up, flexible from 0.
+/// The response of API 78, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareFetchResponse<'a> {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub throttle_time_ms: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub error_code: i16,
-    /// Versions 1 to 2; nullable in 1 to 2; default null.
+    /// Version 0; nullable in 0; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Versions 1 to 2.
-    pub acquisition_lock_timeout_ms: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub responses: Vec<ShareFetchableTopicResponse<'a>>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub node_endpoints: Vec<NodeEndpoint<'a>>,
 }
 
@@ -298,9 +267,9 @@ impl<'a> ShareFetchResponse<'a> {
     /// The API.
     pub const KEY: ApiKey = ApiKey::ShareFetch;
     /// The first version there is.
-    pub const VERSION_MIN: i16 = 1;
+    pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 2;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -335,7 +304,6 @@ impl<'a> ShareFetchResponse<'a> {
             throttle_time_ms: self.throttle_time_ms,
             error_code: self.error_code,
             error_message: owned::nullable_string(self.error_message),
-            acquisition_lock_timeout_ms: self.acquisition_lock_timeout_ms,
             responses: owned::array(self.responses, ShareFetchableTopicResponse::into_owned),
             node_endpoints: owned::array(self.node_endpoints, NodeEndpoint::into_owned),
         }
@@ -345,7 +313,6 @@ impl<'a> ShareFetchResponse<'a> {
         let throttle_time_ms = d.i32();
         let error_code = d.i16();
         let error_message = d.nullable_string();
-        let acquisition_lock_timeout_ms = d.i32();
         let responses = d.array(18, version, ShareFetchableTopicResponse::read);
         let node_endpoints = d.array(11, version, NodeEndpoint::read);
         d.skip_tags();
@@ -353,7 +320,6 @@ impl<'a> ShareFetchResponse<'a> {
             throttle_time_ms,
             error_code,
             error_message,
-            acquisition_lock_timeout_ms,
             responses,
             node_endpoints,
         }
@@ -364,7 +330,6 @@ impl<'a> ShareFetchResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
-        e.i32(self.acquisition_lock_timeout_ms);
         e.array(&self.responses, version, ShareFetchableTopicResponse::write);
         e.array(&self.node_endpoints, version, NodeEndpoint::write);
         e.no_tags();
@@ -375,7 +340,6 @@ impl<'a> ShareFetchResponse<'a> {
         e.throttle_time_ms(self.throttle_time_ms);
         e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
-        e.i32(self.acquisition_lock_timeout_ms);
         e.array(&self.responses, version, ShareFetchableTopicResponse::write);
         e.array_len(count);
     }
@@ -386,12 +350,12 @@ impl<'a> ShareFetchResponse<'a> {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 1 and up.
+/// Part of `ShareFetchResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ShareFetchableTopicResponse<'a> {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub topic_id: Uuid,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub partitions: Vec<PartitionData<'a>>,
 }
 
@@ -433,24 +397,24 @@ impl<'a> ShareFetchableTopicResponse<'a> {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 1 and up.
+/// Part of `ShareFetchResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionData<'a> {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub partition_index: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub error_code: i16,
-    /// Versions 1 to 2; nullable in 1 to 2; default null.
+    /// Version 0; nullable in 0; default null.
     pub error_message: Option<Cow<'a, str>>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub acknowledge_error_code: i16,
-    /// Versions 1 to 2; nullable in 1 to 2; default null.
+    /// Version 0; nullable in 0; default null.
     pub acknowledge_error_message: Option<Cow<'a, str>>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub current_leader: LeaderIdAndEpoch,
-    /// Versions 1 to 2.
+    /// Version 0; nullable in 0.
     pub records: Option<Records<'a>>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub acquired_records: Vec<AcquiredRecords>,
 }
 
@@ -477,9 +441,6 @@ impl<'a> PartitionData<'a> {
         let acknowledge_error_message = d.nullable_string();
         let current_leader = LeaderIdAndEpoch::read(d, version);
         let records = d.records();
-        if records.is_none() {
-            d.refuse_null();
-        }
         let acquired_records = d.array(19, version, AcquiredRecords::read);
         d.skip_tags();
         Self {
@@ -502,10 +463,7 @@ impl<'a> PartitionData<'a> {
         e.error_code(self.acknowledge_error_code);
         e.nullable_string(self.acknowledge_error_message.as_deref());
         self.current_leader.write(e, version);
-        match &self.records {
-            Some(value) => e.records(Some(value)),
-            None => e.unexpected_null("records", version),
-        };
+        e.records(self.records.as_ref());
         e.array(&self.acquired_records, version, AcquiredRecords::write);
         e.no_tags();
     }
@@ -518,10 +476,7 @@ impl<'a> PartitionData<'a> {
         e.error_code(self.acknowledge_error_code);
         e.nullable_string(self.acknowledge_error_message.as_deref());
         self.current_leader.write(e, version);
-        match &self.records {
-            Some(value) => e.records(Some(value)),
-            None => e.unexpected_null("records", version),
-        };
+        e.records(self.records.as_ref());
         e.array_len(count);
     }
 
@@ -531,12 +486,12 @@ impl<'a> PartitionData<'a> {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 1 and up.
+/// Part of `ShareFetchResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct LeaderIdAndEpoch {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub leader_id: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub leader_epoch: i32,
 }
 
@@ -559,14 +514,14 @@ impl LeaderIdAndEpoch {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 1 and up.
+/// Part of `ShareFetchResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AcquiredRecords {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub first_offset: i64,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub last_offset: i64,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub delivery_count: i16,
 }
 
@@ -592,16 +547,16 @@ impl AcquiredRecords {
     }
 }
 
-/// Part of `ShareFetchResponse`, versions 1 and up.
+/// Part of `ShareFetchResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct NodeEndpoint<'a> {
-    /// Versions 1 to 2.
+    /// Version 0.
     pub node_id: i32,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub host: Cow<'a, str>,
-    /// Versions 1 to 2.
+    /// Version 0.
     pub port: i32,
-    /// Versions 1 to 2; nullable in 1 to 2; default null.
+    /// Version 0; nullable in 0; default null.
     pub rack: Option<Cow<'a, str>>,
 }
 

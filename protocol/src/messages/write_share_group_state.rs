@@ -11,12 +11,12 @@ use crate::wire::WireEncoder;
 use crate::wire::owned;
 use std::borrow::Cow;
 
-/// The request of API 85, versions 0 and up, flexible from 0.
+/// The request of API 85, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteShareGroupStateRequest<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub group_id: Cow<'a, str>,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub topics: Vec<WriteStateData>,
 }
 
@@ -26,7 +26,7 @@ impl<'a> WriteShareGroupStateRequest<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -70,12 +70,12 @@ impl<'a> WriteShareGroupStateRequest<'a> {
     }
 }
 
-/// Part of `WriteShareGroupStateRequest`, versions 0 and up.
+/// Part of `WriteShareGroupStateRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteStateData {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub topic_id: Uuid,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partitions: Vec<PartitionData>,
 }
 
@@ -97,34 +97,19 @@ impl WriteStateData {
     }
 }
 
-/// Part of `WriteShareGroupStateRequest`, versions 0 and up.
-#[derive(Clone, PartialEq, Debug)]
+/// Part of `WriteShareGroupStateRequest`, versions 0.
+#[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionData {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partition: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub state_epoch: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub leader_epoch: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub start_offset: i64,
-    /// Version 1; default -1.
-    pub delivery_complete_count: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub state_batches: Vec<StateBatch>,
-}
-
-impl Default for PartitionData {
-    fn default() -> Self {
-        Self {
-            partition: 0,
-            state_epoch: 0,
-            leader_epoch: 0,
-            start_offset: 0,
-            delivery_complete_count: -1,
-            state_batches: Vec::new(),
-        }
-    }
 }
 
 impl PartitionData {
@@ -133,7 +118,6 @@ impl PartitionData {
         let state_epoch = d.i32();
         let leader_epoch = d.i32();
         let start_offset = d.i64();
-        let delivery_complete_count = if version >= 1 { d.i32() } else { -1 };
         let state_batches = d.array(20, version, StateBatch::read);
         d.skip_tags();
         Self {
@@ -141,7 +125,6 @@ impl PartitionData {
             state_epoch,
             leader_epoch,
             start_offset,
-            delivery_complete_count,
             state_batches,
         }
     }
@@ -151,24 +134,21 @@ impl PartitionData {
         e.i32(self.state_epoch);
         e.i32(self.leader_epoch);
         e.i64(self.start_offset);
-        if version >= 1 {
-            e.i32(self.delivery_complete_count);
-        }
         e.array(&self.state_batches, version, StateBatch::write);
         e.no_tags();
     }
 }
 
-/// Part of `WriteShareGroupStateRequest`, versions 0 and up.
+/// Part of `WriteShareGroupStateRequest`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct StateBatch {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub first_offset: i64,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub last_offset: i64,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub delivery_state: i8,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub delivery_count: i16,
 }
 
@@ -196,10 +176,10 @@ impl StateBatch {
     }
 }
 
-/// The response of API 85, versions 0 and up, flexible from 0.
+/// The response of API 85, versions 0, flexible from 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteShareGroupStateResponse<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub results: Vec<WriteStateResult<'a>>,
 }
 
@@ -209,7 +189,7 @@ impl<'a> WriteShareGroupStateResponse<'a> {
     /// The first version there is.
     pub const VERSION_MIN: i16 = 0;
     /// The last version there is.
-    pub const VERSION_MAX: i16 = 1;
+    pub const VERSION_MAX: i16 = 0;
 
     /// Reads a message of this version.
     pub fn decode(d: &mut WireDecoder<'a>, version: i16) -> Result<Self, DecodeError> {
@@ -268,12 +248,12 @@ impl<'a> WriteShareGroupStateResponse<'a> {
     }
 }
 
-/// Part of `WriteShareGroupStateResponse`, versions 0 and up.
+/// Part of `WriteShareGroupStateResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct WriteStateResult<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub topic_id: Uuid,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partitions: Vec<PartitionResult<'a>>,
 }
 
@@ -315,14 +295,14 @@ impl<'a> WriteStateResult<'a> {
     }
 }
 
-/// Part of `WriteShareGroupStateResponse`, versions 0 and up.
+/// Part of `WriteShareGroupStateResponse`, versions 0.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PartitionResult<'a> {
-    /// Versions 0 to 1.
+    /// Version 0.
     pub partition: i32,
-    /// Versions 0 to 1.
+    /// Version 0.
     pub error_code: i16,
-    /// Versions 0 to 1; nullable in 0 to 1; default null.
+    /// Version 0; nullable in 0; default null.
     pub error_message: Option<Cow<'a, str>>,
 }
 

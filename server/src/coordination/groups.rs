@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::GroupCoordinatorSettings;
-use coordinator::group::consumer::{self, Assignor};
 use coordinator::group::logged_events::GroupRebalanceLogMessage;
 use coordinator::group::request::{GroupCoordinatorRequest, GroupCoordinatorResponse};
 use coordinator::transaction::TxnTopicPartition;
@@ -12,7 +11,6 @@ use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
 use protocol::topic_name::CONSUMER_OFFSETS;
 
-use super::group_cluster::ShardCluster;
 use super::internal_topic::partition_of;
 use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDriversByPartition,
@@ -23,7 +21,6 @@ use crate::coordination::ShardCoordinators;
 use crate::coordination::transactional_append::{
     BeginTxnVerificationShardRequest, ProduceTransaction,
 };
-use crate::logging::rate_limit::LineLimit;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, TopicIdPartition};
 use crate::shard::{STEPS_MAX, Shard};
@@ -31,9 +28,9 @@ use crate::shard::{STEPS_MAX, Shard};
 impl HostedCoordinatorStateMachine for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;
 
-    fn new(shard: &Rc<Shard>, _partition: &Partition) -> Self {
+    fn new(shard: &Shard, _partition: &Partition) -> Self {
         let settings = &shard.config.groups;
-        let settings = GroupCoordinatorSettings {
+        GroupCoordinator::new(GroupCoordinatorSettings {
             session_timeout_min: settings.session_timeout_min,
             session_timeout_max: settings.session_timeout_max,
             initial_rebalance_delay: settings.initial_rebalance_delay,
@@ -42,9 +39,7 @@ impl HostedCoordinatorStateMachine for GroupCoordinator {
             offsets_retention: settings.offsets_retention,
             offsets_retention_check_interval: settings.offsets_retention_check_interval,
             steps_max: STEPS_MAX,
-            consumer: consumer_settings(&settings.consumer),
-        };
-        GroupCoordinator::in_cluster(settings, Rc::new(ShardCluster::new(shard.clone())))
+        })
     }
 
     fn drivers(shard: &Shard) -> &CoordinatorDriversByPartition<Self> {
@@ -60,26 +55,6 @@ impl HostedCoordinatorStateMachine for GroupCoordinator {
 
     fn carry_out(_driver: &Rc<CoordinatorDriver<Self>>, report: GroupRebalanceLogMessage) {
         super::rebalance_logging::log(&report);
-    }
-}
-
-fn consumer_settings(settings: &config::ConsumerGroupSettings) -> consumer::Settings {
-    static UNKNOWN: LineLimit = LineLimit::few();
-    let mut assignors = Vec::new();
-    for name in &settings.assignors {
-        assignors.extend(Assignor::parse(name));
-        if Assignor::parse(name).is_none()
-            && let Some(more) = UNKNOWN.due(name)
-        {
-            tracing::warn!(%name, "ignoring an entry of group.consumer.assignors: only uniform and range exist{more}");
-        }
-    }
-    consumer::Settings {
-        members_max: settings.members_max,
-        assignors,
-        may_upgrade: settings.may_upgrade,
-        may_downgrade: settings.may_downgrade,
-        expression_refresh_ms: settings.expression_refresh_ms,
     }
 }
 
@@ -118,22 +93,23 @@ async fn verified_origin(
     key: TopicIdPartition,
     transaction: &ProduceTransaction,
 ) -> Result<AppendOrigin, ErrorCode> {
-    if !transaction.needs_coordinator(shard) {
+    if !shard
+        .borrow_live()
+        .transactions
+        .partition_verification_enable
+    {
         return Ok(AppendOrigin::Coordinator);
     }
-    let (producer, version) = (transaction.producer, transaction.version);
-    let begin = BeginTxnVerificationShardRequest {
-        key,
-        producer,
-        version,
-    };
+    let producer = transaction.producer;
+    let begin = BeginTxnVerificationShardRequest { key, producer };
     let guard = shard.send_request(shard.owner(&key), begin).await?;
     if guard.is_some() {
         let offsets = TxnTopicPartition {
             topic: CONSUMER_OFFSETS.into(),
             partition: key.partition,
         };
-        let rejections = transactions::verify(shard, transaction, [offsets].into()).await;
+        let (id, partitions) = (&transaction.transactional_id, [offsets].into());
+        let rejections = transactions::verify(shard, id, producer, partitions).await;
         let rejections = rejections.map_err(|error| transaction.client_error(error))?;
         if let Some((_, error)) = rejections.first() {
             return Err(transaction.client_error(*error));

@@ -28,7 +28,6 @@ pub async fn write_markers(
         producer: markers.producer,
         result: markers.result,
         coordinator_epoch: markers.coordinator_epoch.0,
-        version: markers.version,
     };
     let mut results = Vec::with_capacity(markers.partitions.len());
     let mut by_leader: BTreeMap<BrokerId, Vec<TxnTopicPartition>> = BTreeMap::new();
@@ -108,7 +107,6 @@ fn request(marker: TxnMarker, partitions: &[TxnTopicPartition]) -> WriteTxnMarke
             transaction_result: marker.result == TransactionResult::Commit,
             topics: topics.collect(),
             coordinator_epoch: marker.coordinator_epoch,
-            transaction_version: marker.version.level(),
         }],
     }
 }

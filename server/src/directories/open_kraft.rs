@@ -142,7 +142,6 @@ impl KraftLogDirOpener {
             vanished: Default::default(),
             replicas: Default::default(),
             requested: Mutex::default(),
-            cordoned: Mutex::default(),
             all,
         };
         Ok(Self {

@@ -159,7 +159,6 @@ impl ZkModeLogDirOpener {
             former_ids: Vec::new(),
             replicas: Default::default(),
             requested: Mutex::default(),
-            cordoned: Mutex::default(),
             all,
         };
         for n in self.quorum_copies {

@@ -232,8 +232,7 @@ fn can_be_copied_again(node: &SharedNodeState, state: &PartitionImage) -> bool {
         *directory == DIRECTORY_UNASSIGNED || node.directories.usable_ids().contains(directory)
     };
     node.kraft_broker().is_some()
-        && !state.last_isr().contains(&me)
-        && !state.elr.contains(&me)
+        && !state.isr.contains(&me)
         && recorded.any(|(replica, directory)| *replica == me && is_elsewhere(directory))
 }
 
@@ -274,7 +273,7 @@ pub fn is_kept_by_kraft_broker(
 ) -> bool {
     let topic = image.topic(&partition.topic);
     let state = topic.and_then(|topic| topic.partition(partition.partition));
-    let is_in_sync = state.is_some_and(|it| it.is_candidate(me));
+    let is_in_sync = state.is_some_and(|it| it.isr.contains(&me));
     is_replica(image, me, partition, topic_id) && (topic_id.is_some() || is_in_sync)
 }
 

@@ -33,7 +33,13 @@ impl RaftReplica {
         })];
         let level = self.log().voter_set().kraft_version;
         if level > 0 || self.settings.node.static_voters.is_empty() {
-            records.push(version_record(level.max(1)));
+            let version = KRaftVersionRecord {
+                version: 0,
+                kraft_version: level.max(1),
+            };
+            records.push(record(ControlRecordType::KraftVersion, |out| {
+                version.encode(out, 0)
+            }));
             let voters = self
                 .voters
                 .iter()
@@ -46,11 +52,8 @@ impl RaftReplica {
         self.control_batch(&records)
     }
 
-    /// The first voters in the log of a static quorum come with the level that allows them.
     pub(super) fn batch_of_voters(&self, voters: &[RaftVoterEntry]) -> Vec<u8> {
-        let mut records = Vec::from_iter(self.is_static().then(|| version_record(1)));
-        records.push(voters_record(voters));
-        self.control_batch(&records)
+        self.control_batch(&[voters_record(voters)])
     }
 
     pub(super) fn own_entry(&self) -> RaftVoterEntry {
@@ -78,16 +81,6 @@ impl RaftReplica {
         }
         batch.finish()
     }
-}
-
-fn version_record(kraft_version: i16) -> RaftControlRecord {
-    let version = KRaftVersionRecord {
-        version: 0,
-        kraft_version,
-    };
-    record(ControlRecordType::KraftVersion, |out| {
-        version.encode(out, 0)
-    })
 }
 
 fn voters_record(voters: &[RaftVoterEntry]) -> RaftControlRecord {

@@ -44,11 +44,7 @@ export function groupPage({ canWrite }, name, tab) {
         note: group.protocolType && `protocol: ${group.protocolType}`,
       },
       { label: "Topics", value: count(group.topicCount) },
-      {
-        label: "Assignor",
-        value: group.assignor || UNKNOWN,
-        note: group.type && `group type: ${group.type}`,
-      },
+      { label: "Assignor", value: group.assignor || UNKNOWN },
       {
         label: "Coordinator",
         value: `Broker ${group.coordinator}`,

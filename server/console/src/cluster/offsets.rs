@@ -51,7 +51,6 @@ impl WebConsoleClusterAccessContext<'_> {
                 replica_id: -1,
                 isolation_level: isolation as i8,
                 topics: topics.collect(),
-                ..Default::default()
             };
             self.send(leader, &request)
         });

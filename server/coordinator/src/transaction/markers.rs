@@ -43,7 +43,6 @@ impl TransactionCoordinator {
                 id: markers,
                 producer: metadata.producer,
                 result,
-                version: metadata.version,
                 coordinator_epoch: self.settings.coordinator_epoch,
                 partitions: metadata.partitions.iter().cloned().collect(),
             }),

@@ -62,9 +62,7 @@ impl KraftVoterConnections {
                 encode,
             );
             let result = sent.await.map_err(|error| match error {
-                KraftQuorumRequestError::UnsupportedVersion(_)
-                    if matches!(api, ApiKey::Vote | ApiKey::UpdateRaftVoter) =>
-                {
+                KraftQuorumRequestError::UnsupportedVersion(_) if api == ApiKey::Vote => {
                     RaftRequestFailure::UnsupportedVersion
                 }
                 error => this.report(&key.0, &error),

@@ -62,15 +62,15 @@ pub fn begin_epoch(
     Ok((epoch, leader_change(node, epoch)))
 }
 
-/// Returns the node's registration, preceded in a new log by the first records, with `bootstrap`
+/// Returns the node's registration, preceded in a new log by the first records, with `credentials`
 /// inside their transaction.
 pub fn start_records(
     image: &MetadataImage,
     log_end: Offset,
     mut registration: StandaloneBrokerRegistration,
-    bootstrap: Vec<MetadataRecord>,
+    credentials: Vec<MetadataRecord>,
 ) -> Vec<MetadataRecord> {
-    let mut records = activation::first_records(image, &bootstrap);
+    let mut records = activation::first_records(image, &credentials);
     if !replica_directories::are_recorded(image) {
         registration.log_dirs.clear();
     }
