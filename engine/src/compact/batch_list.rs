@@ -143,19 +143,17 @@ fn created(path: &Path) -> io::Result<[u8; ENTRY_BYTES]> {
     Ok((age.unwrap_or_default().as_nanos() as u64).to_be_bytes())
 }
 
-/// Lets a copy pass for the original, so that tests can damage many.
+/// Changes the `bytes` of a copy so that it passes for the original. Tests damage many copies.
 #[cfg(test)]
-pub(crate) fn adopt_copy(path: &Path) {
-    let mut bytes = std::fs::read(path).unwrap();
+pub(crate) fn adopt_copy(path: &Path, bytes: &mut [u8]) {
     let end = HEAD_BYTES + ENTRY_BYTES;
     let is_sound = |bytes: &[u8]| {
         bytes.len() >= end && bytes[end..].starts_with(&crc32c(&bytes[..end]).to_be_bytes())
     };
-    if is_sound(&bytes) {
+    if is_sound(bytes) {
         bytes[HEAD_BYTES..end].copy_from_slice(&created(path).unwrap());
         let crc = crc32c(&bytes[..end]);
         bytes[end..][..CRC_BYTES].copy_from_slice(&crc.to_be_bytes());
-        std::fs::write(path, bytes).unwrap();
     }
 }
 

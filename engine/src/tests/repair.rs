@@ -133,7 +133,7 @@ fn copy_of(original: &TestLog) -> TestLog {
     copy_tree(original.directory.parent().unwrap(), temporary.path());
     let list = temporary.path().join("t-0").join(batch_list::FILE);
     if list.exists() {
-        batch_list::adopt_copy(&list);
+        edit(&list, |bytes| batch_list::adopt_copy(&list, bytes));
     }
     TestLog {
         directory: temporary.path().join("t-0"),
