@@ -5,7 +5,7 @@
 use super::producers::{marker, transactional};
 use super::*;
 use crate::append::zeroes;
-use crate::compact::KEY_BYTES;
+use crate::compact::{KEY_BYTES, batch_list};
 use crate::directory::LogDirectory;
 use crate::directory::checkpoint::{EpochStart, write_epochs, write_offsets};
 use crate::directory::partition_name::PartitionDirectoryKind;
@@ -227,6 +227,8 @@ fn partition_files_are_documented() {
     let (dir, log) = written();
     let directory = dir.directory.clone();
     crate::directory::partition_files::write_topic_id(&directory, ID).unwrap();
+    let list = batch_list::Writer::begin(&directory, Offset(0)).unwrap();
+    list.finish().unwrap();
     log.close().unwrap();
     let kind = |name: String| match SegmentFileName::parse(&name) {
         Some(file) => format!("<offset>{}", file.kind.suffix()),
@@ -235,7 +237,7 @@ fn partition_files_are_documented() {
     let found: BTreeSet<_> = names_in(&directory).into_iter().map(kind).collect();
     assert_eq!(found, names("Files of a partition"));
     assert_eq!(
-        SegmentFileKind::ALL.len() + 2,
+        SegmentFileKind::ALL.len() + 3,
         found.len(),
         "every kind of file exists"
     );
